@@ -6,11 +6,11 @@ from dataclasses import replace
 from typing import Any
 
 from qlop.features.drain.plan.node_failures import node_failures
-from qlop.guests.placement.search import place
 from qlop.model.ids import NodeName
 from qlop.model.plan.plan import PlanInput
 from qlop.model.units import GIB
 from qlop.planner import planner
+from qlop.rules.placement.search import place
 from qlop.safety.audit import checked
 from tests import builders
 from tests.features.drain.plan import clusters
@@ -21,7 +21,7 @@ PROBLEMS = ((3, 10, 300), (8, 24, 30), (16, 48, 10), (32, 94, 10))
 
 def measure() -> dict[str, Any]:
     """Return the share of the optimum for each size, and times in seconds of the processor."""
-    from tests.guests.placement import oracle  # noqa: PLC0415 - other parts measure their memory
+    from tests.rules.placement import oracle  # noqa: PLC0415 - other parts measure their memory
 
     figures: dict[str, Any] = {}
     for nodes, guests, cases in PROBLEMS:

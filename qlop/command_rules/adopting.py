@@ -4,15 +4,15 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.ownership import ownership
-from qlop.guests.ownership.renames import Renames
 from qlop.model.active_orders import in_force
 from qlop.model.command_error import CommandError
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.preview import AdoptionPreview
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.ownership import ownership
+from qlop.rules.ownership.renames import Renames
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

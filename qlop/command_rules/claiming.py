@@ -2,9 +2,6 @@
 
 from collections.abc import Callable, Iterable, Sequence
 
-from qlop.guests.adoption import claim as claims
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.ownership import ownership
 from qlop.model.command_error import CommandError
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.owner_mark import OwnerMark
@@ -13,6 +10,9 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import NO_END, Head, NotOurs, Order, Release
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.rules.adoption import claim as claims
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.ownership import ownership
 
 
 def claimed(source: PlanInput, name: str, vmid: int) -> tuple[DesiredGuest, ObservedGuest]:

@@ -3,11 +3,11 @@
 from collections.abc import Mapping
 
 from qlop.features.backups.plan import backup_list, holdings
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.render.handbook.facts import Facts
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 
 def managed(source: PlanInput) -> dict[GuestName, ObservedGuest]:

@@ -3,11 +3,6 @@
 from collections.abc import Callable, Iterator
 from datetime import timedelta
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.data.backup_jobs import jobs_by_guest, known_jobs
-from qlop.guests.new_vmid.references import JOBS
-from qlop.guests.ownership import ownership
-from qlop.guests.ownership.marks import config_of
 from qlop.model.backup_job import backs_up
 from qlop.model.command_error import CommandError
 from qlop.model.desired.state import declared_job
@@ -21,6 +16,11 @@ from qlop.model.remedy import Command, Remedy, command
 from qlop.model.status import Status
 from qlop.model.text import first_names
 from qlop.model.units import counted
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.data.backup_jobs import jobs_by_guest, known_jobs
+from qlop.rules.new_vmid.references import JOBS
+from qlop.rules.ownership import ownership
+from qlop.rules.ownership.marks import config_of
 from qlop.text.line import Line, Span, Tone, line
 
 QUESTIONS = JOBS

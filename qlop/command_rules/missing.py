@@ -2,10 +2,6 @@
 
 from dataclasses import dataclass
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.data.disk_data import DiskData
-from qlop.guests.existence import missing_under_old_name
-from qlop.guests.preconditions import suspend
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.observed.last_known import VanishedGuest
@@ -13,6 +9,10 @@ from qlop.model.orders import Head, Revoke
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status import Status
 from qlop.model.verdict import Held, Hold, held_in
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.data.disk_data import DiskData
+from qlop.rules.existence import missing_under_old_name
+from qlop.rules.preconditions import suspend
 
 
 def missing_guests(status: Status) -> dict[GuestName, Held]:

@@ -3,10 +3,6 @@
 from collections.abc import Iterator
 
 from qlop.command_rules.missing import missing_guests
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.existence import deleted_guests, journal_gap, missing_guest, possible_duplicate
-from qlop.guests.existence.deleted_guests import DeletedGuest
-from qlop.guests.ownership import ownership
 from qlop.model.command_error import CommandError
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
@@ -15,6 +11,10 @@ from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status import Status
 from qlop.model.verdict import Hold, held_in
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.existence import deleted_guests, journal_gap, missing_guest, possible_duplicate
+from qlop.rules.existence.deleted_guests import DeletedGuest
+from qlop.rules.ownership import ownership
 from qlop.text.line import Line, Span, Tone, line, table
 
 

@@ -2,16 +2,16 @@
 
 from collections.abc import Mapping, Sequence
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.data.disk_data import DiskData
-from qlop.guests.existence import last_seen
-from qlop.guests.new_vmid import announce, references
-from qlop.guests.new_vmid.references import References
-from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName, VmId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.data.disk_data import DiskData
+from qlop.rules.existence import last_seen
+from qlop.rules.new_vmid import announce, references
+from qlop.rules.new_vmid.references import References
+from qlop.rules.ownership.marks import config_of
 from qlop.text.line import Line, Span, Tone, line
 
 QUESTIONS = references.QUESTIONS

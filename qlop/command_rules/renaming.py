@@ -4,12 +4,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from qlop.command_rules.claiming import genuine_mark
-from qlop.guests.adoption import mark_write
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.existence import deleted_guests, last_seen
-from qlop.guests.ownership import ownership
-from qlop.guests.ownership.marks import mark_of
-from qlop.guests.preconditions import suspend
 from qlop.model.active_orders import fold
 from qlop.model.command_error import CommandError
 from qlop.model.ids import ClusterName, ServiceName, VmId
@@ -17,6 +11,12 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Head, Rename, RenameCluster
 from qlop.model.plan.plan import PlanInput
 from qlop.model.renames import is_named_after
+from qlop.rules.adoption import mark_write
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.existence import deleted_guests, last_seen
+from qlop.rules.ownership import ownership
+from qlop.rules.ownership.marks import mark_of
+from qlop.rules.preconditions import suspend
 
 HardwareIds = Mapping[VmId, str]
 

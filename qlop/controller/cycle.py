@@ -23,9 +23,6 @@ from qlop.controller.status import cycle_warnings, status, status_events, workin
 from qlop.controller.status.cycle_status import StatusBuilder
 from qlop.controller.status.watch_status import WatchStatus
 from qlop.controller.waiting_marks import WaitingMarks
-from qlop.guests import dead_nodes
-from qlop.guests.existence import lost_time
-from qlop.guests.removal import backup_check
 from qlop.model import relocation
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
@@ -51,6 +48,9 @@ from qlop.planner import planner
 from qlop.planner.unchanged import is_unchanged
 from qlop.ports import Clock, Ids
 from qlop.pve.reads.limits import WantedReads
+from qlop.rules import stranded_actions
+from qlop.rules.existence import lost_time
+from qlop.rules.removal import backup_check
 from qlop.safety.audit import checked
 
 if TYPE_CHECKING:  # Commands that only read start faster without this.
@@ -332,7 +332,7 @@ class CycleRunner:
             observed = replace(observed, health=health)
         history = self.history()
         if executor is None:
-            history = dead_nodes.without_settled(history, observed)
+            history = stranded_actions.without_settled(history, observed)
         ahead = self.cluster_clock.ahead if self.cluster_clock is not None else timedelta()
         source = PlanInput(
             desired=desired,

@@ -6,15 +6,15 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from qlop.controller.features import settle_object
-from qlop.guests import dead_nodes
-from qlop.guests.existence import lost_time
-from qlop.guests.lost_answers import FollowTask, Settled, settle
 from qlop.model.history.records import History, Outcome
 from qlop.model.history.uptime import HEARTBEAT_INTERVAL, first_beat, next_beat
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Reading
+from qlop.rules import stranded_actions
+from qlop.rules.existence import lost_time
+from qlop.rules.lost_answers import FollowTask, Settled, settle
 
 if TYPE_CHECKING:  # Commands that only read start faster without this.
     from qlop.executor.executor import Executor
@@ -69,11 +69,11 @@ def record_notes(executor: "Executor", history: Callable[[], History], plan: Pla
 async def settle_dead_nodes(executor: "Executor", observed: Observed, history: History) -> None:
     """Record the end of the actions whose node has died, as far as it is certain."""
     for left in history.all_in_flight:
-        match dead_nodes.settle(left, observed):
+        match stranded_actions.settle(left, observed):
             case Settled(outcome=outcome, message=message, may_have_effect=may_have_effect):
                 attempt = left.intended.action, left.intended.attempt
                 executor.settle(*attempt, outcome, message, may_have_effect=may_have_effect)
-            case dead_nodes.StopTask(node=node, upid=upid):
+            case stranded_actions.StopTask(node=node, upid=upid):
                 await executor.stop_task(node, upid)
             case None:
                 pass

@@ -22,7 +22,6 @@ from qlop.features.risks.plan.report import without_manifests
 from qlop.features.risks.run.check import RiskCheck
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.features.survive.run.outlook_check import OutlookCheck
-from qlop.guests import lost_answers
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
 from qlop.model.features.backups import BackupStatus
@@ -34,6 +33,7 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.status import Status
 from qlop.model.subject import service_of_access
 from qlop.pve.reads.limits import WantedReads
+from qlop.rules import lost_answers
 
 BACKUPS_JUDGED_EVERY = timedelta(minutes=1)
 """How often the age of the backups is compared with the manifests."""

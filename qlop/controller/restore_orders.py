@@ -8,15 +8,6 @@ from enum import Enum, auto
 from qlop.controller import guest_in_use
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.creation import create_guest
-from qlop.guests.data import replicas
-from qlop.guests.data.disk_data import DiskData
-from qlop.guests.data.judged_backup import Judged
-from qlop.guests.existence import last_seen, own_backups
-from qlop.guests.ownership.catalogue import summary
-from qlop.guests.ownership.marks import config_of, mark_of
-from qlop.guests.ownership.ownership import previous, unread_hold
 from qlop.model.command_error import CommandError
 from qlop.model.desired.source_name import may_return_to
 from qlop.model.desired.state import DesiredGuest
@@ -30,6 +21,15 @@ from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Hold
 from qlop.model.view import OfferedRestore
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.creation import create_guest
+from qlop.rules.data import replicas
+from qlop.rules.data.disk_data import DiskData
+from qlop.rules.data.judged_backup import Judged
+from qlop.rules.existence import last_seen, own_backups
+from qlop.rules.ownership.catalogue import summary
+from qlop.rules.ownership.marks import config_of, mark_of
+from qlop.rules.ownership.ownership import previous, unread_hold
 
 LISTED_MAX = 10
 """How many backups a message lists, the newest first."""

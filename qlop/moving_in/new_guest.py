@@ -7,7 +7,6 @@ from datetime import timedelta
 from functools import partial
 
 from qlop.features.dumps.run import reachable_guest
-from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.same_source import respelled
 from qlop.model.desired.source_name import source_name, without_version
@@ -25,6 +24,7 @@ from qlop.observer.health.network import NetworkProber
 from qlop.observer.health.programs import Programs
 from qlop.ports import Clock
 from qlop.pve.http.client import ProxmoxerApi
+from qlop.rules.ownership.marks import config_of
 from qlop.secrets.store import SecretStore
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock

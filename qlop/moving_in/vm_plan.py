@@ -5,11 +5,6 @@ from dataclasses import dataclass, replace
 from enum import Enum
 
 from qlop.features.drain.plan import targets
-from qlop.guests.builder.capacity import storage_on
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.config import can_start
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.placement import choose_node, search
 from qlop.model import guest_addresses
 from qlop.model.guest.device import is_local_path
 from qlop.model.guest.guest import GuestKind, Power
@@ -21,6 +16,11 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.units import rounded_size
 from qlop.moving_in.failure import CopyError
+from qlop.rules.builder.capacity import storage_on
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.config import can_start
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.placement import choose_node, search
 
 # Describe the copy of a VM from another cluster, as it is saved before each step.
 

@@ -8,14 +8,6 @@ differences are shown. ``release`` is the opposite.
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from qlop.guests.adoption import lost_mark, mark_write
-from qlop.guests.adoption.mark_write import guest_text, not_possible, option_text
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
-from qlop.guests.config.config_diff import change_of
-from qlop.guests.existence import missing_guest, unreadable_guest
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.reverts import recording
 from qlop.model.action.action import BackUpGuest, ConfigureGuest
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.state import DesiredGuest, ExistingSource
@@ -33,6 +25,14 @@ from qlop.model.reading import Known
 from qlop.model.text import after_colon, sentence
 from qlop.model.verdict import Held, Hold
 from qlop.planner import existing_guest
+from qlop.rules.adoption import lost_mark, mark_write
+from qlop.rules.adoption.mark_write import guest_text, not_possible, option_text
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal
+from qlop.rules.config.config_diff import change_of
+from qlop.rules.existence import missing_guest, unreadable_guest
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.reverts import recording
 
 _TEMPORARY = frozenset(
     {Hold.IS_TEMPLATE, Hold.LOCKED, Hold.NODE_OFFLINE, Hold.POWER_UNKNOWN, Hold.TASK_RUNNING}

@@ -4,51 +4,6 @@ from dataclasses import replace
 
 from qlop.features.backups.plan import ordered_backups
 from qlop.features.software.plan import run_trial
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.by_hand import question
-from qlop.guests.changes import (
-    migration,
-    pending_changes,
-    plain_start,
-    power,
-    reboot,
-    refused_values,
-    snapshots,
-    snippets,
-)
-from qlop.guests.config import (
-    allowed_changes,
-    cloud_init_drive,
-    config_actions,
-    config_diff,
-    device_check,
-    environment,
-    existing_volumes,
-    password,
-    root_only,
-    select_fields,
-    shifted_lists,
-    waiting_changes,
-)
-from qlop.guests.creation import choose_vmid, first_boot, swapped_guest
-from qlop.guests.data.disk_data import DiskData
-from qlop.guests.dead_node import moved_guest
-from qlop.guests.existence import converted_guest, interrupted_creation
-from qlop.guests.ownership.marks import config_of, is_pending, mark_of
-from qlop.guests.ownership.ownership import generations, previous
-from qlop.guests.placement import choose_node, find_template
-from qlop.guests.preconditions import availability
-from qlop.guests.replacement import handover, other_changes, predecessor, replace_guest
-from qlop.guests.restore import missing, old_tag, swap, undo
-from qlop.guests.reverts import kept_values, recording, removed_keys
-from qlop.guests.rollback import (
-    bad_revision,
-    interrupted_watch,
-    late_rollback,
-    rollback_snapshot,
-    trial,
-)
 from qlop.model.action import expect
 from qlop.model.action.action import AssignPool, RegenerateCloudInit, ShutdownGuest
 from qlop.model.action.action_id import action_id
@@ -64,6 +19,51 @@ from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold, merged
 from qlop.planner import stopped_guest
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.rules.by_hand import question
+from qlop.rules.changes import (
+    migration,
+    pending_changes,
+    plain_start,
+    power,
+    reboot,
+    refused_values,
+    snapshots,
+    snippets,
+)
+from qlop.rules.config import (
+    allowed_changes,
+    cloud_init_drive,
+    config_actions,
+    config_diff,
+    device_check,
+    environment,
+    existing_volumes,
+    password,
+    root_only,
+    select_fields,
+    shifted_lists,
+    waiting_changes,
+)
+from qlop.rules.creation import choose_vmid, first_boot, swapped_guest
+from qlop.rules.data.disk_data import DiskData
+from qlop.rules.dead_node import moved_guest
+from qlop.rules.existence import converted_guest, interrupted_creation
+from qlop.rules.ownership.marks import config_of, is_pending, mark_of
+from qlop.rules.ownership.ownership import generations, previous
+from qlop.rules.placement import choose_node, find_template
+from qlop.rules.preconditions import availability
+from qlop.rules.replacement import handover, other_changes, predecessor, replace_guest
+from qlop.rules.restore import missing, old_tag, swap, undo
+from qlop.rules.reverts import kept_values, recording, removed_keys
+from qlop.rules.rollback import (
+    bad_revision,
+    interrupted_watch,
+    late_rollback,
+    rollback_snapshot,
+    trial,
+)
 
 
 def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> None:

@@ -4,11 +4,11 @@ The manifests stay, so the usual rules would take the released guests out of bac
 firewall rules and load balancers.
 """
 
-from qlop.guests.adoption import release
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.preconditions import in_flight
-from qlop.guests.removal import waiting_for_deletion
 from qlop.model.verdict import Held, Hold
+from qlop.rules.adoption import release
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.preconditions import in_flight
+from qlop.rules.removal import waiting_for_deletion
 
 
 def plan_releases(builder: PlanBuilder) -> bool:

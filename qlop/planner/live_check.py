@@ -6,17 +6,17 @@ The planner checks this only for changes. This check also covers existing settin
 from collections.abc import Iterator
 from dataclasses import replace
 
-from qlop.guests.builder.capacity import Capacity, storage_on
-from qlop.guests.builder.missing_privilege import VNET
-from qlop.guests.config import can_start, device_check, node_check
-from qlop.guests.ownership import ownership
-from qlop.guests.placement import find_template
-from qlop.guests.placement.choose_node import is_allowed
 from qlop.model.desired.state import CloneSource, Desired, DesiredGuest
 from qlop.model.finding import Finding
 from qlop.model.history.records import History
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.rules.builder.capacity import Capacity, storage_on
+from qlop.rules.builder.missing_privilege import VNET
+from qlop.rules.config import can_start, device_check, node_check
+from qlop.rules.ownership import ownership
+from qlop.rules.placement import find_template
+from qlop.rules.placement.choose_node import is_allowed
 
 
 def check(desired: Desired, observed: Observed) -> tuple[Finding, ...]:

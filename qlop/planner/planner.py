@@ -34,21 +34,30 @@ from qlop.features.software.plan.plan_software import SoftwarePlan
 from qlop.features.survive.plan import failover_memory
 from qlop.features.survive.plan.plan_survive import plan_survive
 from qlop.features.templates.plan.plan_templates import TemplatePlan, plan_templates
-from qlop.guests import unmanaged_guests
-from qlop.guests.adoption import claim, release, renaming
-from qlop.guests.builder.decisions import Phase
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.by_hand import detection, left_off, question
-from qlop.guests.creation import create_guest
-from qlop.guests.dead_node import moved_guest, old_disks
-from qlop.guests.existence import (
+from qlop.model.features.drain import NodeDrain
+from qlop.model.features.firewall import AccessStatus
+from qlop.model.features.load_tests import LoadTests
+from qlop.model.ids import GuestName, ObjectId
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.questions import FIRST
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
+from qlop.planner import adopt_guest, existing_guest, leaving, removed_guest, stopped_guest
+from qlop.rules import unmanaged_guests
+from qlop.rules.adoption import claim, release, renaming
+from qlop.rules.builder.decisions import Phase
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.by_hand import detection, left_off, question
+from qlop.rules.creation import create_guest
+from qlop.rules.dead_node import moved_guest, old_disks
+from qlop.rules.existence import (
     journal_gap,
     last_seen,
     missing_under_old_name,
     own_backups,
     unreadable_guest,
 )
-from qlop.guests.gates import (
+from qlop.rules.gates import (
     address_conflicts,
     budgets,
     dependency,
@@ -61,28 +70,19 @@ from qlop.guests.gates import (
     rollout,
     start_order,
 )
-from qlop.guests.new_vmid import announce, left_behind
-from qlop.guests.placement import spread
-from qlop.guests.preconditions import (
+from qlop.rules.new_vmid import announce, left_behind
+from qlop.rules.placement import spread
+from qlop.rules.preconditions import (
     in_flight,
     node_tasks,
     suspend,
     wrong_clock,
 )
-from qlop.guests.removal import rename_check
-from qlop.guests.replacement import following, ha_and_replication, predecessor
-from qlop.guests.restore import missing as restore_missing
-from qlop.guests.restore import undo
-from qlop.guests.rollback import bad_revision, second_look
-from qlop.model.features.drain import NodeDrain
-from qlop.model.features.firewall import AccessStatus
-from qlop.model.features.load_tests import LoadTests
-from qlop.model.ids import GuestName, ObjectId
-from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.questions import FIRST
-from qlop.model.reading import Known
-from qlop.model.verdict import Held, Hold
-from qlop.planner import adopt_guest, existing_guest, leaving, removed_guest, stopped_guest
+from qlop.rules.removal import rename_check
+from qlop.rules.replacement import following, ha_and_replication, predecessor
+from qlop.rules.restore import missing as restore_missing
+from qlop.rules.restore import undo
+from qlop.rules.rollback import bad_revision, second_look
 
 
 def plan(source: PlanInput) -> Plan:

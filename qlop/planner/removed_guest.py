@@ -8,20 +8,6 @@ destroyed, if it has a backup. Every step except the last one can be undone.
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
-from qlop.guests.adoption import release, renaming
-from qlop.guests.builder.decisions import REPLAN_AFTER
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.changes import power, replication_targets
-from qlop.guests.config import existing_volumes
-from qlop.guests.dead_node import old_disks
-from qlop.guests.existence import last_seen
-from qlop.guests.ownership import ownership
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.ownership.ownership import needs_hardware_id
-from qlop.guests.preconditions import availability, in_flight
-from qlop.guests.removal import backup_check, waiting_for_deletion
-from qlop.guests.replacement import handover, predecessor
 from qlop.model.action.action import DestroyGuest, StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.site_policy import BackupNeed, Prune
@@ -36,6 +22,20 @@ from qlop.model.observed.task_words import WAIT_FOR_TASK, task_text
 from qlop.model.orders import Undelete
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Held, Hold
+from qlop.rules.adoption import release, renaming
+from qlop.rules.builder.decisions import REPLAN_AFTER
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.rules.changes import power, replication_targets
+from qlop.rules.config import existing_volumes
+from qlop.rules.dead_node import old_disks
+from qlop.rules.existence import last_seen
+from qlop.rules.ownership import ownership
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.ownership.ownership import needs_hardware_id
+from qlop.rules.preconditions import availability, in_flight
+from qlop.rules.removal import backup_check, waiting_for_deletion
+from qlop.rules.replacement import handover, predecessor
 
 SHUTDOWN_TIMEOUT = timedelta(seconds=180)
 """How long an orphaned guest may take to shut down: PVE's default. Its own timeout was in its

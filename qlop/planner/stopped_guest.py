@@ -7,16 +7,6 @@ wait on the running guest waits now too, with the same request.
 from dataclasses import replace
 from datetime import timedelta
 
-from qlop.guests.builder import backoff
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import on_guest
-from qlop.guests.changes import plain_start, reboot
-from qlop.guests.config import allowed_changes, device_check, waiting_changes
-from qlop.guests.config.allowed_changes import AllowedWrites
-from qlop.guests.gates import address_conflicts
-from qlop.guests.ownership.ownership import needs_hardware_id
-from qlop.guests.preconditions.idle import idle_guest
-from qlop.guests.rollback import bad_revision
 from qlop.model.action.action import StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.action.verb import Verb
@@ -28,6 +18,16 @@ from qlop.model.history.records import REPETITION_GAP_MAX, Failure
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change
 from qlop.model.verdict import STOPS_CARE
+from qlop.rules.builder import backoff
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import on_guest
+from qlop.rules.changes import plain_start, reboot
+from qlop.rules.config import allowed_changes, device_check, waiting_changes
+from qlop.rules.config.allowed_changes import AllowedWrites
+from qlop.rules.gates import address_conflicts
+from qlop.rules.ownership.ownership import needs_hardware_id
+from qlop.rules.preconditions.idle import idle_guest
+from qlop.rules.rollback import bad_revision
 
 _JUST_COMMITTED = timedelta(minutes=2)
 """The time after a commit in which qlop configures and starts a guest that it had shut down."""

@@ -31,8 +31,7 @@ def rules():
         path: module
         for path, module in modules().items()
         if (
-            path.startswith(("guests/", "safety/"))
-            or path.split("/")[:3:2] == ["features", "plan"]
+            path.startswith(("rules/", "safety/")) or path.split("/")[:3:2] == ["features", "plan"]
         )
         and not path.endswith("__init__.py")
     }
@@ -83,7 +82,7 @@ def test_every_rule_is_called():
 
 
 def test_every_hold_is_used():
-    used = names_in("guests/", "features/", "planner/", "safety/", "controller/")
+    used = names_in("rules/", "features/", "planner/", "safety/", "controller/")
 
     assert_only({f"Hold.{one.name}" for one in Hold} - used, (), "use it in a rule, or remove it")
 

@@ -26,20 +26,20 @@ FILES_OR_FOLDERS = """
 OF_THE_CORE = {
     # Backups prove that a guest existed, and bring it back, whoever has made them.
     "model/backup_job",
-    "guests/data/backup_jobs",
-    "guests/data/disk_backups",
-    "guests/data/judged_backup",
-    "guests/existence/own_backups",
+    "rules/data/backup_jobs",
+    "rules/data/disk_backups",
+    "rules/data/judged_backup",
+    "rules/existence/own_backups",
     "model/backup_failure",
     "observer/plan_questions/opened_backups",
-    "guests/removal/backup_check",
+    "rules/removal/backup_check",
     "observer/plan_questions/backup_contents",
     "observer/plan_questions/backup_search",
     "cli/recovery/chosen_backup",
     # Each new guest has a source.
-    "guests/creation/source_images",
-    "guests/ownership/built_templates",
-    "guests/placement/find_template",
+    "rules/creation/source_images",
+    "rules/ownership/built_templates",
+    "rules/placement/find_template",
 }
 
 

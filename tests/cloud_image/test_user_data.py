@@ -5,9 +5,9 @@ import subprocess
 import pytest
 
 from qlop.features.images.run.transfers import cd_bytes
-from qlop.guests.creation import cloud_init_cd
 from qlop.model.desired.state import DesiredNic
 from qlop.model.features.templates import TEST_KEY, TEST_USER
+from qlop.rules.creation import cloud_init_cd
 from tests import builders
 from tests.cloud_image import vm as vms
 from tests.cloud_image.test_template import ADDRESS, MAC, UNTIL_FINISHED, _drive_of_pve

@@ -46,7 +46,7 @@ STAYS = {
     "ObjectIntended.subject": "the job or group has the old name in PVE, until it is removed",
 }
 IN_THE_CLUSTER = {
-    "OwnerMark.service": "guests.adoption.renaming",
+    "OwnerMark.service": "rules.adoption.renaming",
     "ObservedObject.subject.name": "features.backups.plan.undeclared_job, features.firewall.plan.former_groups",
     "ObservedBalancer.slots": "features.balancer.plan.renamed_routes",
     "ObservedBalancer.answers": "asked again when the test requests get other names",

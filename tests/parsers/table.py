@@ -15,7 +15,6 @@ from qlop.features.dumps.run import failure
 from qlop.features.dumps.run import requests as dump_requests
 from qlop.features.firewall.run import read_firewall
 from qlop.features.software.run import run_records
-from qlop.guests.builder import missing_privilege
 from qlop.journal import order_json, record_json
 from qlop.journal.json_values import RecordError
 from qlop.manifest.load import load
@@ -48,6 +47,7 @@ from qlop.pve.parsers import (
     vmlist,
 )
 from qlop.pve.reads import migration
+from qlop.rules.builder import missing_privilege
 from qlop.secrets import secret_file
 from qlop.settings.settings import Settings
 from qlop.sources import git_tree, lookalikes, transfer

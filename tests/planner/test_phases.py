@@ -2,12 +2,12 @@
 
 import pytest
 
-from qlop.guests.builder.decisions import Phase
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest
 from qlop.model.action.action import RebootGuest
 from qlop.model.guest.impact import Impact
 from qlop.model.plan.plan import ProposedAction
+from qlop.rules.builder.decisions import Phase
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest
 from tests import builders as b
 from tests.planner import planning
 

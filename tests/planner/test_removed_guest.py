@@ -6,7 +6,6 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.action.action import DestroyGuest, ShutdownGuest, StartGuest
 from qlop.model.action.verb import Verb
 from qlop.model.archives import Verification
@@ -21,10 +20,11 @@ from qlop.model.orders import Order
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.verdict import Hold
+from qlop.rules.ownership.marks import config_of, mark_of
 from tests import builders as b
-from tests.guests.ownership.test_ownership import journal_of_clone
 from tests.planner import planning
 from tests.planner.test_existing_guest import task
+from tests.rules.ownership.test_ownership import journal_of_clone
 
 NAME = GuestName("web")
 ON, OFF = b.guest(), b.guest(power=Power.STOPPED)

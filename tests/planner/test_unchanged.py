@@ -15,8 +15,8 @@ from qlop.model.reading import Unknown
 from qlop.planner import planner
 from qlop.planner.unchanged import is_unchanged
 from tests import builders as b
-from tests.guests.existence import test_journal_gap as gap
 from tests.planner.test_existing_guest import task
+from tests.rules.existence import test_journal_gap as gap
 
 SOURCE = b.plan_input(
     b.desired(b.desired_guest()), b.observed(b.guest(), tasks=(task("x", "OK"),))

@@ -1,8 +1,8 @@
 """The scripts for the VMs of a template work in the simulator as in ``tests/cloud_image``."""
 
-from qlop.guests.creation.cloud_init_cd import install_script
 from qlop.pve.calls.templates import CLEAN, REPORT
 from qlop.pve.parsers.parse_templates import parse_boot_report
+from qlop.rules.creation.cloud_init_cd import install_script
 from tests.pvesim.cloud_images import VM, boot, clones, lab_with_image, sh
 
 

@@ -451,11 +451,11 @@ IN_FAULT_TRIALS = (
 """``tests/faults`` runs them after a clone was killed, or a node died during a task."""
 
 NOT_HOLDS = (
-    "changes/pending_changes: qm set",  # tests/guests/restore/test_old_tag.py runs it.
+    "changes/pending_changes: qm set",  # tests/rules/restore/test_old_tag.py runs it.
     "by_hand/question: qlop import",  # It edits a manifest; tests/laws/edits/keep.py runs it.
-    "by_hand/question: qlop suspend",  # tests/guests/by_hand/test_bad_days.py runs it.
+    "by_hand/question: qlop suspend",  # tests/rules/by_hand/test_bad_days.py runs it.
     "new_vmid/references: qlop import",  # The same.
-    "reverts/kept_values: commands",  # Lines for a manifest; tests/guests/reverts writes them.
+    "reverts/kept_values: commands",  # Lines for a manifest; tests/rules/reverts writes them.
     "changes/snapshot_support: commands",  # test_storage_warnings.py runs it.
     "backups/backup_jobs: pvesh set",  # tests/features/backups/test_foreign_jobs.py runs it.
     "backups/refusals: pvesm set",  # tests/features/backups/test_backup_server.py runs it.

@@ -8,7 +8,8 @@ from qlop.model.desired.change_policy import REPLACE, ChangeMode, ChangePolicy
 from qlop.model.desired.state import WhenMissing
 from qlop.model.guest.health import Condition
 from tests import builders as b
-from tests.guests.replacement.followers import (
+from tests.planner import planning
+from tests.rules.replacement.followers import (
     AT_ONCE,
     SOURCE,
     V2,
@@ -18,7 +19,6 @@ from tests.guests.replacement.followers import (
     version,
     want,
 )
-from tests.planner import planning
 
 DATA = b.disk("scsi1", volume="local-lvm:vm-10001-disk-1")
 ASKS = replace(AT_ONCE, fields={REPLACE: ChangeMode.ASK})

@@ -5,7 +5,6 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.guests.builder.proposal import unchanged_guest
 from qlop.model.action.action import (
     Action,
     CloneGuest,
@@ -21,10 +20,11 @@ from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.planner import planner
+from qlop.rules.builder.proposal import unchanged_guest
 from qlop.safety.audit import audit
 from qlop.safety.replacements import check_replacements
 from tests import builders as b
-from tests.guests.replacement.test_replace_guest import (
+from tests.rules.replacement.test_replace_guest import (
     DO,
     MOVED,
     NEW,

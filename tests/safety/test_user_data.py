@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.guests.creation import cloud_init_cd
-from qlop.guests.ownership.marks import STAGE
 from qlop.model.action.action import AddObject, StartGuest
 from qlop.model.guest.source_file import subject_of
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Known
 from qlop.pve.parsers.parse_config import parse_disk
+from qlop.rules.creation import cloud_init_cd
+from qlop.rules.ownership.marks import STAGE
 from qlop.safety.user_data import check_user_data
 from tests import builders as b
 from tests.safety.one_action import WEB, on_guest, on_object, with_guests

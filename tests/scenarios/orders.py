@@ -10,8 +10,6 @@ from qlop.command_rules import claiming, renaming
 from qlop.command_rules.missing_list import agreed, unconfirmed
 from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.data.disk_data import DiskData
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import ClusterName, GuestName, NodeName, OrderId, ServiceName, VmId
@@ -41,6 +39,8 @@ from qlop.model.orders import (
     Undelete,
 )
 from qlop.model.units import parse_span
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.data.disk_data import DiskData
 from tests import builders as b
 
 Sign = Callable[[], Head]

@@ -10,7 +10,6 @@ from qlop.features.dumps.run.mariadb.server import has_full_level
 from qlop.features.dumps.run.restore import check_test_privileges, major_version
 from qlop.features.dumps.run.take import Request, readable_databases
 from qlop.features.dumps.run.worker import database_server
-from qlop.guests.ownership import ownership
 from qlop.model.check_result import CheckResult, failure, passed, skipped, warning
 from qlop.model.desired.state import Desired
 from qlop.model.features.dumps import DatabaseEngine, DesiredDump
@@ -19,6 +18,7 @@ from qlop.model.history.records import History
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import Observed
 from qlop.ports import PortError, PveApi
+from qlop.rules.ownership import ownership
 from qlop.settings.settings import Settings
 
 TIMEOUT_S = 15.0

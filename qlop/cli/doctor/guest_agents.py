@@ -2,7 +2,6 @@
 
 import asyncio
 
-from qlop.guests.ownership import ownership
 from qlop.model.check_result import CheckResult, failure, passed, skipped, warning
 from qlop.model.desired.state import Desired, DesiredService
 from qlop.model.features.healing import StepKind
@@ -19,6 +18,7 @@ from qlop.observer.health.checked_guest import checked_guests
 from qlop.ports import PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_agent import parse_blocked_commands
+from qlop.rules.ownership import ownership
 
 AT_ONCE = 6
 """Two for each worker of pvedaemon."""

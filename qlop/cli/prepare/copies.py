@@ -16,8 +16,6 @@ from qlop.cli.prepare.wishes import RestoreWishes
 from qlop.cli.recovery import chosen_backup
 from qlop.cli.terminal import CommandError
 from qlop.controller import restore_orders
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.existence.own_backups import OwnBackups
 from qlop.manifest.export.text import short_text
 from qlop.manifest.export.write_manifests import entries_of
 from qlop.manifest.yaml.paths import value_at
@@ -28,6 +26,8 @@ from qlop.model.ids import GuestName, NodeName, StorageId, VmId
 from qlop.model.observed.state import Observed
 from qlop.model.privileges import Feature
 from qlop.model.reading import Known, Unknown
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.existence.own_backups import OwnBackups
 
 RUNNER: Final = "restore-runner"
 _RUNNER_ADDRESS: Final = "198.18.0.1/30"

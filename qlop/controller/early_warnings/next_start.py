@@ -3,12 +3,6 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from qlop.guests.builder.capacity import Capacity
-from qlop.guests.config import can_start, drives
-from qlop.guests.config.can_start import Obstacle, Weight
-from qlop.guests.gates import interruption
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.ownership.ownership import Ownership
 from qlop.model.finding import Finding, titled_warning
 from qlop.model.guest.guest import Power
 from qlop.model.guest.purpose import purpose_of
@@ -20,6 +14,12 @@ from qlop.model.remedy import Remedy, command
 from qlop.model.status import Status
 from qlop.model.text import names_text
 from qlop.model.verdict import Hold
+from qlop.rules.builder.capacity import Capacity
+from qlop.rules.config import can_start, drives
+from qlop.rules.config.can_start import Obstacle, Weight
+from qlop.rules.gates import interruption
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.ownership.ownership import Ownership
 
 CODE = "cannot-start-again"
 MOVES_SHOWN = 3

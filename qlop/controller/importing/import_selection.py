@@ -3,10 +3,6 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.plan_facts import CONSOLES
-from qlop.guests.ownership.ownership import Ownership
-from qlop.guests.preconditions.locked import backup_job
 from qlop.manifest.export import write_manifests
 from qlop.manifest.export.write_manifests import Skipped
 from qlop.manifest.load import Loaded
@@ -18,6 +14,10 @@ from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.observed.task_words import task_text
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Absent, Known, Unknown
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.plan_facts import CONSOLES
+from qlop.rules.ownership.ownership import Ownership
+from qlop.rules.preconditions.locked import backup_job
 
 _READING_TASKS = CONSOLES | {"vzdump"}
 """Tasks that do not change a guest's configuration."""

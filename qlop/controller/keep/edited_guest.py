@@ -3,12 +3,12 @@
 from dataclasses import dataclass
 
 from qlop.controller.keep.live_guest import LiveGuest
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.existence import missing_guest
 from qlop.model.desired.state import DesiredService
 from qlop.model.ids import GuestName, VmId
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.verdict import Hold, held_in
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.existence import missing_guest
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -11,9 +11,6 @@ from qlop.controller.cycle import CycleResult
 from qlop.controller.keep import commit
 from qlop.controller.keep.edited_guest import EditedGuest
 from qlop.controller.keep.live_guest import LiveGuest, live_guest
-from qlop.guests.by_hand import keeping, origin
-from qlop.guests.by_hand.values import Fields
-from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.manifest_edit import Editor, ManifestEdit, WriteError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.offer import as_seen
@@ -26,6 +23,9 @@ from qlop.model.plan.keeping import Obstacle, Writing
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.text import first_names, sentence
 from qlop.ports import ManifestWriter
+from qlop.rules.by_hand import keeping, origin
+from qlop.rules.by_hand.values import Fields
+from qlop.rules.ownership.marks import config_of
 
 AFTER_OUTAGE, AFTER_REFUSAL = timedelta(minutes=1), timedelta(minutes=10)
 """The pauses before qlop tries to keep the same changes again."""

@@ -4,10 +4,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.config import config_diff, drives
-from qlop.guests.ownership.marks import config_of, mark_of
-from qlop.guests.reverts import fields
 from qlop.model.desired.change_policy import POOL, POWER, ChangeMode
 from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, ROUNDING_BYTES
@@ -21,6 +17,10 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import NOTES, Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.secret import PASSWORD_OPTION
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.config import config_diff, drives
+from qlop.rules.ownership.marks import config_of, mark_of
+from qlop.rules.reverts import fields
 
 SITTING = timedelta(hours=1)
 """Undone changes come back together if they were made within this time."""

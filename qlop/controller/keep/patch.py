@@ -13,9 +13,6 @@ from qlop.controller.keep.live_guest import (
     unlisted_disks,
     with_changes,
 )
-from qlop.guests.config import config_diff, drives
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.reverts import fields
 from qlop.manifest.export import edit, write_manifests
 from qlop.manifest.export.edit import Edit, EditError
 from qlop.manifest.export.live_values import LiveValues
@@ -35,6 +32,9 @@ from qlop.model.history.by_hand import HandState
 from qlop.model.masking import Masker
 from qlop.model.plan.plan import NOTES, Change
 from qlop.model.secret import PASSWORD_OPTION
+from qlop.rules.config import config_diff, drives
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.reverts import fields
 
 _REASONS = {
     variables.OPTION: "a variable may be a secret. Write it into container.env yourself",

@@ -5,8 +5,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from qlop.controller.prediction.lookahead import has_future, look_ahead
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.reverts import kept_values
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.finding import Finding
@@ -19,6 +17,8 @@ from qlop.model.reading import Absent, Known, Reading, Unknown
 from qlop.model.text import names_text
 from qlop.model.verdict import held_in
 from qlop.planner import planner
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.reverts import kept_values
 from qlop.safety.audit import checked
 
 _BY_HARM = (Prune.NEVER, Prune.STOP, Prune.DESTROY)

@@ -10,8 +10,6 @@ from datetime import datetime, timedelta
 
 from qlop.controller.prediction import predicted_effect
 from qlop.executor.intent import intended_for
-from qlop.guests.creation.first_boot import START_TASK
-from qlop.guests.ownership.marks import cd_slot
 from qlop.model.action.action import CloneGuest, CreateGuest, SetServers, StartGuest
 from qlop.model.desired.state import Desired
 from qlop.model.guest.build_mark import template_of
@@ -24,6 +22,8 @@ from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
 from qlop.model.reading import Absent, Known
 from qlop.model.verdict import Act, Held, Hold, held_in
 from qlop.planner import planner
+from qlop.rules.creation.first_boot import START_TASK
+from qlop.rules.ownership.marks import cd_slot
 from qlop.safety.audit import audit
 
 ROUNDS_MAX = 200

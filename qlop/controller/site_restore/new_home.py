@@ -4,11 +4,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.config import can_start
-from qlop.guests.creation import creation_actions, restored_options
-from qlop.guests.dead_node import means
-from qlop.guests.placement import choose_node
 from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.guest import start_needs
 from qlop.model.guest.means import Means
@@ -21,6 +16,11 @@ from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.relocation import MIGRATIONS, relocation_of
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.config import can_start
+from qlop.rules.creation import creation_actions, restored_options
+from qlop.rules.dead_node import means
+from qlop.rules.placement import choose_node
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,14 +14,6 @@ from typing_extensions import override
 from qlop.controller.cycle import CycleResult
 from qlop.controller.site_restore import new_home
 from qlop.controller.site_restore.site_plan import SitePlan, Wishes, with_hold
-from qlop.guests.builder.capacity import promised_bytes
-from qlop.guests.changes import power
-from qlop.guests.data.disk_data import DiskData
-from qlop.guests.dead_node import means
-from qlop.guests.existence import own_backups
-from qlop.guests.preconditions import suspend
-from qlop.guests.restore import missing
-from qlop.guests.stops import memory
 from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource, Identity
 from qlop.model.guest.guest import Power
 from qlop.model.guest.means import Means
@@ -36,6 +28,14 @@ from qlop.model.plan.site_restore import Comeback, Way
 from qlop.model.reading import Known
 from qlop.model.relocation import relocation_of
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.capacity import promised_bytes
+from qlop.rules.changes import power
+from qlop.rules.data.disk_data import DiskData
+from qlop.rules.dead_node import means
+from qlop.rules.existence import own_backups
+from qlop.rules.preconditions import suspend
+from qlop.rules.restore import missing
+from qlop.rules.stops import memory
 
 
 @dataclass(frozen=True, slots=True)

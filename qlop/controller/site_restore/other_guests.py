@@ -5,11 +5,6 @@ from dataclasses import dataclass
 
 from qlop.controller.site_restore import new_home
 from qlop.controller.site_restore.node_plan import NodePlan
-from qlop.guests.changes import power
-from qlop.guests.config import can_start
-from qlop.guests.dead_node import means
-from qlop.guests.existence import offline_guests
-from qlop.guests.placement import choose_node
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import NodeName, ServiceName, VmId
@@ -20,6 +15,11 @@ from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Way
 from qlop.model.reading import Known
 from qlop.model.remedy import Command, command
+from qlop.rules.changes import power
+from qlop.rules.config import can_start
+from qlop.rules.dead_node import means
+from qlop.rules.existence import offline_guests
+from qlop.rules.placement import choose_node
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

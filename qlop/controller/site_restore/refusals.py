@@ -7,7 +7,6 @@ from typing import Final
 from qlop.controller.site_restore import open_ports
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.site_plan import SitePlan
-from qlop.guests.existence import deleted_guests
 from qlop.model.command_error import CommandError
 from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import PlanInput
@@ -15,6 +14,7 @@ from qlop.model.plan.site_restore import Way
 from qlop.model.reading import Known
 from qlop.model.relocation import relocations
 from qlop.ports import Prober
+from qlop.rules.existence import deleted_guests
 
 SILENCE: Final = timedelta(minutes=15)
 """A guest whose backup has begun in this time may still be running."""

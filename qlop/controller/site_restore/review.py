@@ -6,9 +6,9 @@ from qlop.command_rules import new_identity
 from qlop.controller.site_restore import duration, other_guests
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.site_plan import SitePlan
-from qlop.guests.new_vmid.references import References
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Way
+from qlop.rules.new_vmid.references import References
 from qlop.text.line import Line
 
 

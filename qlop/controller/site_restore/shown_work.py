@@ -5,8 +5,6 @@ from dataclasses import replace
 from typing import Final
 
 from qlop.controller.site_restore.site_plan import SitePlan
-from qlop.guests.existence import known_sources
-from qlop.guests.ownership import built_templates
 from qlop.model.action.action import RemoveObject
 from qlop.model.action.verb import verb_of
 from qlop.model.desired.state import CloneSource, DesiredGuest, FileSource, user_data_of
@@ -20,6 +18,8 @@ from qlop.model.status import Status
 from qlop.model.subject import SubjectKind
 from qlop.model.verdict import Converged
 from qlop.render.order_progress import ROUTINE
+from qlop.rules.existence import known_sources
+from qlop.rules.ownership import built_templates
 
 _NEW: Final = frozenset({Way.BUILD, Way.EMPTY})
 _COMING: Final = _NEW | {Way.RESTORE}

@@ -6,8 +6,6 @@ from dataclasses import replace
 from qlop.controller.site_restore import node_orders
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.site_plan import SitePlan
-from qlop.guests.data.disk_data import DiskData
-from qlop.guests.existence import journal_gap
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.history.records import History
 from qlop.model.orders import (
@@ -23,6 +21,8 @@ from qlop.model.orders import (
     Suspend,
 )
 from qlop.model.plan.site_restore import Comeback, Way, with_dumps
+from qlop.rules.data.disk_data import DiskData
+from qlop.rules.existence import journal_gap
 
 Sign = Callable[[], Head]
 """Returns the fields of an order: a new id, and always the same time."""

@@ -7,22 +7,6 @@ from typing import Final
 
 from qlop.controller import features
 from qlop.controller.cycle import CycleResult
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.config import node_check
-from qlop.guests.creation import creation_actions, restored_disks
-from qlop.guests.data import replicas
-from qlop.guests.data.disk_data import DiskData
-from qlop.guests.existence import (
-    deleted_guests,
-    journal_gap,
-    last_seen,
-    missing_guest,
-    own_backups,
-)
-from qlop.guests.gates.restore_order import by_priority
-from qlop.guests.ownership.catalogue import summary
-from qlop.guests.placement import choose_node, find_template
-from qlop.guests.restore import missing
 from qlop.model.action.action import RestoreGuest
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import CloneSource, DesiredGuest, ExistingSource
@@ -37,6 +21,22 @@ from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Comeback, Way
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Held, Hold, held_in
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.config import node_check
+from qlop.rules.creation import creation_actions, restored_disks
+from qlop.rules.data import replicas
+from qlop.rules.data.disk_data import DiskData
+from qlop.rules.existence import (
+    deleted_guests,
+    journal_gap,
+    last_seen,
+    missing_guest,
+    own_backups,
+)
+from qlop.rules.gates.restore_order import by_priority
+from qlop.rules.ownership.catalogue import summary
+from qlop.rules.placement import choose_node, find_template
+from qlop.rules.restore import missing
 
 OWN_NAME: Final = "qlop"
 """A service or a network with this name is that of qlop's own machine."""

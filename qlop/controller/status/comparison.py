@@ -4,11 +4,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from enum import Enum
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.config import allowed_changes, config_actions, config_diff, drives, select_fields
-from qlop.guests.replacement import following
-from qlop.guests.replacement.replacement_reason import KIND, SOURCE, reason_for
-from qlop.guests.reverts import removed_keys
 from qlop.model.desired.change_policy import (
     PLACEMENT,
     POOL,
@@ -38,6 +33,11 @@ from qlop.render.explain_manifest import (
     rule_fields,
 )
 from qlop.render.page.situation import Fields, Situation, situation_of
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.config import allowed_changes, config_actions, config_diff, drives, select_fields
+from qlop.rules.replacement import following
+from qlop.rules.replacement.replacement_reason import KIND, SOURCE, reason_for
+from qlop.rules.reverts import removed_keys
 from qlop.text.json_value import MASK
 
 _PUBLIC = """

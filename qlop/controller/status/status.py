@@ -6,8 +6,6 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import TypeVar, assert_never
 
-from qlop.guests.builder.approvals import is_used
-from qlop.guests.ownership.marks import is_pending
 from qlop.model import green_words
 from qlop.model import orders as kind
 from qlop.model.action.verb import Verb
@@ -36,6 +34,8 @@ from qlop.model.verdict import KEEPING, Act, Held, SubjectVerdict
 from qlop.model.windows import Opening, next_opening
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.planner import adopt_guest
+from qlop.rules.builder.approvals import is_used
+from qlop.rules.ownership.marks import is_pending
 
 
 def subjects(

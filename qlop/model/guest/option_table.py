@@ -9,8 +9,8 @@ other changes stay pending until the next start of the guest. Defaults and defau
 ``$confdesc``, ``$net_fmt``, ``%drivedesc_base``, ``$agent_fmt`` and similar tables.
 
 An option is removed with the parameter ``delete``, a property by writing its option without it.
-Rules about several options are in ``guests/config/combinations.py``, and those about values that
-are too low in ``guests/config/limit_cuts.py``.
+Rules about several options are in ``rules/config/combinations.py``, and those about values that
+are too low in ``rules/config/limit_cuts.py``.
 """
 
 from collections.abc import Mapping

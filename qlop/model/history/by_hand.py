@@ -1,6 +1,6 @@
 """Remember the values of each managed guest, and the changes that people have made in PVE.
 
-Fields have the names of ``guests.reverts.fields``: an option (``memory``), a property
+Fields have the names of ``rules.reverts.fields``: an option (``memory``), a property
 (``net0.tag``) or ``pool``. Three more kinds exist here: ``power``, the size of a disk
 (``scsi0.size``), and a slot (``scsi1``, ``net1``) for a device that was added or removed.
 """

@@ -104,7 +104,7 @@ class Intended:
 
     ``vmid``, ``node`` and ``hardware_id`` reserve the identity of a new guest. ``source`` is the
     template of a clone. ``expects`` says how to recognise the effect (see
-    ``guests.lost_answers``). With ``expect.HARDWARE_ID`` or ``expect.CLOUD_INIT``, the action
+    ``rules.lost_answers``). With ``expect.HARDWARE_ID`` or ``expect.CLOUD_INIT``, the action
     sets the hardware id, or options of the cloud-init drive. ``queues`` are in use until the
     result is known. ``fingerprint`` is that of the service. ``role`` is the role in a trial.
     ``before`` has the previous values of the written options, as PVE accepts them (empty: not

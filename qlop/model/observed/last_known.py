@@ -26,7 +26,7 @@ ANY_SERVICE = "*"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KnownDisks:
-    """The disks with data of a managed guest, by slot (``guests.data.disk_data``)."""
+    """The disks with data of a managed guest, by slot (``rules.data.disk_data``)."""
 
     used: tuple[str, ...] = ()
     """Those that it has, and those of the manifest that it has lost."""

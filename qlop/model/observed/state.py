@@ -282,7 +282,7 @@ class Observed:
     """The newest line of each node in the cluster log. Unlike its tasks, it outlasts the node."""
     past_tasks_error: str = ""
     backup_search: BackupSearch | None = None
-    """None if not read. ``guests.ownership.catalogue`` decides whose these backups are."""
+    """None if not read. ``rules.ownership.catalogue`` decides whose these backups are."""
     backup_gaps: Mapping[VmId, tuple[str, ...]] = field(default_factory=dict)
     """Why a list in ``backups`` may be incomplete: the storages that did not answer."""
     site: Site | None = None

@@ -3,13 +3,13 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from qlop.guests.lasting import is_lasting
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.text import first_names
 from qlop.model.units import counted
 from qlop.render.handbook import cells, recovery
 from qlop.render.handbook.facts import Facts, Month
+from qlop.rules.lasting import is_lasting
 
 FILE = "monthly-report.md"
 NAMES_SHOWN = 5

@@ -8,11 +8,11 @@ import pytest
 from pvesim.accidents import commands
 from qlop.controller.early_warnings import next_start
 from qlop.features.risks.plan.report import without_manifests
-from qlop.guests.config import drives
 from qlop.model.desired.state import DesiredDisk
 from qlop.model.plan.questions import Questions
 from qlop.observer.observer import Observer
 from qlop.pve.reads.limits import WantedReads
+from qlop.rules.config import drives
 from tests.controller.early_warnings.site import USER, Site
 
 DISABLE = "pvesm set old --disable 1"

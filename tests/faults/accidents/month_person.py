@@ -24,7 +24,6 @@ from qlop.controller.site_restore import refusals, review, site_orders
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.shown_work import ShownWork
 from qlop.controller.site_restore.site_plan import Wishes
-from qlop.guests.dead_node import old_disks
 from qlop.model import relocation
 from qlop.model.command_error import CommandError
 from qlop.model.history.folds.fold import fold
@@ -34,6 +33,7 @@ from qlop.model.remedy import commands_in
 from qlop.model.verdict import Hold, held_in
 from qlop.observer.observer import Observer
 from qlop.render import move_block, site_progress
+from qlop.rules.dead_node import old_disks
 from qlop.sources import files
 from qlop.telemetry.clock import SystemIds
 from tests.local_manifests import Manifests

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from qlop.features.firewall.plan import probe_paths
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.guest.guest import Power
 from qlop.model.ids import ServiceName
+from qlop.rules.builder.plan_builder import PlanBuilder
 from tests import builders as b
 from tests.features.balancer.manifests import desired
 

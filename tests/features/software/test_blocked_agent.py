@@ -10,7 +10,6 @@ import pytest
 from pvesim.guests import files
 from pvesim.qemu import agent
 from qlop.cli.doctor import guest_agents
-from qlop.guests.builder import backoff
 from qlop.model.action.verb import Verb
 from qlop.model.check_result import Outcome
 from qlop.model.desired.site_policy import Policy
@@ -22,6 +21,7 @@ from qlop.model.history.records import Failure, History
 from qlop.model.ids import ActionId
 from qlop.model.reading import Unknown
 from qlop.planner import planner
+from qlop.rules.builder import backoff
 from tests import builders as b
 from tests.features.software.test_guest_runs import connected
 from tests.features.software.test_plans import NEW, site

@@ -8,8 +8,6 @@ from typing import Any
 import pytest
 
 from qlop.executor.intent import intended_for
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.gates.dependency import start_hold
 from qlop.journal.compact import forgettable
 from qlop.model.action.action_id import approval_key
 from qlop.model.action.traits import takes_down
@@ -36,6 +34,8 @@ from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Hold, held_in
 from qlop.model.windows import CalendarWindow
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.gates.dependency import start_hold
 from qlop.safety.audit import audit
 from tests import builders as b
 from tests.planner import planning

@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from qlop.features.templates.plan.clone_test import _fault
-from qlop.guests.ownership.built_templates import TemplateVm
 from qlop.model.features.templates import BootReport
 from qlop.model.guest.build_mark import Build, Stage
 from qlop.model.units import GIB
+from qlop.rules.ownership.built_templates import TemplateVm
 from tests import builders as b
 
 GOOD = BootReport(

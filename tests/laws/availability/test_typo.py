@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from qlop.manifest.schema.jsonschema import json_schema
-from tests.guests.config.building import ARCHIVE
 from tests.laws.recovery.clinic import DAY_S, Clinic
 from tests.manifest import trees
+from tests.rules.config.building import ARCHIVE
 
 HARMLESS = {
     "startup.order startup.upDelay": "Each guest still starts with its node.",
@@ -41,7 +41,7 @@ HARMLESS = {
     "*.version": "The guest gets the secret that its manifest names again.",
 }
 OWN_RULES = {
-    "source.clone.template vmid": "tests/guests/replacement/test_replace_guest.py",
+    "source.clone.template vmid": "tests/rules/replacement/test_replace_guest.py",
     "replicas": "tests/laws/data_safety/test_kept_in_grace.py",
     "allowFrom.ports": "tests/safety/test_firewall_cut_off.py",
     "publish.*": "tests/safety/test_balancer_cut_off.py",

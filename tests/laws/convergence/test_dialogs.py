@@ -5,10 +5,10 @@
 
 import pytest
 
-from tests.guests.by_hand.test_surroundings import CASES
 from tests.laws.edits import cluster, dialogs
 from tests.laws.edits.table import CONTAINER, NOT_DRAWN, ROWS, VM
 from tests.laws.support.any_guest import KEY
+from tests.rules.by_hand.test_surroundings import CASES
 
 pytestmark = pytest.mark.slow  # lets qlop work on a simulated cluster
 

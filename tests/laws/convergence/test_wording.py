@@ -8,12 +8,12 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.guests.config import config_actions, config_diff
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Disk, GuestKind, Nic, Power
 from qlop.model.history.records import History
 from qlop.model.observed.state import GuestConfig
 from qlop.model.plan import change_text
+from qlop.rules.config import config_actions, config_diff
 from tests import builders as b
 from tests.laws.edits import manifests
 from tests.laws.edits.table import CONTAINER, ROWS, VM, Row

@@ -8,7 +8,6 @@ from typing import TypeVar
 from hypothesis import given
 from hypothesis import strategies as st
 
-from qlop.guests.ownership.marks import mark_of
 from qlop.model.action.action import CloneGuest, CreateGuest, DestroyGuest, MarkForReplacement
 from qlop.model.desired.state import WhenMissing
 from qlop.model.guest.guest import Power
@@ -17,6 +16,7 @@ from qlop.model.ids import GuestName, OrderId, ServiceName, Upid, VmId
 from qlop.model.observed.state import ObservedTask
 from qlop.model.orders import Recreate
 from qlop.planner import planner
+from qlop.rules.ownership.marks import mark_of
 from qlop.safety.audit import audit
 from tests import builders as b
 from tests.laws.support.owners import is_ours

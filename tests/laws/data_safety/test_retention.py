@@ -7,7 +7,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from qlop.controller.prediction import predicted_effect
-from qlop.guests.builder.schedule_times import next_due
 from qlop.model.action.action import DeleteBackup
 from qlop.model.backup_job import policy_of_job
 from qlop.model.features.backups import BackupPolicy
@@ -18,6 +17,7 @@ from qlop.model.retention import Retention, RetentionPolicy, kept
 from qlop.model.schedule import parse_schedule, pve_calendar_event
 from qlop.model.subject import SubjectKind
 from qlop.planner import planner
+from qlop.rules.builder.schedule_times import next_due
 from qlop.safety.audit import audit
 from tests import builders as b
 from tests.features.backups.plan.retention.approved import approved

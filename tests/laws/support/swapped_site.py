@@ -14,7 +14,6 @@ from typing_extensions import override
 from qlop.cli.terminal import CommandError
 from qlop.command_rules import renaming
 from qlop.controller import restore_orders
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.manifest.load import load
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import Desired
@@ -22,6 +21,7 @@ from qlop.model.ids import GuestName, OrderId, ServiceName
 from qlop.model.orders import Approve, Restore, Revoke, UndoRestore, approval_id
 from qlop.model.verdict import Held, Hold
 from qlop.ports import Method, PveCall
+from qlop.rules.builder.plan_builder import PlanBuilder
 from tests.laws.support.operated_site import COMMAND, FIRST, OperatedSite
 from tests.manifest import trees
 from tests.scenarios import orders

@@ -5,12 +5,12 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.guests.creation.cloud_init_cd import cd
 from qlop.manifest.load import load
 from qlop.manifest.schema.guest.user_data import problems
 from qlop.model.desired.state import user_data_of
 from qlop.model.privileges import Feature
 from qlop.planner.required_privileges import required_features
+from qlop.rules.creation.cloud_init_cd import cd
 from tests import builders
 from tests.manifest import trees
 from tests.manifest.test_convert_templates import template

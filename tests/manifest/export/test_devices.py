@@ -2,10 +2,10 @@
 
 import pytest
 
-from qlop.guests.config import config_diff
 from qlop.model.guest.guest import GuestKind
 from qlop.model.reading import Known
 from qlop.pve.parsers.parse_config import parse_config
+from qlop.rules.config import config_diff
 from tests import builders as b
 from tests.manifest.export.test_write_manifests import comments_of, exported, spec_of, unmanaged
 

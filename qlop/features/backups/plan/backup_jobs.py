@@ -11,10 +11,6 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from qlop.features.backups.plan import job_guests, job_retention
 from qlop.features.backups.plan.retention.consent import Affected
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
-from qlop.guests.data.backup_jobs import jobs_by_guest, known_jobs, own_jobs
-from qlop.guests.data.disk_data import DiskData
 from qlop.model import backup_job
 from qlop.model.action.action_id import action_name
 from qlop.model.archives import Archives, PruneRequest, enabling, is_made_by_qlop, is_prune_refusal
@@ -29,6 +25,10 @@ from qlop.model.retention import Kept, Retention, RetentionApproved, RetentionPo
 from qlop.model.schedule import pve_calendar_event
 from qlop.model.subject import SubjectKind
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan
+from qlop.rules.data.backup_jobs import jobs_by_guest, known_jobs, own_jobs
+from qlop.rules.data.disk_data import DiskData
 
 HALF_A_YEAR = timedelta(days=182)
 """Two time zones may agree only in summer or only in winter."""

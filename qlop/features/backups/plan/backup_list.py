@@ -1,12 +1,5 @@
 """List all backups of a guest, and say of each whether it counts."""
 
-from qlop.guests.adoption import lost_mark
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.data.judged_backup import FUTURE, Judged, by_hardware
-from qlop.guests.existence import deleted_guests
-from qlop.guests.existence.own_backups import OwnBackups
-from qlop.guests.new_vmid import old_archives
-from qlop.guests.ownership.catalogue import summary
 from qlop.model.archives import Archive
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import GuestBackups, ListedBackup
@@ -14,6 +7,13 @@ from qlop.model.ids import StorageId
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
+from qlop.rules.adoption import lost_mark
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.data.judged_backup import FUTURE, Judged, by_hardware
+from qlop.rules.existence import deleted_guests
+from qlop.rules.existence.own_backups import OwnBackups
+from qlop.rules.new_vmid import old_archives
+from qlop.rules.ownership.catalogue import summary
 
 
 def judged(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> list[Judged[Archive]] | None:

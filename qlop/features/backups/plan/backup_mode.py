@@ -5,11 +5,6 @@ Backups go on until then, in the mode that they had, or without an interruption.
 
 from collections.abc import Mapping
 
-from qlop.guests.builder import approvals
-from qlop.guests.builder.capacity import Capacity
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.config import can_start
-from qlop.guests.gates import interruption
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
 from qlop.model.backup_job import KEEP_ALL, MODE, PRUNE, SCHEDULE, job_of
@@ -22,6 +17,11 @@ from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.schedule import pve_calendar_event
+from qlop.rules.builder import approvals
+from qlop.rules.builder.capacity import Capacity
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.config import can_start
+from qlop.rules.gates import interruption
 
 _EFFECTS = {BackupMode.STOP.value: "shuts down", BackupMode.SUSPEND.value: "pauses"}
 

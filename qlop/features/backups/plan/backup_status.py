@@ -8,13 +8,6 @@ from statistics import median_low
 
 from qlop.features.backups.plan import backup_jobs, backup_list, foreign_jobs, holdings
 from qlop.features.backups.plan.foreign_jobs import Judgement
-from qlop.guests.adoption import lost_mark
-from qlop.guests.builder import schedule_times
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.creation import root_restore
-from qlop.guests.data.judged_backup import Judged
-from qlop.guests.lost_answers import SKEW
-from qlop.guests.removal.backup_check import is_in_backups
 from qlop.model.archives import Archive, disabled_text, locked_out, no_key_text
 from qlop.model.backup_job import job_of
 from qlop.model.desired.state import DesiredGuest
@@ -38,6 +31,13 @@ from qlop.model.reading import Known
 from qlop.model.text import after_colon
 from qlop.model.units import counted, rounded_size
 from qlop.model.verdict import STOPS_ROUTINE_CARE, Converged, Hold, held_in
+from qlop.rules.adoption import lost_mark
+from qlop.rules.builder import schedule_times
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.creation import root_restore
+from qlop.rules.data.judged_backup import Judged
+from qlop.rules.lost_answers import SKEW
+from qlop.rules.removal.backup_check import is_in_backups
 from qlop.text.duration import age_text
 
 COMPARED_MAX = 7

@@ -17,15 +17,6 @@ from qlop.features.backups.plan import (
     missed_job,
     refusals,
 )
-from qlop.guests.builder import schedule_times
-from qlop.guests.builder.capacity import storage_on
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
-from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.data import judged_backup
-from qlop.guests.data.disk_data import DiskData
-from qlop.guests.lost_answers import SKEW
-from qlop.guests.ownership.marks import mark_of
 from qlop.model import archives
 from qlop.model.action import expect
 from qlop.model.action.action import BackUpGuest, DeleteBackup, OlderBackups
@@ -43,6 +34,15 @@ from qlop.model.reading import Known
 from qlop.model.retention import Kept, Retention, approved_policy, kept
 from qlop.model.subject import SubjectKind
 from qlop.model.verdict import Hold
+from qlop.rules.builder import schedule_times
+from qlop.rules.builder.capacity import storage_on
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan
+from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.rules.data import judged_backup
+from qlop.rules.data.disk_data import DiskData
+from qlop.rules.lost_answers import SKEW
+from qlop.rules.ownership.marks import mark_of
 
 ATTEMPTS_MAX = 3
 """How often a scheduled backup is tried. Each attempt may read the whole guest."""

@@ -10,8 +10,6 @@ from functools import reduce
 from qlop.features.backups.plan import backup_jobs, job_retention
 from qlop.features.backups.plan.retention import rivals
 from qlop.features.backups.plan.retention.rivals import Rival
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.data.backup_jobs import known_jobs
 from qlop.model import backup_job, job_coverage
 from qlop.model.cluster_object import is_ours
 from qlop.model.desired.state import DesiredGuest
@@ -25,6 +23,8 @@ from qlop.model.schedule import cron_line
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.text import names_text
 from qlop.model.verdict import Held, Hold, held_in, merged
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.data.backup_jobs import known_jobs
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

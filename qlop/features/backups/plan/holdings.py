@@ -3,14 +3,14 @@
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
-from qlop.guests.data.judged_backup import DAMAGED, Judged
-from qlop.guests.ownership.catalogue import NOT_READ
 from qlop.model.archives import Archive, locked_out
 from qlop.model.features.backups import Holdings, MissingKey
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.rules.data.judged_backup import DAMAGED, Judged
+from qlop.rules.ownership.catalogue import NOT_READ
 
 
 def for_status(source: PlanInput) -> PlanInput:

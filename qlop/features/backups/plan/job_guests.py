@@ -3,8 +3,6 @@
 All backups of a stopped old guest are equal, and PVE would delete its good ones for them.
 """
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.existence import last_seen
 from qlop.model import backup_job
 from qlop.model.cluster_object import ObservedObject
 from qlop.model.desired.state import DesiredService
@@ -13,6 +11,8 @@ from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.existence import last_seen
 
 
 def is_out_of_use(builder: PlanBuilder, vmid: VmId, job: ObservedObject | None = None) -> bool:

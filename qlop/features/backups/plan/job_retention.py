@@ -5,8 +5,6 @@ from dataclasses import replace
 
 from qlop.features.backups.plan.retention import compare
 from qlop.features.backups.plan.retention.consent import Affected
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.data.backup_jobs import jobs_by_guest
 from qlop.model import archives
 from qlop.model.archives import Archive
 from qlop.model.backup_job import policy_of_job
@@ -15,6 +13,8 @@ from qlop.model.observed.state import Observed
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.retention import Kept, Retention, RetentionPolicy, kept
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.data.backup_jobs import jobs_by_guest
 
 
 def archives_of(

@@ -9,14 +9,6 @@ from datetime import datetime
 from itertools import pairwise
 
 from qlop.features.backups.plan import backup_jobs, backups, job_guests, job_retention
-from qlop.guests.builder import schedule_times
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.data.backup_jobs import own_jobs
-from qlop.guests.dead_node import moved_guest
-from qlop.guests.lost_answers import SKEW
-from qlop.guests.ownership.lineage import was_used
-from qlop.guests.ownership.marks import config_of
 from qlop.model import archives, backup_job
 from qlop.model.action.action import BackUpGuest
 from qlop.model.backup_job import policy_of_job
@@ -32,6 +24,14 @@ from qlop.model.reading import Known
 from qlop.model.retention import Kept, RetentionPolicy
 from qlop.model.subject import SubjectKind
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder import schedule_times
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.rules.data.backup_jobs import own_jobs
+from qlop.rules.dead_node import moved_guest
+from qlop.rules.lost_answers import SKEW
+from qlop.rules.ownership.lineage import was_used
+from qlop.rules.ownership.marks import config_of
 
 NOTE = "Last backup of "
 """The notes of the backup begin with this."""

@@ -10,12 +10,6 @@ from operator import attrgetter, itemgetter
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from qlop.features.backups.plan import job_retention
-from qlop.guests.builder import schedule_times
-from qlop.guests.builder.capacity import storage_on
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
-from qlop.guests.data.backup_jobs import own_jobs
-from qlop.guests.ownership.marks import mark_of
 from qlop.model import backup_job
 from qlop.model.action.action_id import action_name, does
 from qlop.model.action.verb import Verb
@@ -26,6 +20,12 @@ from qlop.model.reading import Known
 from qlop.model.retention import Kept
 from qlop.model.schedule import Schedule, pve_calendar_event
 from qlop.model.subject import SubjectKind
+from qlop.rules.builder import schedule_times
+from qlop.rules.builder.capacity import storage_on
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan
+from qlop.rules.data.backup_jobs import own_jobs
+from qlop.rules.ownership.marks import mark_of
 
 _CLOCK_CHANGE = timedelta(hours=2)
 

@@ -7,10 +7,6 @@ retention neither counts nor deletes this backup.
 from dataclasses import replace
 
 from qlop.features.backups.plan import backups
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.ownership.marks import config_of, mark_of
-from qlop.guests.preconditions import availability
 from qlop.model.action import expect
 from qlop.model.action.action import BackUpGuest, OlderBackups, ResumeGuest, StartGuest
 from qlop.model.action.action_id import action_id
@@ -20,6 +16,10 @@ from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.rules.ownership.marks import config_of, mark_of
+from qlop.rules.preconditions import availability
 
 NOTES = "{{guestname}} (qlop backup)"
 

@@ -12,7 +12,6 @@ from functools import partial
 from qlop.features.backups.plan import backup_jobs, backups
 from qlop.features.backups.plan.retention import compare, consent
 from qlop.features.backups.plan.retention.consent import Affected
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.state import DesiredService
@@ -31,6 +30,7 @@ from qlop.model.retention import (
     is_scheduled,
 )
 from qlop.model.subject import Subject, SubjectKind
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 Names = Mapping[datetime, str]
 

@@ -7,9 +7,6 @@ deletes a protected backup.
 from dataclasses import replace
 
 from qlop.features.backups.plan import refusals
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.data.disk_data import DiskData
 from qlop.model.action import expect
 from qlop.model.action.action import ProtectBackup
 from qlop.model.archives import Archive
@@ -23,6 +20,9 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.rules.data.disk_data import DiskData
 
 _DISKS = {ALL_DISKS: "the guest that was given up", OTHER_DISKS: "a volume that the guest had"}
 

@@ -2,10 +2,10 @@
 
 import re
 
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model import backup_failure
 from qlop.model.action.action_id import action_id
 from qlop.model.plan.plan import ProposedAction
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 LOCKED = re.compile("unable to acquire .{0,20}lock|snapshot is in use")
 """A verification or a reader has locked the backup (``backup_info.rs`` in proxmox-backup).

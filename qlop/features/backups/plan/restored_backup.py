@@ -8,10 +8,6 @@ protected the backup too.
 from dataclasses import replace
 
 from qlop.features.backups.plan import proven_backup, refusals
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, in_sequence
-from qlop.guests.new_vmid import left_behind
-from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.action.action import RestoreGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.archives import Archive
@@ -23,6 +19,10 @@ from qlop.model.orders import Restore
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Unknown
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, in_sequence
+from qlop.rules.new_vmid import left_behind
+from qlop.rules.ownership.marks import config_of, mark_of
 
 _AT_RISK = "it was restored with --swap, and a job may go on saving guest {}"
 

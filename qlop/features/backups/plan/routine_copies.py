@@ -12,12 +12,6 @@ from qlop.features.backups.plan import (
     restored_backup,
     scheduled_snapshots,
 )
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.gates import late_order
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions import suspend
-from qlop.guests.preconditions.idle import idle_guest
-from qlop.guests.replacement import predecessor
 from qlop.model.action.action import ShutdownGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import takes_down
@@ -27,6 +21,12 @@ from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import TEMPORARY_HOLDS, Hold, held_in
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.gates import late_order
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions import suspend
+from qlop.rules.preconditions.idle import idle_guest
+from qlop.rules.replacement import predecessor
 
 
 def plan_copies(builder: PlanBuilder) -> list[GuestName]:

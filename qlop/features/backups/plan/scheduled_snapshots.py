@@ -7,10 +7,6 @@ taken, not one for each missed time. Schedule and retention are those that were 
 
 from datetime import datetime
 
-from qlop.guests.builder import schedule_times
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
-from qlop.guests.changes import snapshot_support, snapshots
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import AGE_MAX
 from qlop.model.guest.guest import GuestKind
@@ -28,6 +24,10 @@ from qlop.model.retention import (
     snapshot_name,
 )
 from qlop.model.schedule import Schedule
+from qlop.rules.builder import schedule_times
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal
+from qlop.rules.changes import snapshot_support, snapshots
 
 
 def plan_scheduled(

@@ -4,8 +4,6 @@ The job continues for guests that are still in use, unless the job of their new 
 """
 
 from qlop.features.backups.plan import job_guests, job_retention
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.data.backup_jobs import own_jobs
 from qlop.model import backup_job
 from qlop.model.action.action import EditObject, RemoveObject
 from qlop.model.backup_job import policy_of_job
@@ -13,6 +11,8 @@ from qlop.model.cluster_object import COMMENT, ObservedObject, mark_text
 from qlop.model.desired.site_policy import Prune
 from qlop.model.ids import ServiceName, VmId
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.data.backup_jobs import own_jobs
 
 UNUSED = "No guest is in use."
 """The comment of a job that qlop has disabled, and may enable again."""

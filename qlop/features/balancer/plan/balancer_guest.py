@@ -3,10 +3,6 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import removed_guest_name
-from qlop.guests.ownership.marks import config_of, mark_of
-from qlop.guests.preconditions.readiness import readiness_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.balancer import (
     CONFIG_FILE,
@@ -26,6 +22,10 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import removed_guest_name
+from qlop.rules.ownership.marks import config_of, mark_of
+from qlop.rules.preconditions.readiness import readiness_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,9 +9,6 @@ from datetime import timedelta
 from http import HTTPStatus
 
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.by_hand import left_off
-from qlop.guests.preconditions.readiness import condition_of, readiness_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.balancer import (
     REQUEST_S,
@@ -28,6 +25,9 @@ from qlop.model.local_time import utc_text
 from qlop.model.reading import Known
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.by_hand import left_off
+from qlop.rules.preconditions.readiness import condition_of, readiness_of
 
 DISAGREEMENT_S = 60
 """HAProxy notices a failure earlier than qlop. After this time, both should agree."""

@@ -11,10 +11,6 @@ from qlop.features.balancer.plan import (
 )
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest, balancer_guests, name_of
 from qlop.features.balancer.plan.servers import Leaving
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import in_sequence, on_guest, precondition_of
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions import availability, suspend
 from qlop.model.action import expect
 from qlop.model.action.action import SetServers
 from qlop.model.action.verb import Verb, verb_of
@@ -25,6 +21,10 @@ from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.verdict import Act, Held, held_in
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import in_sequence, on_guest, precondition_of
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions import availability, suspend
 
 
 def plan_servers(builder: PlanBuilder) -> None:

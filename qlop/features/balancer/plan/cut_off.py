@@ -6,8 +6,6 @@ from operator import ne
 
 from qlop.features.balancer.plan import renamed_routes
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest, passes_check_on
-from qlop.guests.builder.approvals import approval_hold
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import WriteFile
 from qlop.model.features import balancer as balancer_endpoints
 from qlop.model.features.balancer import CONFIG_FILE, OFF, ON, Key, Setting, parse_file
@@ -19,6 +17,8 @@ from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.approvals import approval_hold
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 _CHANGE = "change {key} from {old} to {new}"
 RISKS: Mapping[Key, tuple[Callable[[str, str], bool], str]] = {

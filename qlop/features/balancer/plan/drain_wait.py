@@ -4,8 +4,6 @@ from datetime import timedelta
 
 from qlop.features.balancer.plan import renamed_routes
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest, has_check_on, name_of
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.preconditions.readiness import condition_of
 from qlop.model.action.traits import nodes_of
 from qlop.model.action.verb import Verb, verb_of
 from qlop.model.guest.health import Condition
@@ -13,6 +11,8 @@ from qlop.model.ids import ReplicaId
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.reading import Unknown
 from qlop.model.verdict import Act, Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.preconditions.readiness import condition_of
 
 REPLAN_AFTER = timedelta(seconds=1)
 """How often the requests of a drained guest are counted."""

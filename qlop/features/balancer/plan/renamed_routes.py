@@ -8,13 +8,13 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import WriteFile
 from qlop.model.features.balancer import CONFIG_FILE, saving_command
 from qlop.model.features.files import ObservedFile
 from qlop.model.ids import ServiceName
 from qlop.model.reading import Known
 from qlop.model.renames import former_names
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 NewNames = Mapping[ServiceName, ServiceName]
 

@@ -9,8 +9,6 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest, passes_check_on
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.preconditions.readiness import readiness_of
 from qlop.model.action.action import ConfigureGuest, MigrateGuest
 from qlop.model.action.traits import takes_down, traits_of
 from qlop.model.action.verb import Verb
@@ -24,6 +22,8 @@ from qlop.model.guest_addresses import present_address
 from qlop.model.ids import ReplicaId, ServiceName
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.verdict import Converged
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.preconditions.readiness import readiness_of
 
 Leaving = Mapping[ReplicaId, PlannedAction]
 """The guests to drain, each with the first action that needs this."""

@@ -8,14 +8,14 @@ from collections.abc import Container, Iterable
 from datetime import datetime
 
 from qlop.features.drain.plan.move import Move
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes.plain_start import STAYS_OFF_MAX
-from qlop.guests.lost_answers import NOT_ARRIVED
 from qlop.model.action.action import StartGuest
 from qlop.model.action.action_id import action_name, does
 from qlop.model.action.verb import Verb
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.verdict import Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes.plain_start import STAYS_OFF_MAX
+from qlop.rules.lost_answers import NOT_ARRIVED
 
 _LASTING = frozenset(
     {Hold.APPROVAL, Hold.DENIED, Hold.DRAIN, Hold.FUSE, Hold.SUSPENDED, Hold.WINDOW}

@@ -9,11 +9,6 @@ from datetime import timedelta
 
 from qlop.features.drain.plan import targets
 from qlop.features.drain.plan.move import Move, blocked, is_starting, mode_command, waiting
-from qlop.guests.builder.approvals import approval_hold
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes.power import ha_id
-from qlop.guests.gates import budgets, dependency
-from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
 from qlop.model.cluster_object import DISABLE, ENABLE, HA_MODE, ha_mode_options
@@ -25,6 +20,11 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedObject, RestartedGuest
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.approvals import approval_hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes.power import ha_id
+from qlop.rules.gates import budgets, dependency
+from qlop.rules.ownership.marks import config_of
 
 TIMEOUT = timedelta(minutes=5)
 """PVE HA begins its migrations within a minute, unless something prevents them."""

@@ -9,11 +9,6 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from qlop.features.drain.plan import quorum, targets
 from qlop.features.drain.plan.move import Move
-from qlop.guests.builder.capacity import promised_bytes
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import power, replication_targets
-from qlop.guests.config import can_start
-from qlop.guests.ownership.marks import config_of
 from qlop.model.features.drain import HaRecovery
 from qlop.model.guest import hotplug
 from qlop.model.guest.guest import Disk, Power
@@ -22,6 +17,11 @@ from qlop.model.observed.ceph import is_on_ceph
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known, Unknown
 from qlop.model.units import MIB, rounded_size
+from qlop.rules.builder.capacity import promised_bytes
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import power, replication_targets
+from qlop.rules.config import can_start
+from qlop.rules.ownership.marks import config_of
 
 _NOT_RECOVERED = frozenset({"error", "disabled", "freeze"})
 

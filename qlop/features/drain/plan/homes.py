@@ -5,15 +5,15 @@ from dataclasses import replace
 from datetime import timedelta
 
 from qlop.features.drain.plan.move import Move, moves_of
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import power
-from qlop.guests.ownership import ha
-from qlop.guests.placement import choose_node
 from qlop.model.action.verb import Verb
 from qlop.model.features.drain import NO_SERVICE, Home
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import power
+from qlop.rules.ownership import ha
+from qlop.rules.placement import choose_node
 
 HA_RETURN = timedelta(minutes=3)
 """If PVE HA has not begun to return a guest after this time, its rules keep the guest elsewhere."""

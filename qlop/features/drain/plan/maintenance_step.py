@@ -12,15 +12,15 @@ from qlop.features.drain.plan.node_failures import (
     replicas_at_risk,
     unplaced_count,
 )
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.placement import search
-from qlop.guests.placement.search import Demand
 from qlop.model.active_orders import in_force
 from qlop.model.features.drain import MaintenanceStep
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.ids import NodeName, VmId
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.verdict import Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.placement import search
+from qlop.rules.placement.search import Demand
 
 SPARE_FROM_NODES = 4
 """Of three nodes, one would be left. It has no quorum, so its room could start no guest."""

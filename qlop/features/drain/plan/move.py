@@ -3,11 +3,6 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import migration, pending_changes, power, replication_targets
-from qlop.guests.ownership import ownership
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions.readiness import readiness_of
 from qlop.model.active_orders import in_force
 from qlop.model.cluster_object import DISABLE
 from qlop.model.desired.state import DesiredGuest
@@ -21,6 +16,11 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import migration, pending_changes, power, replication_targets
+from qlop.rules.ownership import ownership
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions.readiness import readiness_of
 
 
 @dataclass(slots=True, kw_only=True, eq=False)

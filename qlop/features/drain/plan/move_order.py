@@ -10,8 +10,6 @@ from datetime import timedelta
 
 from qlop.features.drain.plan import downtime, ha_mode, homes
 from qlop.features.drain.plan.move import Move, waiting
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.gates import dependency
 from qlop.model.action.traits import takes_down
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import MigrationMode, Power
@@ -19,6 +17,8 @@ from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Converged, Hold, held_in
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.gates import dependency
 
 HA_START = timedelta(minutes=1)
 """How long PVE HA may take to begin its migrations in the maintenance mode."""

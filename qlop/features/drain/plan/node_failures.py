@@ -9,13 +9,6 @@ from dataclasses import replace
 
 from qlop.features.drain.plan import ha_recovery, homes, targets
 from qlop.features.drain.plan.move import Move, moves_of
-from qlop.guests.builder.capacity import promised_bytes
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import migration, power, replication_targets
-from qlop.guests.config import can_start
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.placement import search
-from qlop.guests.placement.search import Demand, FreeCapacity, Placed
 from qlop.model.features.drain import NodeFailure, UnplacedGuest
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.migration import MigrationCheck
@@ -24,6 +17,13 @@ from qlop.model.plan.plan import (
     PlanInput,
 )
 from qlop.model.reading import Known
+from qlop.rules.builder.capacity import promised_bytes
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import migration, power, replication_targets
+from qlop.rules.config import can_start
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.placement import search
+from qlop.rules.placement.search import Demand, FreeCapacity, Placed
 
 FULL_EFFORT_NODES = 4
 """A larger cluster divides the same number of search steps among its nodes."""

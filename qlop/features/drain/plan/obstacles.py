@@ -5,13 +5,6 @@ from dataclasses import replace
 
 from qlop.features.drain.plan import downtime
 from qlop.features.drain.plan.move import Move, blocked, waiting
-from qlop.guests import dead_nodes
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import migration, power, replication_targets
-from qlop.guests.config import device_check
-from qlop.guests.ownership import marks, ownership
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions import availability
 from qlop.model.action.action_id import does
 from qlop.model.action.traits import kept_running
 from qlop.model.action.verb import Verb
@@ -23,6 +16,13 @@ from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold, held_in
+from qlop.rules import stranded_actions
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import migration, power, replication_targets
+from qlop.rules.config import device_check
+from qlop.rules.ownership import marks, ownership
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions import availability
 
 _UNCERTAIN = frozenset(
     {Hold.VERIFYING, Hold.HALF_MADE, Hold.MISSING, Hold.IDENTITY_MISMATCH, Hold.JOURNAL_INCOMPLETE}
@@ -93,7 +93,7 @@ def _state_hold(builder: PlanBuilder, move: Move) -> Held | None:
     guest = move.guest
     if move.in_flight is not None:
         action = builder.source.history.inflight[move.in_flight.subject]
-        held = dead_nodes.hold(action, builder.source.observed)
+        held = stranded_actions.hold(action, builder.source.observed)
         if held or builder.source.observed.is_online(guest.node):
             return held or waiting(sentence(f"Running: {move.in_flight.summary}"))
     if held := availability.why_unavailable(builder, move.name, guest):

@@ -6,15 +6,6 @@ from datetime import timedelta
 
 from qlop.features.drain.plan import homes, obstacles, targets
 from qlop.features.drain.plan.move import Move, blocked, waiting
-from qlop.guests.builder import approvals
-from qlop.guests.builder.approvals import approval_hold
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, in_sequence, precondition_of
-from qlop.guests.changes import ha_move, leftovers, migration, pending_changes, power
-from qlop.guests.config import allowed_changes, can_start
-from qlop.guests.gates import forced_stop, interruption
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.placement import search
 from qlop.model.action import expect
 from qlop.model.action.action import MigrateGuest
 from qlop.model.action.action_id import action_id
@@ -26,6 +17,15 @@ from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder import approvals
+from qlop.rules.builder.approvals import approval_hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, in_sequence, precondition_of
+from qlop.rules.changes import ha_move, leftovers, migration, pending_changes, power
+from qlop.rules.config import allowed_changes, can_start
+from qlop.rules.gates import forced_stop, interruption
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.placement import search
 
 SHUTDOWN_TIMEOUT = timedelta(seconds=180)
 """How long a container without a manifest may take to shut down: PVE's default."""

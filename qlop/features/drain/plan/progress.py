@@ -5,8 +5,6 @@ from dataclasses import replace
 
 from qlop.features.drain.plan import homes, move_order, quorum
 from qlop.features.drain.plan.move import Move, is_starting, waiting
-from qlop.guests.builder.decisions import REPLAN_AFTER
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.features.drain import BY_MANIFEST, DrainState, GuestMove, MoveState, NodeDrain
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
@@ -17,6 +15,8 @@ from qlop.model.plan.plan import (
 from qlop.model.plan.questions import Questions
 from qlop.model.units import MIB
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.decisions import REPLAN_AFTER
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 SETUP_S = 10
 BYTES_PER_S = 50 * MIB

@@ -10,13 +10,6 @@ from dataclasses import replace
 from qlop.features.drain.plan import obstacles, plan_moves, targets
 from qlop.features.drain.plan.move import Move, moves_of
 from qlop.features.drain.plan.node_failures import after_moves, unplaced_count
-from qlop.guests.builder.capacity import promised_bytes
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
-from qlop.guests.changes import power, replication_targets
-from qlop.guests.placement import search
-from qlop.guests.placement.search import FreeCapacity
-from qlop.guests.preconditions.readiness import condition_of
 from qlop.model.desired.change_policy import PLACEMENT, ChangeMode
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition
@@ -26,6 +19,13 @@ from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.units import GIB
 from qlop.model.verdict import Converged, Hold
+from qlop.rules.builder.capacity import promised_bytes
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal
+from qlop.rules.changes import power, replication_targets
+from qlop.rules.placement import search
+from qlop.rules.placement.search import FreeCapacity
+from qlop.rules.preconditions.readiness import condition_of
 
 COST_UNIT = 100 * GIB
 CANDIDATES_MAX = 10

@@ -4,21 +4,21 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from qlop.features.drain.plan.move import Move, blocked, how_to_end, waiting
-from qlop.guests.builder.capacity import promised_bytes, storage_on
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import ha_move, migration, replication_targets
-from qlop.guests.config import can_start
-from qlop.guests.dead_node import old_disks
-from qlop.guests.ownership import ha
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.placement import choose_node
-from qlop.guests.placement.search import Demand, FreeCapacity
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName
 from qlop.model.reading import Known
 from qlop.model.units import rounded_size
 from qlop.model.verdict import Held
+from qlop.rules.builder.capacity import promised_bytes, storage_on
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import ha_move, migration, replication_targets
+from qlop.rules.config import can_start
+from qlop.rules.dead_node import old_disks
+from qlop.rules.ownership import ha
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.placement import choose_node
+from qlop.rules.placement.search import Demand, FreeCapacity
 
 WITHOUT_JOB = 1_000_000
 """Added to the rank of a node that is not a replication target of a replicated guest."""

@@ -5,9 +5,9 @@ from datetime import datetime, timedelta
 from enum import Enum, auto
 from typing import Final
 
-from qlop.guests.builder import schedule_times
 from qlop.model.features.dumps import DesiredDump, StoredDump
 from qlop.model.pauses import grown
+from qlop.rules.builder import schedule_times
 
 FIRST_PAUSE: Final = timedelta(minutes=15)
 LONGEST_PAUSE: Final = timedelta(hours=4)

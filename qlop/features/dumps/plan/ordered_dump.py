@@ -5,7 +5,6 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.features.dumps.plan.choose import small_rows
-from qlop.guests.ownership import ownership
 from qlop.model.active_orders import in_force
 from qlop.model.features.dumps import DesiredDump, DumpTask, RestoreRequest, StoredDump
 from qlop.model.guest.guest import Power
@@ -14,6 +13,7 @@ from qlop.model.local_time import local_text
 from qlop.model.orders import Restore
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.site_restore import OfferedDump
+from qlop.rules.ownership import ownership
 
 TRIED_FOR: Final = timedelta(days=1)
 """Later, people may have worked with the databases of the backup. The dump would replace that."""

@@ -1,7 +1,6 @@
 """Find a managed guest for SSH commands, and its address."""
 
 from qlop.features.dumps.run.job import ReachableGuest
-from qlop.guests.ownership import ownership
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest_addresses import present_address
@@ -13,6 +12,7 @@ from qlop.ports import PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_agent import parse_addresses
 from qlop.remote.login import login_to
+from qlop.rules.ownership import ownership
 from qlop.settings.connections import GuestSshSettings
 
 

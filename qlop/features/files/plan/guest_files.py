@@ -10,11 +10,6 @@ from dataclasses import replace
 from qlop.features.balancer.plan import new_configuration
 from qlop.features.firewall.plan import balancer_lists
 from qlop.features.gateways.plan import vpn_peers
-from qlop.guests.builder.approvals import approval_of
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_vmid, precondition_of
-from qlop.guests.config import allowed_changes
-from qlop.guests.ownership.marks import config_of, is_pending
 from qlop.model.action import expect
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.change_policy import ChangeMode
@@ -33,6 +28,11 @@ from qlop.model.plan.questions import Questions
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.text import sentence
 from qlop.model.verdict import Converged, Held, Hold
+from qlop.rules.builder.approvals import approval_of
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_vmid, precondition_of
+from qlop.rules.config import allowed_changes
+from qlop.rules.ownership.marks import config_of, is_pending
 
 
 def plan_files(builder: PlanBuilder) -> Mapping[ObjectId, GuestName]:

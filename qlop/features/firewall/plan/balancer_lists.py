@@ -7,7 +7,6 @@ follow the valid version in PVE, which has passed its approval and its trial.
 from dataclasses import replace
 
 from qlop.features.firewall.plan import security_group
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.balancer import CONFIG_FILE, Route
 from qlop.model.features.files import DesiredFile, ObservedFile, ports_line, version_of
@@ -25,6 +24,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.renames import former_names
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 
 def with_addresses(

@@ -4,12 +4,12 @@ from collections.abc import Sequence
 from hashlib import sha256
 
 from qlop.features.firewall.plan import security_group
-from qlop.guests.around import surroundings
-from qlop.guests.around.surroundings import Part
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.features.firewall import ServiceFirewall, Version
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.stored_text import stored_text
+from qlop.rules.around import surroundings
+from qlop.rules.around.surroundings import Part
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 
 def note_match(

@@ -5,8 +5,6 @@ from datetime import datetime, timedelta
 from hashlib import sha256
 
 from qlop.features.firewall.plan import balancer_lists, probe_paths, security_group
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.state import DesiredGuest, DesiredService, route_to
 from qlop.model.features.firewall import (
     INTERNET,
@@ -21,6 +19,8 @@ from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.stored_text import stored_text
 from qlop.model.verdict import Converged, Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.ownership.marks import config_of
 
 PROOF_PERIOD = timedelta(hours=1)
 RETRY_PERIOD = timedelta(minutes=5)

@@ -5,7 +5,6 @@ guest from a backup waits, if its rule names a group that was removed after a re
 """
 
 from qlop.features.firewall.plan import former_groups, security_group
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import ReassignDisk, ShutdownGuest, StartGuest
 from qlop.model.action.verb import Verb
 from qlop.model.features.firewall import AccessMode, GuestFirewall, group_name, includes
@@ -14,6 +13,7 @@ from qlop.model.plan.plan import PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.model.subject import access_of
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 
 def hold_unfiltered(builder: PlanBuilder) -> None:

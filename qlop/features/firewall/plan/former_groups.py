@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 
 from qlop.features.firewall.plan import security_group
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.firewall import (
     AccessMode,
@@ -17,6 +16,7 @@ from qlop.model.ids import ServiceName
 from qlop.model.plan.plan import PlanInput
 from qlop.model.renames import former_names
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 
 def names_of(source: PlanInput, service: ServiceName) -> tuple[str, ...]:

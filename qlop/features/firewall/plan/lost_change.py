@@ -2,11 +2,11 @@
 
 from datetime import datetime
 
-from qlop.guests.lost_answers import SEEN, Settled
 from qlop.model.action.traits import TRAITS, Effect
 from qlop.model.features.firewall import RULES, FirewallReading
 from qlop.model.history.records import ObjectIntended, Outcome
 from qlop.model.reading import Known
+from qlop.rules.lost_answers import SEEN, Settled
 
 
 def settle_rules(

@@ -4,10 +4,10 @@ Until the answer, the old service looks removed. An approval of that removal wou
 unfiltered, or cut off its users.
 """
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.removal import rename_check
 from qlop.model.action.action import WriteFile
 from qlop.model.subject import access_of
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.removal import rename_check
 
 
 def hold_rules_and_routes(builder: PlanBuilder) -> None:

@@ -19,13 +19,6 @@ from qlop.features.firewall.plan import (
     security_group,
 )
 from qlop.features.objects.plan.cluster_objects import object_hold
-from qlop.guests.around import surroundings
-from qlop.guests.around.surroundings import Part
-from qlop.guests.builder import approvals
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.ownership.marks import config_of, mark_of
-from qlop.guests.ownership.ownership import unread_hold
-from qlop.guests.preconditions import suspend
 from qlop.model.action.action import EditObject, RemoveObject
 from qlop.model.action.action_id import action_id, approval_key
 from qlop.model.cluster_object import is_ours, mark_text
@@ -55,6 +48,13 @@ from qlop.model.plan.questions import Questions
 from qlop.model.reading import Unknown
 from qlop.model.subject import access_of
 from qlop.model.verdict import Held, Hold, Verdict
+from qlop.rules.around import surroundings
+from qlop.rules.around.surroundings import Part
+from qlop.rules.builder import approvals
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.ownership.marks import config_of, mark_of
+from qlop.rules.ownership.ownership import unread_hold
+from qlop.rules.preconditions import suspend
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

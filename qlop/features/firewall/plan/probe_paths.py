@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.firewall import (
     INTERNET,
@@ -19,6 +18,7 @@ from qlop.model.guest_addresses import present_address
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 GUESTS_MAX = 8
 """All guests of a service have the same rules, and a trial must be short."""

@@ -12,13 +12,6 @@ from datetime import timedelta
 from qlop.features.healing.plan import disconnected, next_step
 from qlop.features.healing.plan.next_step import NextStep, healing_action
 from qlop.features.healing.plan.shared_failure import COOLDOWN, SharedFailures, starting_until
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import power
-from qlop.guests.existence import passed_checks
-from qlop.guests.gates import interruption
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions import suspend
-from qlop.guests.preconditions.idle import idle_guest
 from qlop.model import windows
 from qlop.model.action import expect
 from qlop.model.action.action_id import action_id
@@ -40,6 +33,13 @@ from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.text import sentence
 from qlop.model.verdict import Converged, Held, Hold, held_in
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import power
+from qlop.rules.existence import passed_checks
+from qlop.rules.gates import interruption
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions import suspend
+from qlop.rules.preconditions.idle import idle_guest
 
 SILENCE = timedelta(minutes=2)
 """How long a VM must have written and sent nothing before it is reset."""

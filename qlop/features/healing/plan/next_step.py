@@ -10,8 +10,6 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import assert_never
 
-from qlop.guests.builder.proposal import on_guest, precondition_of
-from qlop.guests.ownership.marks import config_of
 from qlop.model.action import expect
 from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit
 from qlop.model.desired.state import DesiredGuest
@@ -29,6 +27,8 @@ from qlop.model.guest.impact import Impact
 from qlop.model.ids import OrderId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
+from qlop.rules.builder.proposal import on_guest, precondition_of
+from qlop.rules.ownership.marks import config_of
 
 TRIES_MAX = 2
 """How often a step is tried in one case."""

@@ -3,12 +3,6 @@
 from dataclasses import replace
 
 from qlop.features.healing.plan.next_step import restart_action
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import pending_changes, reboot
-from qlop.guests.config import slot_check
-from qlop.guests.gates import interruption
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions.idle import idle_guest
 from qlop.model.action import expect
 from qlop.model.action.action_id import action_id, action_name
 from qlop.model.action.traits import TRAITS
@@ -20,6 +14,12 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Restart
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import STOPS_CARE, Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import pending_changes, reboot
+from qlop.rules.config import slot_check
+from qlop.rules.gates import interruption
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions.idle import idle_guest
 
 _RESTARTS = frozenset({Verb.REBOOT, Verb.RESTART, Verb.RESET})
 

@@ -9,10 +9,6 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 from functools import cached_property
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.existence import passed_checks
-from qlop.guests.preconditions.readiness import readiness_of
-from qlop.guests.stops.why_off import Cause, why_off
 from qlop.model.action.traits import RESTARTING_TASKS
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Nic, Power
@@ -29,6 +25,10 @@ from qlop.model.ids import GuestName, ServiceName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.existence import passed_checks
+from qlop.rules.preconditions.readiness import readiness_of
+from qlop.rules.stops.why_off import Cause, why_off
 
 COOLDOWN = timedelta(minutes=5)
 """How long a guest still counts as unhealthy for its groups after it has recovered."""

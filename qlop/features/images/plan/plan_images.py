@@ -3,9 +3,6 @@
 import re
 from collections.abc import Iterator
 
-from qlop.guests import dead_nodes
-from qlop.guests.builder.plan_builder import NeededFiles, PlanBuilder
-from qlop.guests.creation import source_images
 from qlop.model.action import expect
 from qlop.model.action.action import AddObject, ConfigureGuest, RemoveObject
 from qlop.model.action.action_id import action_id
@@ -31,6 +28,9 @@ from qlop.model.reading import Known
 from qlop.model.subject import Subject
 from qlop.model.text import sentence
 from qlop.model.verdict import Converged, Held, Hold
+from qlop.rules import stranded_actions
+from qlop.rules.builder.plan_builder import NeededFiles, PlanBuilder
+from qlop.rules.creation import source_images
 
 _DRIVE = re.compile(r"(?:ide|sata|scsi)\d+")
 
@@ -51,7 +51,7 @@ def plan_images(builder: PlanBuilder, needed: NeededFiles) -> None:
             f"Running since {utc_clock_text(one.intended.at)}: {one.intended.summary}"
         )
         running = Held(reason=Hold.IN_FLIGHT, message=message)
-        builder.set_object_verdict(subject, dead_nodes.hold(one, source.observed) or running)
+        builder.set_object_verdict(subject, stranded_actions.hold(one, source.observed) or running)
         builder.replan_at(source.now)
     listed = {
         subject.object_id: (subject, volume, node) for subject, volume, node in _own_files(builder)

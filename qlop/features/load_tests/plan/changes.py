@@ -4,10 +4,6 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from qlop.features.restore_tests.plan import try_commit
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, in_sequence
-from qlop.guests.existence.interrupted_creation import never_started
-from qlop.guests.replacement import following
 from qlop.model.action.action import (
     CloneGuest,
     ConfigureGuest,
@@ -32,6 +28,10 @@ from qlop.model.ids import GuestName
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.verdict import Converged
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, in_sequence
+from qlop.rules.existence.interrupted_creation import never_started
+from qlop.rules.replacement import following
 
 Changes = Mapping[GuestName, PlannedAction]
 """The first action of each guest that needs the load test."""

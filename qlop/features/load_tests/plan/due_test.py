@@ -3,13 +3,13 @@
 from dataclasses import dataclass
 
 from qlop.features.load_tests.plan.changes import Changes
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.features.load_tests import DesiredLoadTest, LoadTested, Stage, verdict_on
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.ids import GuestName, VmId
 from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 ENDS_BY_ITSELF = frozenset(
     {Hold.IN_FLIGHT, Hold.VERIFYING, Hold.TASK_RUNNING, Hold.LOCKED, Hold.POWER_UNKNOWN}

@@ -10,8 +10,6 @@ from dataclasses import dataclass, field, replace
 from qlop.features.load_tests.plan import changes, in_production, on_copy
 from qlop.features.load_tests.plan.due_test import DueTest, due_test, working
 from qlop.features.restore_tests.plan import plan_copies
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.preconditions import suspend
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.load_tests import LoadTested, LoadTests, Measurement, Stage, verdict_on
 from qlop.model.features.restore_tests import TestResult
@@ -19,6 +17,8 @@ from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold, held_in
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.preconditions import suspend
 
 _NEEDS_DAEMON = Held(
     reason=Hold.LOAD_TEST,

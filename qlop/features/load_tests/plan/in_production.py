@@ -3,8 +3,6 @@
 from qlop.features.files.plan import guest_files
 from qlop.features.load_tests.plan.due_test import ENDS_BY_ITSELF, DueTest, blocked, working
 from qlop.features.software.plan.run_steps import run_guest
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.preconditions.readiness import readiness_of
 from qlop.model.desired.change_policy import PROVISION, ChangeMode
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import DesiredService
@@ -20,6 +18,8 @@ from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.verdict import Held, Hold, held_in
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.preconditions.readiness import readiness_of
 
 
 def window_hold(builder: PlanBuilder, due: DueTest) -> Held | None:

@@ -11,9 +11,6 @@ from qlop.features.files.plan import guest_files
 from qlop.features.load_tests.plan.due_test import ENDS_BY_ITSELF, DueTest, blocked, working
 from qlop.features.restore_tests.plan import try_commit
 from qlop.features.restore_tests.plan.wanted import TEST_MAX, WantedCopy, newest_backup
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
-from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY
 from qlop.model.desired.contact_address import gateway, static_address
 from qlop.model.desired.state import DesiredGuest, TriedCommit
@@ -27,6 +24,9 @@ from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
 from qlop.model.verdict import Converged, Held, Hold, held_in
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal
+from qlop.rules.ownership.marks import config_of
 
 
 def has_copies(builder: PlanBuilder, due: DueTest) -> bool:

@@ -6,8 +6,6 @@ from dataclasses import dataclass, field, replace
 from typing import NoReturn
 
 from qlop.features.load_tests.plan import changes
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.replacement import following
 from qlop.model.features.load_tests import (
     LOAD_TEST_FAILED,
     LoadTested,
@@ -20,6 +18,8 @@ from qlop.model.finding import Finding, titled_warning
 from qlop.model.history.records import History
 from qlop.model.plan.plan import PlanInput
 from qlop.ports import Clock
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.replacement import following
 
 Measure = Callable[[Measurement, Callable[[], str]], Awaitable[LoadTested]]
 """See ``K6.measure``."""

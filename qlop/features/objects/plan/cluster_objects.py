@@ -10,9 +10,6 @@ from datetime import timedelta
 
 from qlop.features.backups.plan import backup_jobs, backup_mode, undeclared_job
 from qlop.features.backups.plan.retention import consent
-from qlop.guests.around import objects as by_hand
-from qlop.guests.around.surroundings import Part
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
 from qlop.model.action.action_id import action_id
 from qlop.model.backup_job import job_of, pve_id
@@ -28,6 +25,9 @@ from qlop.model.reading import Known
 from qlop.model.retention import Kept
 from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind, access_of
 from qlop.model.verdict import Converged, Held, Hold
+from qlop.rules.around import objects as by_hand
+from qlop.rules.around.surroundings import Part
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 Objects = Mapping[ObjectId, ObservedObject]
 

@@ -3,15 +3,15 @@
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.plan_facts import CONSOLES
-from qlop.guests.stops import power_tasks
-from qlop.guests.stops.why_off import Cause, Off, why_off
 from qlop.model.features.oversight import Trouble
 from qlop.model.guest.guest import Power
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.plan_facts import CONSOLES
+from qlop.rules.stops import power_tasks
+from qlop.rules.stops.why_off import Cause, Off, why_off
 
 LONG_AGO = timedelta(days=30)
 """A guest that qlop has never seen running is down only if it was started within this time."""

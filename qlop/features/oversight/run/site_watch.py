@@ -10,7 +10,6 @@ from qlop.features.oversight.run.agents import AgentWatch, may_ask_agent
 from qlop.features.oversight.run.memory import MemoryFile, Remembered
 from qlop.features.oversight.run.pools import PoolWatch
 from qlop.features.oversight.run.stops import StopWatch
-from qlop.guests.lasting import is_lasting
 from qlop.model.features.oversight import Trouble, Unseen, WatchReport
 from qlop.model.finding import Finding, titled_warning
 from qlop.model.guest.guest import GuestKind, Power
@@ -20,6 +19,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.status import Status
 from qlop.ports import Clock, PveApi
+from qlop.rules.lasting import is_lasting
 
 READ_PAUSE = timedelta(milliseconds=500)
 """The pause after each guest or node. It limits the calls for any number of guests."""

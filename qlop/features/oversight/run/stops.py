@@ -8,7 +8,6 @@ from datetime import datetime, timedelta
 from qlop.features.oversight.plan import stops
 from qlop.features.oversight.run.memory import Memory
 from qlop.features.risks.plan.report import without_manifests
-from qlop.guests.stops import power_tasks
 from qlop.model.features.oversight import RunState, Trouble
 from qlop.model.guest.guest import Power
 from qlop.model.ids import Upid, VmId
@@ -19,6 +18,7 @@ from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse, parse_oversight
 from qlop.pve.reads.api_reads import ask
+from qlop.rules.stops import power_tasks
 
 SETTLES = timedelta(seconds=5)
 """A reboot from inside stops a guest for a moment, without a task."""

@@ -5,14 +5,6 @@ from datetime import datetime, timedelta
 
 from qlop.features.restore_tests.plan import closed, recoveries, restore_copy, result, try_commit
 from qlop.features.restore_tests.plan.wanted import WantedCopy
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.config.config_actions import value_of
-from qlop.guests.config.config_diff import change_of
-from qlop.guests.creation import root_restore
-from qlop.guests.ownership.marks import config_of, mark_of
-from qlop.guests.preconditions import availability
-from qlop.guests.removal import rename_check
 from qlop.model import guest_addresses
 from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, DeleteCopy, StartGuest, StopCopy
@@ -28,6 +20,14 @@ from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.orders import DeleteCopy as DeletionOrder
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.rules.config.config_actions import value_of
+from qlop.rules.config.config_diff import change_of
+from qlop.rules.creation import root_restore
+from qlop.rules.ownership.marks import config_of, mark_of
+from qlop.rules.preconditions import availability
+from qlop.rules.removal import rename_check
 
 BOOT_MAX = timedelta(minutes=30)
 """How long a copy may take until its checks succeed. Then the restore test has failed."""

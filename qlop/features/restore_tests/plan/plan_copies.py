@@ -10,11 +10,6 @@ from dataclasses import replace
 from qlop.features.restore_tests.plan import existing_copy, restore_copy, result
 from qlop.features.restore_tests.plan.existing_copy import ExistingCopy
 from qlop.features.restore_tests.plan.wanted import WantedCopy, wanted_copies
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest, removed_guest_name
-from qlop.guests.existence import interrupted_creation
-from qlop.guests.ownership import ownership
-from qlop.guests.preconditions import in_flight
 from qlop.model.action.action import DeleteCopy
 from qlop.model.features.restore_tests import CopyRun, TestResult
 from qlop.model.guest.guest import Power
@@ -24,6 +19,11 @@ from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Precondition, ProposedAction
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest, removed_guest_name
+from qlop.rules.existence import interrupted_creation
+from qlop.rules.ownership import ownership
+from qlop.rules.preconditions import in_flight
 
 RESTORES_MAX = 2
 """How often a restore is tried. A second failure is the result of the test."""

@@ -9,9 +9,6 @@ from datetime import timedelta
 
 from qlop.features.restore_tests.plan import result
 from qlop.features.restore_tests.plan.wanted import WantedCopy
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.ownership.marks import config_of
 from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, RebootGuest
 from qlop.model.features.restore_tests import CopyRun, MeasuredStep, TestResult
@@ -25,6 +22,9 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.units import format_span
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.rules.ownership.marks import config_of
 
 WAIT_MAX = timedelta(minutes=30)
 """How long all recoveries of a copy may take together. Then the next guest is tested."""

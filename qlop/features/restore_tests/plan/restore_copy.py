@@ -4,10 +4,6 @@ from dataclasses import dataclass
 
 from qlop.features.restore_tests.plan import closed
 from qlop.features.restore_tests.plan.wanted import WantedCopy
-from qlop.guests.builder.capacity import queue_of, storage_on
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.creation import choose_vmid, restored_disks, restored_options, root_restore
-from qlop.guests.existence import interrupted_creation
 from qlop.model.action import expect
 from qlop.model.action.action import RestoreGuest
 from qlop.model.features.restore_tests import TestNetwork
@@ -24,6 +20,10 @@ from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.units import GIB, MIB
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.capacity import queue_of, storage_on
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.creation import choose_vmid, restored_disks, restored_options, root_restore
+from qlop.rules.existence import interrupted_creation
 
 TAG = "qlop-copy"
 """The tag of copies, for people who look at PVE's interface."""

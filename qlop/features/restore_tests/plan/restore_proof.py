@@ -3,10 +3,6 @@
 from collections.abc import Iterator
 
 from qlop.features.restore_tests.plan import closed, restore_copy
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import on_guest
-from qlop.guests.creation import restored_disks, root_restore
-from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.action.action import MarkForReplacement, RestoreGuest
 from qlop.model.action.traits import nodes_of
 from qlop.model.desired.site_policy import ProofMode
@@ -22,6 +18,10 @@ from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.plan import PlanInput, PlannedAction
 from qlop.model.units import format_span
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import on_guest
+from qlop.rules.creation import restored_disks, root_restore
+from qlop.rules.ownership.marks import config_of, mark_of
 
 # Hold changes that could lose data until a restore of the guest was tested.
 #

@@ -3,12 +3,12 @@
 from datetime import datetime, timedelta
 
 from qlop.features.restore_tests.plan.wanted import WantedCopy
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.features.restore_tests import CopyRun, RestoreTested, TestResult
 from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import VmId
 from qlop.model.units import format_span
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 WAIT_MAX = timedelta(hours=2)
 """How long a test waits for a storage, a node or memory. Then the next guest is tested."""

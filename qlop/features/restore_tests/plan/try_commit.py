@@ -6,16 +6,16 @@ from dataclasses import replace
 
 from qlop.features.restore_tests.plan import closed, restore_copy
 from qlop.features.restore_tests.plan.wanted import WantedCopy
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
-from qlop.guests.config import config_actions, config_diff, root_only
-from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest, TriedCommit
 from qlop.model.features.restore_tests import TestNetwork
 from qlop.model.guest.guest import OptionValue
 from qlop.model.guest.purpose import name_of_copy
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal
+from qlop.rules.config import config_actions, config_diff, root_only
+from qlop.rules.ownership.marks import config_of
 
 _KEPT = frozenset(
     {

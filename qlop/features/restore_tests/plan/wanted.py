@@ -4,9 +4,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.schedule_times import last_due, next_due
-from qlop.guests.existence import own_backups
 from qlop.model.archives import Verification
 from qlop.model.desired.state import DesiredGuest, TriedCommit
 from qlop.model.features.restore_tests import DesiredRestoreTest, TestResult
@@ -16,6 +13,9 @@ from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.orders import MakeCopy
 from qlop.model.reading import Unknown
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.schedule_times import last_due, next_due
+from qlop.rules.existence import own_backups
 
 LATE_MAX = timedelta(hours=12)
 """How late a regular test may begin, for instance after an outage of qlop. Later it waits for the

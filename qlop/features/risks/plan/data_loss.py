@@ -11,7 +11,6 @@ from qlop.features.risks.plan.duties import Duties, Duty
 from qlop.features.risks.plan.findings import Findings
 from qlop.features.risks.plan.memory import Memory
 from qlop.features.risks.plan.storages import Storages
-from qlop.guests.removal.backup_check import is_in_backups
 from qlop.model import backup_job
 from qlop.model.archives import disabled_text, enabling
 from qlop.model.evidence import Facts
@@ -23,6 +22,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.model.units import counted
+from qlop.rules.removal.backup_check import is_in_backups
 from qlop.text.duration import age_text
 
 _BAD = frozenset({BackupState.LATE, BackupState.MISSING, BackupState.DAMAGED})

@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from qlop.features.drain.plan.ha_recovery import local_disks
 from qlop.features.risks.plan.findings import Findings
 from qlop.features.survive.plan import outlook
-from qlop.guests.changes import power, replication_targets
 from qlop.model.evidence import Fact, Facts, Word, first_doubt
 from qlop.model.features.drain import NodeFailure, UnplacedGuest
 from qlop.model.features.risks import RiskKind
@@ -16,6 +15,7 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.remedy import Command, command
+from qlop.rules.changes import power, replication_targets
 
 _DOCTOR = "Run `qlop doctor`."
 

@@ -6,8 +6,6 @@ from datetime import datetime, timedelta
 
 from qlop.features.backups.plan.backup_status import needed_since
 from qlop.features.risks.plan.memory import Memory, SeenGuest
-from qlop.guests.builder import schedule_times
-from qlop.guests.lost_answers import SKEW
 from qlop.model import backup_job
 from qlop.model.calendar_event import parse_event
 from qlop.model.desired.state import DesiredService
@@ -17,6 +15,8 @@ from qlop.model.job_coverage import Coverage, jobs_in
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.rules.builder import schedule_times
+from qlop.rules.lost_answers import SKEW
 
 RUN_MAX = timedelta(days=1)
 """A run may take many hours. So a backup of this age is recent with any schedule."""

@@ -6,8 +6,6 @@ from datetime import datetime
 from qlop.features.risks.plan.data_loss import DataCheck
 from qlop.features.risks.plan.downtime import has_quorum_without
 from qlop.features.risks.plan.memory import Memory, SeenHardware
-from qlop.guests.dead_node import means
-from qlop.guests.ownership.marks import config_of
 from qlop.model.features.risks import GuestLoss, Loss
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName, VmId
@@ -15,6 +13,8 @@ from qlop.model.observed.replication import REPLICATES
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.rules.dead_node import means
+from qlop.rules.ownership.marks import config_of
 
 _Answer = tuple[Loss, datetime | None, str]
 """The kind of loss, the time of the replica or backup, and a detail."""

@@ -10,7 +10,6 @@ from qlop.features.risks.plan import downtime, node_loss
 from qlop.features.risks.plan.data_loss import DataCheck
 from qlop.features.risks.plan.findings import Findings
 from qlop.features.risks.plan.memory import Memory
-from qlop.guests.lasting import is_lasting
 from qlop.model.desired.site_policy import Policy
 from qlop.model.desired.state import Desired, DesiredCluster, ExistingSource
 from qlop.model.evidence import Fact, Facts
@@ -25,6 +24,7 @@ from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.status import Status
+from qlop.rules.lasting import is_lasting
 
 JUDGED_EVERY = timedelta(minutes=1)
 

@@ -5,8 +5,6 @@ from datetime import datetime
 
 from qlop.features.backups.plan import holdings
 from qlop.features.risks.plan.memory import Memory
-from qlop.guests.data.judged_backup import OTHER_MAC, by_hardware
-from qlop.guests.ownership.catalogue import NOT_READ
 from qlop.model.archives import OF_THE_SYSTEM, disabled_text
 from qlop.model.evidence import Facts, Word, first_doubt
 from qlop.model.features.backups import Holdings
@@ -16,6 +14,8 @@ from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
+from qlop.rules.data.judged_backup import OTHER_MAC, by_hardware
+from qlop.rules.ownership.catalogue import NOT_READ
 
 _DOUBTS = {NOT_READ: "has not been opened yet", OTHER_MAC: "has another MAC address"}
 

@@ -5,12 +5,12 @@ from datetime import datetime, timedelta
 
 from qlop.features.risks.plan.memory import Memory
 from qlop.features.risks.plan.report import JUDGED_EVERY, report_of
-from qlop.guests.changes.power import is_ha_managed
 from qlop.model.features.risks import RiskReport
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.status import Status
 from qlop.pve.reads.limits import WantedReads
+from qlop.rules.changes.power import is_ha_managed
 
 
 class RiskCheck:

@@ -4,9 +4,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from qlop.features.software.plan.run_steps import RunGuest
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
-from qlop.guests.config import allowed_changes
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.guest_run import RunKind, RunState, run_fingerprint
 from qlop.model.ids import GuestName
@@ -15,6 +12,9 @@ from qlop.model.orders import approval_id
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal
+from qlop.rules.config import allowed_changes
 
 Failures = Mapping[GuestName, str]
 """The guests of a service on which a run has failed, each with a sentence about it."""

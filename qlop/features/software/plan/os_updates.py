@@ -9,9 +9,6 @@ from datetime import timedelta
 
 from qlop.features.software.plan import failed_runs
 from qlop.features.software.plan.run_steps import RunGuest, run_step, with_snapshot
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
-from qlop.guests.gates.rollout import not_ready_reason
 from qlop.model.action.action import UpdatePackages
 from qlop.model.action.verb import Verb
 from qlop.model.features.software import OsUpdates
@@ -22,6 +19,9 @@ from qlop.model.plan.plan import ProposedAction
 from qlop.model.text import not_ready_text, sentence
 from qlop.model.units import counted
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal
+from qlop.rules.gates.rollout import not_ready_reason
 
 CHECK_VALID = timedelta(hours=12)
 """With a nightly window, each guest is checked once a night."""

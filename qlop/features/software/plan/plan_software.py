@@ -9,9 +9,6 @@ from dataclasses import replace
 
 from qlop.features.software.plan import failed_runs, os_updates, provision
 from qlop.features.software.plan.run_steps import RunGuest, run_guest
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
-from qlop.guests.ownership.marks import config_of, is_pending
 from qlop.model.action import expect
 from qlop.model.action.action import CloneGuest, CreateGuest
 from qlop.model.action.verb import Verb
@@ -25,6 +22,9 @@ from qlop.model.plan.questions import Questions
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.text import sentence
 from qlop.model.verdict import Converged, Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal
+from qlop.rules.ownership.marks import config_of, is_pending
 
 _BUSY = Held(
     reason=Hold.TASK_RUNNING,

@@ -5,12 +5,6 @@ from datetime import timedelta
 
 from qlop.features.software.plan import failed_runs
 from qlop.features.software.plan.run_steps import RunGuest, run_step, with_snapshot
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
-from qlop.guests.config import allowed_changes
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions.readiness import condition_of
-from qlop.guests.rollback import trial
 from qlop.model.desired.change_policy import PROVISION, ChangeMode, RollbackMode
 from qlop.model.features.software import DesiredProvision, DriftMode
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
@@ -21,6 +15,12 @@ from qlop.model.plan.plan import ProposedAction
 from qlop.model.text import sentence
 from qlop.model.units import counted
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal
+from qlop.rules.config import allowed_changes
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions.readiness import condition_of
+from qlop.rules.rollback import trial
 
 NEW_FOR = timedelta(days=7)
 """After this time, people may have put a new guest into use without its playbooks."""

@@ -3,12 +3,6 @@
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.changes import pending_changes
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions.readiness import is_unprovisioned
-from qlop.guests.rollback import rollback_snapshot
 from qlop.model.action import expect
 from qlop.model.action.action import CheckSoftware, ProvisionGuest, RunAction, UpdatePackages
 from qlop.model.action.action_id import approval_key
@@ -24,6 +18,12 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Held
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.rules.changes import pending_changes
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions.readiness import is_unprovisioned
+from qlop.rules.rollback import rollback_snapshot
 
 CHECK_TIMEOUT = timedelta(minutes=10)
 """A guest is not healed during a check."""

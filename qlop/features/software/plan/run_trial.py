@@ -7,12 +7,6 @@ from dataclasses import replace
 from datetime import timedelta
 
 from qlop.features.software.plan.run_steps import RunGuest, run_guest, run_step
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions.readiness import condition_of
-from qlop.guests.rollback import late_rollback, undo
-from qlop.guests.rollback import trial as trials
 from qlop.model.action import expect
 from qlop.model.action.action import RebootGuest
 from qlop.model.desired.change_policy import RollbackMode
@@ -25,6 +19,12 @@ from qlop.model.history.trial import RunOnTrial, Trial, TrialResult, TrialRole
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.text import sentence
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions.readiness import condition_of
+from qlop.rules.rollback import late_rollback, undo
+from qlop.rules.rollback import trial as trials
 
 RESULT_WITHIN = timedelta(hours=1)
 """How long after the watch qlop still waits for the result of a run."""

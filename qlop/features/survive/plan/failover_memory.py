@@ -6,13 +6,13 @@ from contextlib import contextmanager
 from typing import NamedTuple
 
 from qlop.features.survive.plan import jobs, obstacles
-from qlop.guests.builder.capacity import promised_bytes
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import replication_targets
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName, NodeName
 from qlop.model.units import rounded_size
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.capacity import promised_bytes
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import replication_targets
 
 
 class _Demand(NamedTuple):

@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from qlop.features.drain.plan.ha_recovery import local_disks
-from qlop.guests.changes import power, replication_targets
 from qlop.model.features.survive import Failover, SurviveStatus
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
@@ -16,6 +15,7 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
+from qlop.rules.changes import power, replication_targets
 
 DETECTION = timedelta(seconds=15)
 """PVE lists a dead node as online for a few seconds."""

@@ -10,10 +10,6 @@ from datetime import UTC, datetime, timedelta
 
 from qlop.features.survive.plan import writes
 from qlop.features.survive.plan.obstacles import Needs
-from qlop.guests.builder import backoff, thin_disks
-from qlop.guests.builder.capacity import storage_on
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import replication_targets
 from qlop.model.action.action import EditObject
 from qlop.model.calendar_event import parse_event
 from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
@@ -28,6 +24,10 @@ from qlop.model.plan.plan import PlannedObject
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.units import GIB
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder import backoff, thin_disks
+from qlop.rules.builder.capacity import storage_on
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import replication_targets
 
 TARGETS = 2
 """With two copies, a guest still has one while another node is maintained."""

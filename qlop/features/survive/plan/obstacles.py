@@ -5,12 +5,6 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from qlop.features.drain.plan.quorum import REPAIR_QDEVICE
-from qlop.guests.builder import missing_privilege
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import migration, replication_targets
-from qlop.guests.config import can_start
-from qlop.guests.config.can_start import Obstacle, Weight
-from qlop.guests.ownership.marks import config_of
 from qlop.model import privileges
 from qlop.model.cluster_object import privilege_on
 from qlop.model.desired.state import CloneSource, DesiredGuest
@@ -31,6 +25,12 @@ from qlop.model.subject import SubjectKind
 from qlop.model.text import sentence
 from qlop.model.units import format_span
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder import missing_privilege
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import migration, replication_targets
+from qlop.rules.config import can_start
+from qlop.rules.config.can_start import Obstacle, Weight
+from qlop.rules.ownership.marks import config_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from qlop.guests.changes import power, replication_targets
 from qlop.model.evidence import Fact
 from qlop.model.features.drain import HaRecovery
 from qlop.model.features.survive import SurviveState, SurviveStatus
@@ -21,6 +20,7 @@ from qlop.model.relocation import relocation_of
 from qlop.model.text import first_names
 from qlop.model.units import format_span
 from qlop.model.verdict import Held, Hold
+from qlop.rules.changes import power, replication_targets
 
 NOT_READ = "The cluster could not be read completely."
 

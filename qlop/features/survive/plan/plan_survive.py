@@ -14,12 +14,6 @@ from qlop.features.survive.plan import (
     separate_nodes,
     writes,
 )
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.dead_node import old_disks
-from qlop.guests.ownership import marks
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions import suspend
-from qlop.guests.removal import waiting_for_deletion
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OWN_TAG
@@ -31,6 +25,12 @@ from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind, parse_subject
 from qlop.model.text import sentence
 from qlop.model.verdict import Converged, Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.dead_node import old_disks
+from qlop.rules.ownership import marks
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions import suspend
+from qlop.rules.removal import waiting_for_deletion
 
 _MOVING = frozenset({"migrate", "relocate", "fence", "recovery"})
 """In these states of PVE HA, the node of a guest is about to change."""

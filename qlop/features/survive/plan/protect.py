@@ -15,14 +15,6 @@ from datetime import timedelta
 
 from qlop.features.drain.plan.ha_recovery import free_memory
 from qlop.features.survive.plan import jobs, obstacles, removal, rules, separate_nodes, writes
-from qlop.guests.around import objects as by_hand
-from qlop.guests.around.surroundings import Part
-from qlop.guests.builder import approvals
-from qlop.guests.builder.capacity import promised_bytes
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import power, replication_targets
-from qlop.guests.config.can_start import Weight
-from qlop.guests.gates.ha_manager import RELEASED
 from qlop.model.action.action_id import does
 from qlop.model.action.verb import Verb
 from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
@@ -39,6 +31,14 @@ from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
 from qlop.model.text import sentence
 from qlop.model.verdict import Converged, Held, Hold
+from qlop.rules.around import objects as by_hand
+from qlop.rules.around.surroundings import Part
+from qlop.rules.builder import approvals
+from qlop.rules.builder.capacity import promised_bytes
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import power, replication_targets
+from qlop.rules.config.can_start import Weight
+from qlop.rules.gates.ha_manager import RELEASED
 
 WAITS = "Waits for its rule."
 """The comment of a new resource. It tells qlop's ``ignored`` from that of a person."""

@@ -4,7 +4,6 @@ from collections.abc import Collection, Sequence
 from datetime import timedelta
 
 from qlop.features.survive.plan import writes
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import RemoveObject
 from qlop.model.action.action_id import action_id
 from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
@@ -13,6 +12,7 @@ from qlop.model.observed import ha_objects
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.subject import SubjectKind
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 SAME_REMOVAL = timedelta(minutes=15)
 """For this time, the approval to remove the HA resource of a guest also covers its jobs."""

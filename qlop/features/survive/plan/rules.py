@@ -3,7 +3,6 @@
 from collections.abc import Collection
 
 from qlop.features.survive.plan import writes
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
 from qlop.model.ids import NodeName
 from qlop.model.observed import ha_objects
@@ -12,6 +11,7 @@ from qlop.model.plan.plan import PlannedObject
 from qlop.model.reading import Absent
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 _NODES = " can run on "
 

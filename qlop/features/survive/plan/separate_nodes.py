@@ -9,12 +9,12 @@ from collections import defaultdict
 from collections.abc import Mapping
 
 from qlop.features.survive.plan import rules, writes
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.preconditions import suspend
 from qlop.model.ids import ServiceName, VmId
 from qlop.model.observed import ha_objects
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.subject import Subject, SubjectKind
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.preconditions import suspend
 
 PREFIX = "qlop-apart-"
 

@@ -5,8 +5,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from qlop.features.survive.plan import obstacles
-from qlop.guests.builder import approvals
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
 from qlop.model.action.action_id import action_id
 from qlop.model.action.verb_words import infinitive
@@ -17,6 +15,8 @@ from qlop.model.observed import ha_objects
 from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder import approvals
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 GROUP_PREFIX = "qlop-"
 """The rule or group with the nodes of a guest is called ``qlop-VMID``."""

@@ -5,11 +5,6 @@ from datetime import timedelta
 
 from qlop.features.software.plan.run_steps import RunGuest, run_step
 from qlop.features.templates.plan import network, vm_steps
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest
-from qlop.guests.config import drives
-from qlop.guests.ownership.built_templates import TemplateVm
-from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import CleanIdentity, MakeTemplate, ShutdownGuest
 from qlop.model.desired.state import DesiredTemplate
 from qlop.model.guest.build_mark import Stage
@@ -20,6 +15,11 @@ from qlop.model.guest.source_file import CD_NAME
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.units import format_span
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest
+from qlop.rules.config import drives
+from qlop.rules.ownership.built_templates import TemplateVm
+from qlop.rules.ownership.marks import config_of
 
 INSTALL_MAX = timedelta(minutes=30)
 """How long the boot and the installation may take, without playbooks."""

@@ -6,10 +6,6 @@ from hashlib import sha256
 from ipaddress import ip_interface
 
 from qlop.features.templates.plan import network, vm_steps
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, relying_on
-from qlop.guests.ownership.built_templates import TemplateVm
-from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.state import (
     CloneSource,
     DesiredDisk,
@@ -22,6 +18,10 @@ from qlop.model.guest.build_mark import Stage
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.units import GIB, format_span
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, relying_on
+from qlop.rules.ownership.built_templates import TemplateVm
+from qlop.rules.ownership.marks import config_of
 
 BOOT_MAX = timedelta(minutes=15)
 GROWTH = GIB

@@ -3,12 +3,6 @@
 from dataclasses import replace
 
 from qlop.features.templates.plan import build, clone_test, removal, vm_steps
-from qlop.guests.adoption import mark_write
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest
-from qlop.guests.ownership import ownership
-from qlop.guests.ownership.built_templates import TemplateVm
-from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.action import expect
 from qlop.model.action.action import MakeTemplate, MigrateGuest
 from qlop.model.desired.state import DesiredTemplate
@@ -16,6 +10,12 @@ from qlop.model.guest.build_mark import Stage
 from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.ids import NodeName
 from qlop.model.verdict import Hold
+from qlop.rules.adoption import mark_write
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest
+from qlop.rules.ownership import ownership
+from qlop.rules.ownership.built_templates import TemplateVm
+from qlop.rules.ownership.marks import config_of, mark_of
 
 
 def next_step(

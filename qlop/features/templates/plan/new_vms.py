@@ -4,17 +4,6 @@ from dataclasses import replace
 from itertools import count
 
 from qlop.features.templates.plan import clone_test, vm_steps
-from qlop.guests.builder import missing_privilege
-from qlop.guests.builder.capacity import storage_on
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
-from qlop.guests.config import node_check
-from qlop.guests.creation import choose_vmid, cloud_init_cd, creation_actions, source_images
-from qlop.guests.creation.creation_actions import CreationRequest
-from qlop.guests.existence import interrupted_creation, offline_guests, unrecorded_creation
-from qlop.guests.ownership.built_templates import TemplateVm
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.placement import choose_node, find_template
 from qlop.model.action import expect
 from qlop.model.desired.state import (
     CloneSource,
@@ -33,6 +22,17 @@ from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import NodeName, ServiceName, VmId
 from qlop.model.privileges import BEFORE_9
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder import missing_privilege
+from qlop.rules.builder.capacity import storage_on
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal
+from qlop.rules.config import node_check
+from qlop.rules.creation import choose_vmid, cloud_init_cd, creation_actions, source_images
+from qlop.rules.creation.creation_actions import CreationRequest
+from qlop.rules.existence import interrupted_creation, offline_guests, unrecorded_creation
+from qlop.rules.ownership.built_templates import TemplateVm
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.placement import choose_node, find_template
 
 _COMMANDS = "VM.GuestAgent.Unrestricted"
 

@@ -15,15 +15,6 @@ from qlop.features.templates.plan import (
     removal,
     vm_steps,
 )
-from qlop.guests.builder import schedule_times
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
-from qlop.guests.existence import known_sources, missing_guest
-from qlop.guests.gates import address_conflicts
-from qlop.guests.ownership import built_templates
-from qlop.guests.ownership.built_templates import TemplateVm
-from qlop.guests.placement import choose_node, find_template
-from qlop.guests.preconditions import availability, in_flight, suspend
 from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredTemplate
 from qlop.model.guest.build_mark import Build, Stage, name_for, parse_build
 from qlop.model.guest.purpose import Purpose, service_of_copy
@@ -31,6 +22,15 @@ from qlop.model.ids import GuestName, NodeName, ObjectId, ServiceName, StorageId
 from qlop.model.local_time import utc_text
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Act, Converged, Held, Hold, held_in
+from qlop.rules.builder import schedule_times
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal
+from qlop.rules.existence import known_sources, missing_guest
+from qlop.rules.gates import address_conflicts
+from qlop.rules.ownership import built_templates
+from qlop.rules.ownership.built_templates import TemplateVm
+from qlop.rules.placement import choose_node, find_template
+from qlop.rules.preconditions import availability, in_flight, suspend
 
 _REMOVED = "no longer in the manifests, and kept (policy.prune, or another Template is not built)"
 _GOES_ON = frozenset({

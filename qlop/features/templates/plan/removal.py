@@ -4,14 +4,6 @@ from dataclasses import replace
 from datetime import timedelta
 
 from qlop.features.templates.plan import clone_test, vm_steps
-from qlop.guests.builder import approvals
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, in_sequence, on_guest
-from qlop.guests.existence import known_sources
-from qlop.guests.ownership import built_templates
-from qlop.guests.ownership.built_templates import TemplateVm
-from qlop.guests.ownership.marks import config_of
-from qlop.guests.placement import choose_node, find_template
 from qlop.model.action.action import DeleteCopy, StopCopy
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.site_policy import Prune
@@ -22,6 +14,14 @@ from qlop.model.ids import NodeName
 from qlop.model.local_time import utc_text
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder import approvals
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, in_sequence, on_guest
+from qlop.rules.existence import known_sources
+from qlop.rules.ownership import built_templates
+from qlop.rules.ownership.built_templates import TemplateVm
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.placement import choose_node, find_template
 
 RETRY = timedelta(hours=6)
 """The time from the beginning of a failed build to the next one."""

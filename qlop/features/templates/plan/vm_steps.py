@@ -4,11 +4,6 @@ from collections.abc import Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.config import config_actions, config_diff
-from qlop.guests.ownership.built_templates import TemplateVm
-from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, GuestAction
 from qlop.model.action.action_id import action_name
@@ -23,6 +18,11 @@ from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.rules.config import config_actions, config_diff
+from qlop.rules.ownership.built_templates import TemplateVm
+from qlop.rules.ownership.marks import config_of, mark_of
 
 NOTES = "Built by qlop. Changes here are lost with the next version."
 DNS_OPTIONS = ("nameserver", "searchdomain")

@@ -6,7 +6,6 @@ from datetime import timedelta
 import pytest
 
 from qlop.features.backups.plan import routine_copies
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action import expect
 from qlop.model.action.action import AddObject, BackUpGuest, DeleteBackup, OlderBackups
 from qlop.model.action.action_id import action_id
@@ -18,6 +17,7 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Unknown
 from qlop.model.verdict import STOPS_ROUTINE_CARE, Act, Held, Hold, held_in
 from qlop.planner import planner
+from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.safety.audit import audit
 from tests import builders as b
 from tests.features.backups.plan.retention.approved import approved

@@ -4,7 +4,6 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import MigrateGuest
 from qlop.model.ids import OrderId
 from qlop.model.observed.state import ObservedGuest
@@ -12,6 +11,7 @@ from qlop.model.orders import NO_END, Drain, Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.units import GIB
 from qlop.planner import planner
+from qlop.rules.ownership.marks import config_of
 from qlop.safety.audit import audit
 from tests import builders as b
 

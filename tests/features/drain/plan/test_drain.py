@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action_id import approval_key
 from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import PLACEMENT, ChangeMode, ChangePolicy
@@ -24,6 +23,7 @@ from qlop.model.reading import Known, Unknown
 from qlop.model.units import GIB
 from qlop.planner import planner
 from qlop.pve.calls.action_calls import call_for
+from qlop.rules.ownership.marks import config_of
 from qlop.safety.audit import audit
 from tests import builders as b
 from tests.features.drain.plan.clusters import DRAIN, HEAD, audited, cluster, ours, targets, theirs

@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from qlop.executor.intent import intended_for
-from qlop.guests.ownership.marks import config_of
 from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.reading import Known
+from qlop.rules.ownership.marks import config_of
 from tests import builders as b
 from tests.features.drain.plan.clusters import audited, cluster, ours
 from tests.features.drain.plan.test_drain import checked, seen

@@ -6,7 +6,6 @@ from datetime import time, timedelta
 
 import pytest
 
-from qlop.guests.ownership.marks import config_of
 from qlop.model.action import expect
 from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit
 from qlop.model.action.verb import Verb
@@ -20,6 +19,7 @@ from qlop.model.orders import Freeze
 from qlop.model.reading import Known
 from qlop.model.verdict import Converged, Hold
 from qlop.model.windows import CalendarWindow
+from qlop.rules.ownership.marks import config_of
 from tests import builders as b
 from tests.features.healing.plan.site import (
     BAD,

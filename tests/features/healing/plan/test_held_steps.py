@@ -5,10 +5,10 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import ResetGuest, RestartGuest
 from qlop.model.orders import Scope, ScopeKind, Suspend
 from qlop.model.reading import Known
+from qlop.rules.ownership.marks import config_of
 from tests import builders as b
 from tests.features.healing.plan.site import BAD, LONG, RESET, RESTART, Site, health, rule
 

@@ -21,8 +21,8 @@ from tests.features.restore_tests.plan.test_plan_copies import (
     wanted,
 )
 from tests.features.restore_tests.plan.test_use_of_copies import RUN, TEST
-from tests.guests.creation.restoring import CT, VM, content
 from tests.planner import planning
+from tests.rules.creation.restoring import CT, VM, content
 
 ORDER = replace(order(), purpose=Purpose.RESTORE_TEST)
 

@@ -9,8 +9,8 @@ from qlop.model.reading import Known
 from tests import builders as b
 from tests.features.restore_tests.plan.test_plan_copies import RUNNER, WEB, seen, wanted
 from tests.features.restore_tests.plan.test_result import DAILY
-from tests.guests.creation.restoring import VM, content
 from tests.planner import planning
+from tests.rules.creation.restoring import VM, content
 
 BACKUP = BackupPolicy(schedule=DAILY, storage=b.NAS)
 TEST = DesiredRestoreTest(

@@ -7,7 +7,6 @@ import pytest
 
 from qlop.features.restore_tests.plan.result import note_deleted
 from qlop.features.restore_tests.plan.wanted import WantedCopy
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.features.backups import BackupPolicy
 from qlop.model.features.restore_tests import (
     CopyChecked,
@@ -19,6 +18,7 @@ from qlop.model.features.restore_tests import (
 from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import GuestName, VmId
 from qlop.model.schedule import parse_schedule
+from qlop.rules.builder.plan_builder import PlanBuilder
 from tests import builders as b
 
 DAILY = parse_schedule("02:30")

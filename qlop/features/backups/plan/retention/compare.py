@@ -10,10 +10,10 @@ from datetime import datetime, timedelta
 from itertools import islice
 from zoneinfo import ZoneInfo
 
-from qlop.guests.builder import schedule_times
 from qlop.model.retention import Periods, RetentionPolicy, kept, kept_periods, periods_of
 from qlop.model.schedule import PAUSE_DAYS, PAUSE_START
 from qlop.model.windows import parse_cron
+from qlop.rules.builder import schedule_times
 
 _WEEK, _MONTH, _YEAR = 7.0, 30.4, 365.25
 _ROUNDING = 0.001

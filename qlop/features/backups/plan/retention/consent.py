@@ -5,8 +5,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from qlop.features.backups.plan.retention import compare
-from qlop.guests.builder import approvals
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action_id import action_name, approval_key
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import VmId
@@ -16,6 +14,8 @@ from qlop.model.retention import Kept, RetentionPolicy
 from qlop.model.text import first_names
 from qlop.model.units import counted
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder import approvals
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 SHOWN_MAX = 3
 """How many backups a message names. The plan lists all of them."""

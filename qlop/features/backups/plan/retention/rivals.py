@@ -12,7 +12,6 @@ from datetime import UTC, datetime, time, timedelta
 from itertools import takewhile
 
 from qlop.features.backups.plan.retention.compare import RUNS_MAX, steps_of
-from qlop.guests.builder import schedule_times
 from qlop.model.retention import (
     Periods,
     Retention,
@@ -22,6 +21,7 @@ from qlop.model.retention import (
     periods_of,
 )
 from qlop.model.schedule import PAUSE_START, Schedule
+from qlop.rules.builder import schedule_times
 
 _START = datetime.combine(PAUSE_START, time(), UTC)
 """Each forecast begins here, so that its result does not change from day to day."""

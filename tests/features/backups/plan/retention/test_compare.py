@@ -7,13 +7,13 @@ import pytest
 
 from qlop.features.backups.plan.retention.compare import shortens
 from qlop.features.backups.plan.retention.consent import Affected, as_data_loss
-from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.retention import Kept, Retention, RetentionPolicy, parse_retention
 from qlop.model.schedule import cron_line, parse_schedule, pve_calendar_event
 from qlop.model.subject import Subject, SubjectKind
+from qlop.rules.builder.plan_builder import PlanBuilder
 from tests import builders as b
 
 NIGHTS = [b.NOW - timedelta(days=days, hours=5) for days in range(3)]

@@ -1,0 +1,95 @@
+"""Remember how the things around a guest were when they matched its manifest.
+
+These are its node, its snapshots, and its jobs and rules. With ``byHand: ask`` or ``keep``, a rule
+that finds something else asks before it writes. The texts are among the values of ``Watched``, so
+they are forgotten when qlop restores or rolls back the guest.
+"""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from enum import Enum
+
+from qlop.model.action.action_id import approval_key
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.ids import VmId
+from qlop.model.orders import approval_id
+from qlop.model.plan.plan import Planned
+from qlop.model.remedy import Remedy, command
+from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
+from qlop.rules.builder import approvals
+from qlop.rules.builder.plan_builder import PlanBuilder
+
+
+class Part(Enum):
+    """What is remembered. The values are names in the journal."""
+
+    NODE = "@node"
+    SNAPSHOTS = "@snapshots"
+    BACKUP = "@backup"
+    SURVIVE = "@survive"
+    ACCESS = "@access"
+
+
+_KEYS = {
+    Part.NODE: "placement",
+    Part.SNAPSHOTS: "snapshots.keep",
+    Part.BACKUP: "backup",
+    Part.SURVIVE: "survive, ha or replication",
+    Part.ACCESS: "allowFrom",
+}
+
+
+def recall(builder: PlanBuilder, vmid: VmId, part: Part) -> str:
+    """Return the text in the journal. It is empty if qlop may undo changes without a question."""
+    record = builder.source.history.watched.get(vmid)
+    want = builder.source.desired.guests.get(record.name) if record is not None else None
+    if record is None or want is None or not want.change_policy.asks_by_hand:
+        return ""
+    return (record.values or {}).get(part.value, "")
+
+
+def remember(builder: PlanBuilder, vmid: VmId, part: Part, text: str) -> None:
+    """Note a text for the journal. Without a new one, the last one stays."""
+    builder.surroundings[vmid, part.value] = text
+
+
+def add_to_records(builder: PlanBuilder) -> None:
+    """Add the texts to the values of each guest in use."""
+    for vmid, record in builder.watched.items():
+        want = builder.source.desired.guests[record.name]
+        if record.values is None or not want.change_policy.asks_by_hand:
+            continue
+        texts = {
+            part.value: text
+            for part, declared in _declared(builder, want).items()
+            if declared
+            if (text := builder.surroundings.get((vmid, part.value), recall(builder, vmid, part)))
+        }
+        if texts:
+            builder.watched[vmid] = replace(record, values={**record.values, **texts})
+
+
+def _declared(builder: PlanBuilder, want: DesiredGuest) -> Mapping[Part, object]:
+    service = builder.source.desired.services[want.service]
+    return {
+        Part.NODE: want.placement.allowed or want.placement.apart_from,
+        Part.SNAPSHOTS: want.snapshots.keep,
+        Part.BACKUP: service.backup,
+        Part.SURVIVE: service.survive,
+        Part.ACCESS: service.access,
+    }
+
+
+def question(builder: PlanBuilder, planned: Planned, part: Part, what: str) -> Held | None:
+    """Ask before an action undoes the change that ``what`` describes. None if it is approved."""
+    key = approval_id(approval_key(planned.action))
+    remedy = Remedy(
+        f"Keep it: edit {_KEYS[part]} in the manifest. Let qlop undo it: ",
+        command("qlop", "approve", key),
+        ".",
+    )
+    message = sentence(what[0].upper() + what[1:])
+    request = Held(reason=Hold.APPROVAL, message=message, remedy=remedy, approval=key)
+    asked = replace(planned, reason=f"{what}, and an approval undoes that")
+    return approvals.require(builder, asked, f"to undo a change: {what}", request)

@@ -1,0 +1,222 @@
+"""Collect the actions and verdicts of a plan.
+
+Each rule of the planner reads the ``PlanBuilder``, and changes it through its methods.
+``build`` returns the finished plan.
+"""
+
+from collections.abc import Mapping
+from datetime import datetime
+from functools import cached_property
+
+from qlop.model.action.traits import TRAITS
+from qlop.model.guest.source_file import DesiredImage
+from qlop.model.history.by_hand import Watched
+from qlop.model.history.records import GuestsSeen, Notice
+from qlop.model.history.trial import TrialJudged
+from qlop.model.ids import (
+    ActionId,
+    GuestName,
+    NodeName,
+    ObjectId,
+    ReplicaId,
+    VmId,
+)
+from qlop.model.observed.last_known import VanishedGuest
+from qlop.model.observed.unmanaged import Unmanaged
+from qlop.model.orders import NO_END, ScopeKind
+from qlop.model.plan.keeping import Keeping
+from qlop.model.plan.plan import (
+    Plan,
+    PlanInput,
+    Planned,
+    ProposedAction,
+    TrippedFuse,
+)
+from qlop.model.plan.questions import NONE as NO_QUESTIONS
+from qlop.model.plan.questions import Questions
+from qlop.model.verdict import Held
+from qlop.model.windows import Window, is_open, next_change
+from qlop.rules.builder.capacity import Capacity
+from qlop.rules.builder.decisions import Decisions
+
+NeededFiles = dict[ObjectId, tuple[DesiredImage, NodeName, Held | None]]
+"""The files from which the plan makes guests, and why one can't be fetched."""
+
+
+class PlanBuilder(Decisions):
+    """The plan so far, with everything that the rules know about the cluster."""
+
+    def __init__(self, source: PlanInput) -> None:
+        super().__init__(source)
+        self.capacity = Capacity(source.desired, source.observed, self.ownership)
+        self._close_nodes()
+        self.renamed: Mapping[GuestName, Held] = {}
+        """Missing guests that may exist under an old name, and why they are not created."""
+        self.waiting_writes: dict[GuestName, tuple[ProposedAction, ...]] = {}
+        """The writes whose reboot waits for an approval or a window."""
+        self.plain_starts: dict[GuestName, tuple[ProposedAction, ...]] = {}
+        """The steps up to the start of each guest in use that can also start without them."""
+        self.outdated: dict[ActionId, Planned] = {}
+        """The actions that wait because qlop went back in time."""
+        self.stray_changes: dict[GuestName, str] = {}
+        self._begin_by_hand()
+        self.fuses: list[TrippedFuse] = []
+        self.trial_results: list[TrialJudged] = []
+        self.journal_notes: list[Notice] = []
+        """Records to add to the journal."""
+        self.seen: GuestsSeen | None = None
+        """Changes of the guests that the journal does not have yet."""
+        self.vanished: Mapping[ReplicaId, VanishedGuest] | None = None
+        """The last guests of replicas that have none now, see ``last_seen.vanished``."""
+        self.questions = NO_QUESTIONS
+        """What must be read to complete the plan."""
+        self.gap: tuple[str, ...] = ()
+        """New evidence that the journal is incomplete."""
+        self.gap_confirmed_by = ""
+        self._windows: dict[tuple[Window, ...], tuple[bool, datetime | None]] = {}
+        self.orphans: set[GuestName] = set()
+        """Managed guests without a manifest, including replaced ones."""
+        self.removed: set[GuestName] = set()
+        """Guests that were removed from the manifests. ``policy.prune`` applies to them."""
+        self.awaited_sources: Mapping[str, Held] = {}
+        """Why no guest can be cloned from each of these sources yet."""
+        self.needed_files: NeededFiles = {}
+        self.possibly_disrupted: set[GuestName] = set()
+        """Guests that must be stopped or rebooted if they are running, which is unknown."""
+        self.vmids = {
+            action.intended.vmid
+            for action in source.history.inflight.values()
+            if TRAITS[action.intended.verb].is_creation
+        }
+        """VMIDs of new guests, in this plan or in creation."""
+        self.awaits_manifests = False
+        """Whether a removal waits until the manifests are read again."""
+        self.reread: set[VmId] = set()
+        """Guests to read in every cycle, because PVE does not report the expected change."""
+        self.recheck: set[VmId] = set()
+        self._next_vmid: dict[int, int] = {}
+        self._replan_for_orders(source)
+
+    def _begin_by_hand(self) -> None:
+        self.watched: dict[VmId, Watched] = {}
+        """The values and changes by hand of the guests in use."""
+        self.undecided: dict[GuestName, frozenset[str]] = {}
+        """The fields that were changed by hand, and stay until a person has chosen."""
+        self.kept_pending: dict[GuestName, frozenset[str]] = {}
+        """The options whose value from PVE is in the manifest, and waits for the next start."""
+        self.keeping: dict[GuestName, Keeping] = {}
+        self.unread_tasks: dict[GuestName, str] = {}
+        """Why it is unknown whether a person has started or stopped a guest."""
+
+    @cached_property
+    def cuts(self) -> set[tuple[VmId, str]]:
+        """Return the new limits below the use of their guests. Rules add them, for the journal."""
+        return set()
+
+    @cached_property
+    def surroundings(self) -> dict[tuple[VmId, str], str]:
+        """Return what ``around.surroundings`` adds to the values of each guest."""
+        return {}
+
+    def _replan_for_orders(self, source: PlanInput) -> None:
+        ends = (order.until for order in self.orders if order.until != NO_END)
+        starts = (approval.since for approval in self.orders.approvals.values())
+        for at in (*ends, *(start for start in starts if start and start > source.now)):
+            self.replan_at(at)
+
+    def _close_nodes(self) -> None:
+        self.capacity.suspended = frozenset(
+            NodeName(order.scope.name)
+            for order in self.orders.suspensions
+            if order.scope.kind is ScopeKind.NODE
+        )
+        self.capacity.drained = frozenset(
+            (
+                *self.source.desired.cluster.maintenance,
+                *(order.node for order in self.orders.drains),
+            )
+        )
+
+    @cached_property
+    def _reserved_vmids(self) -> frozenset[VmId]:
+        """Return the VMIDs that new guests must not get, unless a manifest names them.
+
+        These are the VMIDs in manifests, of guests that qlop has created, and of deleted guests:
+        a restore needs them, and there may still be disks, backups or backup jobs.
+        """
+        in_manifests = {
+            want.vmid for want in self.source.desired.guests.values() if want.vmid is not None
+        }
+        created = {reserved.vmid for reserved in self.source.history.reservations.values()}
+        vanished = {
+            gone.guest.vmid for gone in self.source.history.vanished.values() if gone.guest.has_run
+        }
+        uses = self.source.observed.vmid_uses
+        leftover = uses.volumes.keys() | uses.in_jobs if uses is not None else set()
+        return frozenset(in_manifests | created | vanished | leftover)
+
+    def is_free(self, vmid: VmId) -> bool:
+        """Return whether ``vmid`` is used by no guest, and by no new guest of this plan."""
+        return vmid not in self.source.observed.guests and vmid not in self.vmids
+
+    def free_vmid(self, low: int, high: int) -> VmId | None:
+        """Return the lowest VMID of a range that is free and not reserved."""
+        for number in range(max(low, self._next_vmid.get(low, low)), high + 1):
+            vmid = VmId(number)
+            if self.is_free(vmid) and vmid not in self._reserved_vmids:
+                self._next_vmid[low] = number
+                return vmid
+        return None
+
+    def window(self, windows: tuple[Window, ...]) -> tuple[bool, datetime | None]:
+        """Return whether one of these windows is open, and when that changes."""
+        found = self._windows.get(windows)
+        if found is None:
+            blackouts = self.source.desired.cluster.policy.blackouts
+            now, ahead = self.source.cluster_now, self.source.cluster_ahead
+            change = next_change(windows, blackouts, now)
+            change = change - ahead if change is not None else None
+            found = is_open(windows, blackouts, now), change
+            self._windows[windows] = found
+        if found[1] is not None:
+            self.replan_at(found[1])
+        return found
+
+    def ask(self, more: Questions) -> None:
+        """Request more data, which is read before the plan is carried out."""
+        self.questions = self.questions.joined(more)
+
+    def build(self, unmanaged: tuple[Unmanaged, ...], unknown: tuple[Unmanaged, ...]) -> Plan:
+        """Return the plan."""
+        known, owned = self.source.history.watched, self.ownership.owned
+        busy = (owned[one].vmid for one in self.in_flight.keys() & owned.keys())
+        watched = {vmid: known[vmid] for vmid in busy if vmid in known} | self.watched
+        return Plan(
+            revision=self.source.desired.revision,
+            actions=(
+                *self._object_actions.values(),
+                *(
+                    action
+                    for subject in sorted(self._actions)
+                    for action in self._actions[subject]
+                ),
+            ),
+            verdicts=self._verdicts,
+            object_verdicts=self._object_verdicts,
+            unmanaged=unmanaged,
+            unknown=unknown,
+            trial_results=tuple(self.trial_results),
+            reconsider_at=self._reconsider_at,
+            needs_room=self.capacity.was_used,
+            awaiting_approval=tuple(planned for _, planned in sorted(self._requests.items())),
+            stray_changes=self.stray_changes,
+            by_hand=tuple(one for _, one in sorted(watched.items()) if one.changes),
+            keeping=self.keeping,
+            fuses=tuple(self.fuses),
+            journal_notes=tuple(self.journal_notes),
+            seen=self.seen,
+            awaits_manifests=self.awaits_manifests,
+            reread=frozenset(self.reread),
+            recheck=frozenset(self.recheck),
+            questions=self.questions.joined(self.capacity.questions()),
+        )

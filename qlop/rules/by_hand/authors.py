@@ -1,0 +1,52 @@
+"""Find who has changed a guest, in PVE's cluster log and task lists. qlop never guesses a user.
+
+PVE logs each change of a VM's options with its user (``update_vm_api`` in PVE/API2/Qemu.pm), and
+none of a container's. Growing or moving a disk is a task, for both kinds. ``rules.stops`` has the stops.
+"""
+
+from datetime import datetime
+
+from qlop.model.guest.guest import Power
+from qlop.model.observed.state import ObservedGuest, ObservedTask
+from qlop.model.observed.users import ROOT
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes.power import obeys_ha
+from qlop.rules.reverts.fields import SIZE, STORAGE, key_of
+from qlop.rules.stops import power_tasks
+from qlop.rules.stops.power_tasks import is_person, recent
+
+_TASKS = {SIZE: {"resize"}, STORAGE: {"qmmove", "move_volume"}}
+
+
+def of_field(
+    builder: PlanBuilder, guest: ObservedGuest, name: str, since: datetime
+) -> tuple[str, datetime] | None:
+    """Return who wrote an option after ``since``, and when. None unless it was exactly one user."""
+    source, key = builder.source, key_of(name)
+    found = [
+        (one.user, one.at)
+        for one in source.observed.edits
+        if one.vmid == guest.vmid and key in one.keys
+    ]
+    if verbs := _TASKS.get(name.rpartition(".")[2]):
+        tasks = recent(builder, guest)
+        found = [(one.user, one.started_at) for one in tasks if one.verb in verbs]
+    first = (since + source.cluster_ahead).replace(microsecond=0)
+    found = [(user, at) for user, at in found if at >= first and is_person(builder, user)]
+    if len({user for user, _ in found}) != 1:
+        return None
+    user, at = max(found)
+    return user, at - source.cluster_ahead
+
+
+def of_start(builder: PlanBuilder, guest: ObservedGuest) -> ObservedTask | None:
+    """Return the task with which a person has started a running guest, None if nobody did."""
+    verbs = power_tasks.HA_REQUESTS if obeys_ha(builder, guest) else power_tasks.SWITCHES
+    task = power_tasks.newest(power_tasks.known(builder, guest), verbs)
+    if task is None or power_tasks.POWER_AFTER[task.verb] is not Power.RUNNING:
+        return None
+    is_with_node = task.user == ROOT and (
+        power_tasks.bulk_of(builder, task)
+        or builder.source.has_booted_since(task.node, task.started_at)
+    )
+    return task if is_person(builder, task.user) and not is_with_node else None

@@ -1,0 +1,241 @@
+"""Start guests that should run, and shut down guests that should not."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+from datetime import timedelta
+from typing import assert_never
+
+from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
+from qlop.model.action.action_id import action_id
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.impact import Impact
+from qlop.model.ids import GuestName, NodeName
+from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.outage import offline_remedy
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.reading import Known
+from qlop.model.units import GIB
+from qlop.model.verdict import Held, Hold
+from qlop.rules.builder import thin_disks
+from qlop.rules.builder.capacity import storage_on
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.rules.ownership import ha
+
+_RECOVERED_HA_STATES = frozenset(
+    {
+        "started",
+        "request_start",
+        "request_start_balance",
+        "migrate",
+        "relocate",
+        "fence",
+        "recovery",
+    }
+)
+"""States in which PVE HA restarts a guest on another node. It does not in ``error`` or ``freeze``."""
+
+PAUSED = Held(
+    reason=Hold.INTERRUPTION_NEEDED,
+    message="The manifest says that the guest is stopped, but the guest is paused. PVE can't shut"
+    " down a paused VM.",
+    remedy="Resume or stop it by hand, or set spec.shutdown.thenStop: true.",
+)
+"""See ``vm_shutdown`` in PVE/API2/Qemu.pm. qlop then asks for a forced stop."""
+
+
+def plan_power(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> Proposal:
+    """Return the action that gives a managed guest the power state in its manifest.
+
+    PVE passes the request for a guest in HA to its manager. If qlop does not manage the HA resource,
+    the guest is held, because qlop and its owner would work against each other.
+    """
+    if guest.power is want.power:
+        return Proposal()
+    if guest.power is Power.UNKNOWN:
+        return Proposal.hold(
+            Hold.POWER_UNKNOWN,
+            message=f"Node {guest.node} does not report whether the guest is running.",
+            remedy="qlop continues when the node reports again. If this lasts, check the"
+            " pvestatd service on the node.",
+        )
+    if is_in_unmanaged_ha(builder, guest):
+        return Proposal(held=_ha_hold(want, guest))
+    match want.power:
+        case Power.RUNNING:
+            step = _start(want, guest, have)
+            if is_ha_managed(guest) and not obeys_ha(builder, guest):
+                step = replace(step, reason=f"{step.reason}, and PVE HA is disarmed")
+            held = _full_storage_hold(builder, guest, have, step)
+            return Proposal(held=held) if held else Proposal(steps=(step,))
+        case Power.STOPPED:
+            return _stop(want, guest, have)
+        case Power.PAUSED | Power.SUSPENDED | Power.UNKNOWN:
+            return Proposal()
+        case _ as never:
+            assert_never(never)
+
+
+def shutdown(
+    subject: GuestName, guest: ObservedGuest, grace: timedelta, *, force_stop: bool
+) -> ShutdownGuest:
+    """Return the shutdown of a guest, which may take as long as ``grace``.
+
+    After that, PVE stops the guest by force if ``force_stop`` is set. If not, the shutdown fails.
+    """
+    return ShutdownGuest(
+        **on_guest(subject, guest), grace_s=int(grace.total_seconds()), force_stop=force_stop
+    )
+
+
+def is_ha_managed(guest: ObservedGuest) -> bool:
+    """Return whether PVE HA controls the power and placement of a guest."""
+    return bool(guest.ha_state) and guest.ha_state != "ignored"
+
+
+def obeys_ha(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether PVE passes the starts and stops of a guest to PVE HA now."""
+    return is_ha_managed(guest) and not builder.source.observed.ha_ignores_guests
+
+
+def is_in_unmanaged_ha(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether PVE HA controls a guest with a resource that qlop does not manage."""
+    return is_ha_managed(guest) and not ha.is_own(builder, guest)
+
+
+def is_in_own_ha(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether PVE HA controls a guest with a resource that qlop manages."""
+    return is_ha_managed(guest) and ha.is_own(builder, guest)
+
+
+def ha_id(guest: ObservedGuest) -> str:
+    """Return the name of a guest in PVE HA: ``vm:100``."""
+    return f"{'vm' if guest.kind is GuestKind.VM else 'ct'}:{guest.vmid}"
+
+
+def ha_problem(observed: Observed) -> tuple[str, str] | None:
+    """Return why PVE HA is known to recover no guest, and the remedy."""
+    found = observed.ha_services
+    if isinstance(found, Known) and not found.value.is_armed:
+        return "PVE HA is disarmed.", "Run on a node: `ha-manager crm-command arm-ha`."
+    if isinstance(found, Known) and not found.value.has_manager:
+        return (
+            "The manager of PVE HA does not work.",
+            "Run `systemctl start pve-ha-crm` on each node.",
+        )
+    return None
+
+
+def ha_targets(guest: ObservedGuest, observed: Observed) -> tuple[NodeName, ...]:
+    """Return the allowed nodes with the highest priority, without those of guests kept apart."""
+    limits = observed.node_limits
+    rule, priorities = limits.strict.get(guest.vmid), limits.priorities.get(guest.vmid, {})
+    ranks = {
+        name: priorities.get(name, -1)
+        for name, node in observed.nodes.items()
+        if name != guest.node and node.online and not node.maintenance
+        if rule is None or rule.allows(name)
+    }
+    best, taken = max(ranks.values(), default=0), taken_nodes(guest, observed, limits.apart)
+    return tuple(sorted({name for name, rank in ranks.items() if rank == best} - taken))
+
+
+def taken_nodes(guest: ObservedGuest, observed: Observed, rules: Iterable[str]) -> set[NodeName]:
+    """Return the nodes of the guests that these HA rules keep apart from a guest."""
+    return {
+        observed.guests[other].node
+        for rule in rules
+        if guest.vmid in (group := observed.node_limits.apart[rule])
+        for other in group & observed.guests.keys()
+    }
+
+
+def ha_remedy(guest: ObservedGuest, observed: Observed) -> str:
+    """Return ``ha_recovery``, unless PVE HA can't recover the guest, or has not in time."""
+    found = observed.ha_services.value if isinstance(observed.ha_services, Known) else None
+    problem, by_hand = " ".join(ha_problem(observed) or ()), offline_remedy(guest.node)
+    if is_ha_managed(guest) and found and not found.is_armed:
+        return problem
+    if not (promise := ha_recovery(guest)):
+        return ""
+    if not ha_targets(guest, observed):
+        return f"The rules of PVE HA allow no other node that is available. {by_hand}"
+    if found and guest.node in found.long_silent:
+        why = problem or "`ha-manager status` shows its state."
+        return f"PVE HA has not recovered this guest. {why} {by_hand}"
+    if problem:  # The manager may have died with the node.
+        return (
+            "PVE HA has no manager now. Another node should take over, and start this guest within"
+            " four minutes. If not, run `systemctl start pve-ha-crm` on each node."
+        )
+    return promise if found else f"{promise} If it takes longer, it has failed."
+
+
+def ha_recovery(guest: ObservedGuest) -> str:
+    """Return the remedy for a guest on an offline node if PVE HA recovers it, or an empty text."""
+    if guest.ha_state not in _RECOVERED_HA_STATES:
+        return ""
+    return (
+        "No action needed: PVE HA fences the node and starts this guest on"
+        " another one, which takes two to four minutes. To follow the recovery:"
+        " `ha-manager status`."
+    )
+
+
+def _start(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> ProposedAction:
+    action_type = ResumeGuest if guest.power is Power.PAUSED else StartGuest
+    return ProposedAction(
+        action=action_type(**on_guest(want.name, guest)),
+        reason=f"the guest is {guest.power.value}, should be running",
+        impact=Impact.HOT,
+        precondition=precondition_of(have, guest.power),
+    )
+
+
+def _full_storage_hold(
+    builder: PlanBuilder, guest: ObservedGuest, have: GuestConfig, resume: ProposedAction
+) -> Held | None:
+    """Return the hold of a VM that stays paused on a full storage. QEMU halts it at each write."""
+    has_failed = action_id(resume.action) in builder.source.history.failures
+    if guest.power is not Power.PAUSED or not has_failed:
+        return None
+    for name in sorted(
+        {one.storage for one in have.disks.values() if one.storage and not one.is_cdrom}
+    ):
+        storage = storage_on(builder.source.observed, name, guest.node)
+        if storage is None or not thin_disks.is_thin(builder.source.observed, storage, guest.kind):
+            continue
+        if builder.capacity.storage_unused(storage) < min(GIB, storage.total_bytes / 1000):
+            return Held(
+                reason=Hold.NO_CAPACITY,
+                message=f"Storage {name} is full on {guest.node}, so the VM can't write, and is paused.",
+                remedy="Delete snapshots or unused disks on this storage, or enlarge it. qlop then"
+                " resumes the VM. Do not stop it: it would lose the data that it has not written.",
+            )
+    return None
+
+
+def _stop(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> Proposal:
+    if guest.power is Power.SUSPENDED:
+        return Proposal()
+    if guest.power is Power.PAUSED and not want.may_stop:
+        return Proposal(held=PAUSED)
+    step = ProposedAction(
+        action=shutdown(want.name, guest, want.shutdown_timeout, force_stop=want.may_stop),
+        reason="the manifest says power: stopped",
+        impact=Impact.DOWNTIME,
+        precondition=precondition_of(have, guest.power),
+    )
+    return Proposal(steps=(step,))
+
+
+def _ha_hold(want: DesiredGuest, guest: ObservedGuest) -> Held:
+    return Held(
+        reason=Hold.HA_MANAGED,
+        message=f"The guest is {guest.power.value}, should be {want.power.value}. PVE HA"
+        f" controls its power (state: {guest.ha_state}).",
+        remedy="Change the state in PVE HA, or remove the guest from HA.",
+    )

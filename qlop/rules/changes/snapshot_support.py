@@ -1,0 +1,133 @@
+"""Check whether a snapshot of a guest is possible, and return the reason if it is not.
+
+Which storages and formats support snapshots: ``volume_has_feature`` of the plugins in
+``PVE/Storage``. Every volume of a guest must support them (``has_feature``, PVE/QemuConfig.pm
+and PVE/LXC/Config.pm), except drives with an ISO or cloud-init.
+"""
+
+from collections import Counter
+from datetime import timedelta
+
+from qlop.model.guest.device import is_local_path
+from qlop.model.guest.guest import Disk, GuestKind
+from qlop.model.ids import StorageId
+from qlop.model.local_time import utc_text
+from qlop.model.observed.node import ObservedStorage
+from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.reading import Known
+from qlop.model.retention import is_scheduled
+from qlop.model.units import MIB, format_size
+from qlop.rules.builder.capacity import Capacity, storage_on
+
+SNAPSHOTS_MAX = 20
+"""How many snapshots a guest may have before qlop takes no more. PVE has no limit, but every
+further snapshot can make writes slower. Scheduled snapshots have a limit of their own."""
+
+OLD = timedelta(days=30)
+"""When a snapshot counts as old. It keeps all data that was overwritten since then."""
+
+STATE_EXTRA = 500 * MIB
+"""The space that PVE needs for a snapshot with memory, besides twice the memory
+(``PVE/QemuConfig.pm``)."""
+
+_ALL_FORMATS = frozenset({"lvmthin", "zfspool", "zfs", "rbd"})
+"""Storage types that support snapshots of all volumes."""
+_FORMATS = {
+    "dir": frozenset({"qcow2"}),
+    "nfs": frozenset({"qcow2"}),
+    "cifs": frozenset({"qcow2"}),
+    "glusterfs": frozenset({"qcow2"}),
+    "lvm": frozenset({"qcow2"}),
+    "btrfs": frozenset({"qcow2", "raw", "subvol"}),
+}
+"""The volume formats that support snapshots, for the other storage types."""
+
+
+def refusal(
+    guest: ObservedGuest,
+    have: GuestConfig,
+    observed: Observed,
+    capacity: Capacity,
+    *,
+    memory: bool,
+) -> str:
+    """Return why no snapshot of ``guest`` can be taken now; empty text if it can.
+
+    ``memory`` says whether the snapshot includes the memory of a running VM.
+    """
+    if not isinstance(guest.snapshots, Known):
+        return f"the snapshots of guest {guest.vmid} could not be listed"
+    count = sum(not is_scheduled(found.name) for found in guest.snapshots.value)
+    if count >= SNAPSHOTS_MAX:
+        return f"the guest already has {count} snapshots; delete those that nobody needs"
+    storages: dict[StorageId, ObservedStorage] = {}
+    doubled: Counter[StorageId] = Counter()
+    for disk in have.disks.values():
+        if disk.is_cdrom:
+            continue
+        why = _volume_refusal(guest, disk, observed)
+        if why:
+            return f"{disk.slot} {why}"
+        storage = storage_on(observed, disk.storage, guest.node) if disk.storage else None
+        if storage is not None:
+            storages[storage.storage] = storage
+            if storage.plugin == "lvm":  # ``alloc_snap_image`` in PVE/Storage/LVMPlugin.pm
+                doubled[storage.storage] += disk.size_bytes or 0
+    needed = 2 * guest.memory_bytes + STATE_EXTRA if memory and guest.kind is GuestKind.VM else 0
+    for name, storage in sorted(storages.items()):
+        free = capacity.storage_free(storage)
+        if free <= needed + doubled[name]:
+            size = format_size(max(0, free) // MIB * MIB)
+            why = f", and each snapshot on LVM needs {format_size(doubled[name])}"
+            return (
+                f"storage {name} has only {size} of usable space left{why * bool(doubled[name])}"
+            )
+    return ""
+
+
+def volume_remedy(guest: ObservedGuest, have: GuestConfig, observed: Observed) -> str:
+    """Return how a person gives snapshots to the first disk without them, empty if none can."""
+    disks = (one for one in have.disks.values() if not one.is_cdrom)
+    disk = next((one for one in disks if _volume_refusal(guest, one, observed)), None)
+    storage = storage_on(observed, disk.storage, guest.node) if disk and disk.storage else None
+    if disk is None or storage is None:
+        return ""
+    if guest.kind is GuestKind.VM and storage.holds_files and not disk.slot.startswith("tpm"):
+        command = f"qm disk move {guest.vmid} {disk.slot} {disk.storage} --format qcow2"
+        return (
+            f"Convert it on {guest.node}: `{command}`. PVE keeps the old file as an unused disk."
+        )
+    return "Move it to LVM-thin, ZFS or Ceph in PVE, and write that storage in the manifest."
+
+
+def old_snapshots(guest: ObservedGuest, observed: Observed) -> tuple[str, ...]:
+    """Return the name and date of each old snapshot, including snapshots of other people."""
+    if not isinstance(guest.snapshots, Known):
+        return ()
+    return tuple(
+        f"{snapshot.name} of {utc_text(snapshot.taken_at)}"
+        for snapshot in guest.snapshots.value
+        if snapshot.taken_at is not None and observed.taken_at - snapshot.taken_at > OLD
+    )
+
+
+def _volume_refusal(guest: ObservedGuest, disk: Disk, observed: Observed) -> str:
+    if is_local_path(disk) or disk.storage is None:
+        return "is not a storage volume, and PVE can't snapshot it"
+    storage = storage_on(observed, disk.storage, guest.node)
+    if storage is None:
+        return f"is on storage {disk.storage}, which is not active on {guest.node}"
+    volume_format = _format(disk)
+    if storage.plugin in _ALL_FORMATS or volume_format in _FORMATS.get(storage.plugin, ()):
+        return ""
+    return f"is {volume_format} on {disk.storage} ({storage.plugin}), which does not support snapshots"
+
+
+def _format(disk: Disk) -> str:
+    """Return the format that PVE reads from the name of a volume (``parse_name_dir``)."""
+    name = disk.volume.partition(":")[2].rpartition("/")[2]
+    if name.startswith(("subvol-", "basevol-")):
+        return "subvol"
+    _, dot, suffix = name.rpartition(".")
+    known = {"qcow2", "raw", "vmdk", "subvol"}
+    return suffix if dot and suffix in known else "raw"

@@ -1,0 +1,55 @@
+"""Put the cloud-init drive of a new clone on its storage, and say when its values take effect."""
+
+from qlop.model.desired.state import CloneSource, DesiredDisk, DesiredGuest
+from qlop.model.guest import wording
+from qlop.model.guest.device import CLOUD_INIT_KEYS, CLOUD_INIT_VOLUME
+from qlop.model.guest.guest import Disk
+from qlop.model.guest.impact import Impact
+from qlop.model.observed.state import GuestConfig
+from qlop.model.remedy import Remedy, command
+from qlop.rules.config import config_diff, drives
+
+
+def place(diff: config_diff.ConfigDiff, want: DesiredGuest, have: GuestConfig) -> None:
+    """Add a new drive to the first write of a clone, if the cloned one is on another storage.
+
+    PVE deletes the old drive (``vmconfig_register_unused_drive`` in PVE/QemuServer.pm).
+    """
+    is_new = diff.sets_hardware_id and not diff.is_running and isinstance(want.source, CloneSource)
+    if is_new and (found := _misplaced(want, have)):
+        wanted, drive = found
+        old, new = f"{drive.storage}:{CLOUD_INIT_VOLUME}", config_diff.new_disk_value(wanted, {})
+        diff.write(drive.slot, new, config_diff.change_of(drive.slot, old, new, Impact.NONE))
+
+
+def note(want: DesiredGuest, have: GuestConfig) -> str:
+    """Return a note about the drive of an existing VM on another storage. qlop leaves it there."""
+    if (found := _misplaced(want, have)) is None:
+        return ""
+    wanted, drive = found
+    text = f"the cloud-init drive is on {drive.storage}, not on {wanted.storage}"
+    move = drives.cloud_init_move(have, drive.storage, str(wanted.storage))
+    return Remedy(text, "; to move it, run on the guest's node: ", move) if move else text
+
+
+def boot_hints(
+    diff: config_diff.ConfigDiff, want: DesiredGuest, have: GuestConfig
+) -> tuple[str, ...]:
+    """Return the hint for a write whose values a running VM reads only at its next boot."""
+    keys = sorted((CLOUD_INIT_KEYS - {"name"}) & {*diff.set, *diff.delete})
+    if not (keys and diff.is_running and drives.cloud_init_slot(have)):
+        return ()
+    text = (
+        f"cloud-init applies {', '.join(wording.option_names(want.kind, keys))} only at the next"
+        " boot, and then creates new SSH host keys. To boot the VM: "
+    )
+    return (Remedy(text, command("qlop", "restart", want.name), "."),)
+
+
+def _misplaced(want: DesiredGuest, have: GuestConfig) -> tuple[DesiredDisk, Disk] | None:
+    for wanted in want.disks:
+        if wanted.volume == CLOUD_INIT_VOLUME:
+            drive = have.disks.get(drives.cloud_init_slot(have))
+            if drive is not None and wanted.storage not in {None, drive.storage}:
+                return wanted, drive
+    return None

@@ -1,0 +1,133 @@
+"""Return the options that a guest needs when it is restored from a backup.
+
+PVE writes these options in place of those in the backup, before the guest can start.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from qlop.model.desired.same_source import respelled
+from qlop.model.desired.source_name import OLD_IMAGE, source_name, without_version
+from qlop.model.desired.state import DesiredGuest, Identity
+from qlop.model.guest.device import nic_text
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.option import render_properties
+from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID, derived_mac, derived_uuid
+from qlop.model.guest.source_file import OCI
+from qlop.model.ids import ClusterName, VmId
+from qlop.model.observed.state import BackupContent
+from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RestoredGuest:
+    """A guest that will be restored."""
+
+    cluster: ClusterName
+    guest: DesiredGuest
+    vmid: VmId
+    generation: int
+    identity: Identity
+    content: BackupContent
+
+
+def hardware_id(restored: RestoredGuest) -> str:
+    """Return the hardware id of the guest after the restore, in the form of the owner mark."""
+    found = restored.content.config.hardware_id
+    if restored.guest.kind is GuestKind.VM:
+        keeps_it = restored.identity is Identity.SAME and found
+        return found if keeps_it else f"uuid:{_uuid(restored)}"
+    if restored.identity is not Identity.NEW:
+        return found if found.startswith("mac:") else OPEN_HARDWARE_ID
+    macs = _new_macs(restored)
+    if not macs:
+        return OPEN_HARDWARE_ID
+    first = min(macs, key=lambda slot: int(slot.removeprefix("net")))
+    return f"mac:{macs[first].lower()}"
+
+
+def options(restored: RestoredGuest) -> Mapping[str, str]:
+    """Return the options that replace those in the backup, without the notes."""
+    if restored.identity is Identity.SAME:
+        is_complete = restored.guest.kind is GuestKind.CONTAINER or bool(
+            restored.content.config.hardware_id
+        )
+        return {} if is_complete else {"smbios1": _smbios(restored)}
+    found = {"onboot": "0"}
+    if restored.guest.kind is GuestKind.VM:
+        found["smbios1"] = _smbios(restored)
+    if restored.identity is Identity.NEW:
+        key = "name" if restored.guest.kind is GuestKind.VM else "hostname"
+        found[key] = str(restored.guest.options.get(key, restored.guest.name))
+        found |= _networks(restored)
+    return found
+
+
+def _uuid(restored: RestoredGuest) -> str:
+    want = restored.guest
+    replica = (restored.cluster, want.service, want.index, restored.vmid)
+    return derived_uuid(*replica, restored.generation)
+
+
+def _smbios(restored: RestoredGuest) -> str:
+    """Return the hardware data in the backup, such as the serial number, with another UUID."""
+    board = restored.content.config.options.get("smbios1", {})
+    rest = {} if isinstance(board, str) else board
+    return render_properties({**rest, "uuid": _uuid(restored)})
+
+
+def _networks(restored: RestoredGuest) -> Mapping[str, str]:
+    """Return all networks with new MACs: those of the manifest, or else those in the backup."""
+    macs, kind = _new_macs(restored), restored.guest.kind
+    declared = {nic.slot: nic.properties for nic in restored.guest.nics}
+    archived = {slot: nic.properties for slot, nic in restored.content.config.nics.items()}
+    return {
+        slot: nic_text(kind, macs[slot], properties)
+        for slot, properties in sorted({**archived, **declared}.items())
+    }
+
+
+def _new_macs(restored: RestoredGuest) -> Mapping[str, str]:
+    want = restored.guest
+    replica = (restored.cluster, want.service, want.index, restored.vmid)
+    given = {nic.slot: nic.mac for nic in want.nics}
+    return {
+        slot: given.get(slot) or derived_mac(*replica, slot, generation=restored.generation)
+        for slot in {*restored.content.config.nics, *given}
+    }
+
+
+# Return which guest is in a backup, to restore it.
+
+
+def content_of(builder: PlanBuilder, volume: str) -> BackupContent | Held:
+    """Return the guest in a backup, or why it is unknown."""
+    builder.ask(Questions(backup_contents=frozenset({volume})))
+    found = builder.source.observed.backup_contents.get(volume)
+    if isinstance(found, Known):
+        return found.value
+    why = getattr(found, "reason", "it has not been read yet")
+    return Held(
+        reason=Hold.MISSING,
+        message=f"The backup {volume} could not be read: {why}.",
+        remedy="Check the storage of the backup. Or choose another backup: `qlop restore NAME"
+        " --at TIME`.",
+    )
+
+
+def kept_build(want: DesiredGuest, content: BackupContent | Held) -> str:
+    """Return the source for the owner mark of a restored guest.
+
+    If the guest in the backup was built from another source than the manifest names, the source
+    counts as unknown. Otherwise qlop would replace the restored guest, without its data.
+    An OCI image stays known, because only a replacement can update it.
+    """
+    build = without_version(source_name(want.source))
+    mark = content.config.mark if isinstance(content, BackupContent) else None
+    old = respelled(mark.build, want.source) if mark is not None else ""
+    if without_version(old) == build:
+        return old
+    return old.removesuffix(OLD_IMAGE) + OLD_IMAGE if OCI in old and OCI in build else ""

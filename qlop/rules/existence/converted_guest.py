@@ -1,0 +1,27 @@
+"""Hold a managed guest that somebody has converted to a template."""
+
+from qlop.model.desired.state import DesiredGuest, ExistingSource
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.remedy import Remedy, command
+from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.existence.missing_guest import why_manifest_stays
+from qlop.rules.preconditions import availability
+
+
+def hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
+    """Return the hold of a guest that is a template now, None for all others."""
+    if not guest.template:
+        return None
+    remedy: str = (
+        "Remove the owner mark (the last line) from its notes. Then create an empty guest with"
+        f" `qlop recreate {want.name}`."
+    )
+    if isinstance(want.source, ExistingSource):
+        remedy = "To get the guest back, make a full clone of the template, and adopt that."
+    keep = command("qlop", "keep", want.name)
+    if not why_manifest_stays(builder, want):
+        remedy = Remedy(remedy, " If it was converted on purpose: ", keep, ".")
+    return availability.new_clone_hold(builder, guest, "The guest") or Held(
+        reason=Hold.IS_TEMPLATE, message="The guest was converted to a template.", remedy=remedy
+    )

@@ -1,0 +1,220 @@
+"""Hold every action that could use an address or MAC twice.
+
+Two guests with one address are both unreachable. All guests of the cluster count, managed or
+not. For guests that can't be read now, the last known addresses count. Guests with unknown
+addresses block only first starts and new addresses: after a power failure, the whole site would
+stay down otherwise.
+"""
+
+from dataclasses import dataclass
+
+from qlop.model import guest_addresses
+from qlop.model.action.action import ConfigureGuest, Creation, ResumeGuest, StartGuest
+from qlop.model.action.traits import TRAITS
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import CREATION_LOCKS, Power
+from qlop.model.guest.purpose import Purpose, purpose_of
+from qlop.model.ids import ActionId, ReplicaId, VmId
+from qlop.model.observed.last_known import AddressClaim
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import PlannedAction
+from qlop.model.reading import Known
+from qlop.model.relocation import is_retired
+from qlop.model.text import first_names
+from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import removed_guest_name
+from qlop.rules.ownership import ownership
+
+_DOWN = frozenset({Power.STOPPED, Power.SUSPENDED})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _User:
+    """A guest that uses an address.
+
+    ``owner`` is its replica, or the VMID of an unmanaged guest. ``text`` describes it for people.
+    """
+
+    owner: ReplicaId | VmId
+    text: str
+    remedy: str = "Shut that guest down, or give one of the two another address."
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Use:
+    """An action that makes a guest use addresses.
+
+    ``is_new`` is true for a first start and for a new address. ``refusal`` is the start of the
+    message if the action is held.
+    """
+
+    action: ActionId
+    claims: frozenset[AddressClaim]
+    is_new: bool
+    refusal: str
+
+
+def hold_conflicts(builder: PlanBuilder) -> None:
+    """Hold starts and address changes whose address another guest uses, or may use.
+
+    If two guests of one plan have the same address, the first by name is started.
+    """
+    uses = {
+        subject: use
+        for subject, chain in builder.actions.items()
+        if (use := _first_use(builder, chain)) is not None
+    }
+    if not uses:
+        return
+    users, never_read = _users(builder)
+    users = _reserved(builder) | users
+    for subject, use in sorted(uses.items()):
+        planned = builder.actions[subject][0]
+        replica = (planned.service, planned.index)
+        conflicts = (
+            claim
+            for claim in sorted(use.claims)
+            if claim in users and users[claim].owner != replica
+        )
+        conflict = next(conflicts, None)
+        if conflict is not None:
+            held = _conflict_hold(use, conflict[0], users[conflict])
+            builder.hold_from(subject, use.action, held)
+        elif never_read and use.is_new:
+            builder.hold_from(subject, use.action, _unread_hold(use, never_read))
+        else:
+            user = _User(owner=replica, text=f"{subject}, which is being started")
+            users |= dict.fromkeys(use.claims, user)
+
+
+def is_taken(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
+    """Return whether another guest uses an address of this stopped guest."""
+    users = _reserved(builder) | _users(builder)[0]
+    claims = users.keys() & guest_addresses.observed_addresses(guest)
+    return any(users[claim].owner != want.replica for claim in claims)
+
+
+def _first_use(builder: PlanBuilder, chain: tuple[PlannedAction, ...]) -> _Use | None:
+    """Return the first action that makes a guest use addresses, None if there is none."""
+    replica = (chain[0].service, chain[0].index)
+    is_template = purpose_of(replica[0]) is Purpose.TEMPLATE
+    guest = (builder.ownership.copies if is_template else builder.ownership.owned).get(replica)
+    wanted = frozenset(guest_addresses.desired_addresses(builder.wanted.get(replica)))
+    present = frozenset(guest_addresses.observed_addresses(guest))
+    vmid = guest.vmid if guest is not None else None
+    is_written = any(isinstance(one.action, Creation) or _changes_network(one) for one in chain)
+    for planned in chain:
+        if isinstance(planned.action, StartGuest | ResumeGuest) and (wanted or present):
+            is_unchanged = present and not is_written and planned.action.vmid == vmid
+            return _Use(
+                action=planned.id,
+                claims=present if is_unchanged else wanted | present,
+                is_new=_never_ran(builder, chain, guest),
+                refusal="Not started",
+            )
+    if guest is None or guest.power in _DOWN or not wanted - present:
+        return None
+    for planned in chain:
+        if _changes_network(planned):
+            return _Use(
+                action=planned.id,
+                claims=wanted - present,
+                is_new=True,
+                refusal="Network settings not changed",
+            )
+    return None
+
+
+def _changes_network(planned: PlannedAction) -> bool:
+    action = planned.action
+    return isinstance(action, ConfigureGuest) and any(
+        key.startswith(("net", "ipconfig")) for key in action.set
+    )
+
+
+def _never_ran(
+    builder: PlanBuilder, chain: tuple[PlannedAction, ...], guest: ObservedGuest | None
+) -> bool:
+    if guest is None or any(isinstance(planned.action, Creation) for planned in chain):
+        return True
+    known = builder.source.history.last_known.get(guest.vmid)
+    return known is not None and not known.has_run
+
+
+def _users(builder: PlanBuilder) -> tuple[dict[AddressClaim, _User], list[ObservedGuest]]:
+    """Return the guest that uses or may use each address, and the guests that were never read."""
+    users: dict[AddressClaim, _User] = {}
+    never_read: list[ObservedGuest] = []
+    names = {verdict.vmid: subject for subject, verdict in builder.verdicts.items()}
+    replicas = ownership.replicas(builder.ownership)
+    for vmid, guest in sorted(builder.source.observed.guests.items()):
+        replica = replicas.get(vmid)
+        state = _state_text(builder, guest, replica)
+        if guest.template or not state:
+            continue
+        claims = _claims(builder, guest)
+        if claims is None:
+            never_read.append(guest)
+            continue
+        if replica is None:
+            name = f"{guest.name or 'a guest'} ({vmid} on {guest.node}, not managed by qlop)"
+        else:
+            name = f"{names.get(vmid, removed_guest_name(*replica))} ({vmid} on {guest.node})"
+        user = _User(owner=vmid if replica is None else replica, text=f"{name}, which {state}")
+        for claim in claims:
+            users.setdefault(claim, user)
+    return users, never_read
+
+
+def _reserved(builder: PlanBuilder) -> dict[AddressClaim, _User]:
+    """Return the old addresses of the guests whose change may still be undone."""
+    found: dict[AddressClaim, _User] = {}
+    for replica in sorted(builder.source.history.trials):
+        want, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
+        if want is not None and guest is not None:
+            old = {*guest_addresses.rollback_addresses(guest, builder.trial(want, guest))}
+            user = _User(
+                owner=replica,
+                text=f"{want.name}, if its last change is undone",
+                remedy=f"Wait until qlop has stopped watching {want.name}.",
+            )
+            found |= dict.fromkeys(old - {*guest_addresses.observed_addresses(guest)}, user)
+    return found
+
+
+def _claims(builder: PlanBuilder, guest: ObservedGuest) -> tuple[AddressClaim, ...] | None:
+    """Return the last known addresses of a guest, None if they were never read."""
+    if isinstance(guest.config, Known):
+        return tuple(guest_addresses.observed_addresses(guest))
+    known = builder.source.history.last_known.get(guest.vmid)
+    return known.claims if known is not None else None
+
+
+def _state_text(builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId | None) -> str:
+    """Return the state of a guest that uses its addresses; empty text if it is stopped."""
+    in_flight = builder.in_flight.get(replica) if replica is not None else None
+    if in_flight is not None and TRAITS[in_flight.intended.verb].brings_up:
+        return "is being started"
+    if guest.power in _DOWN or guest.lock in CREATION_LOCKS or is_retired(builder.source, guest):
+        return ""
+    texts = {Power.UNKNOWN: "may be running", Power.PAUSED: "is paused"}
+    return texts.get(guest.power, "is running")
+
+
+def _conflict_hold(use: _Use, address: str, user: _User) -> Held:
+    return Held(
+        reason=Hold.ADDRESS_IN_USE,
+        message=f"{use.refusal}: {address} is also the address of {user.text}.",
+        remedy=user.remedy,
+    )
+
+
+def _unread_hold(use: _Use, never_read: list[ObservedGuest]) -> Held:
+    guests = first_names([f"{guest.vmid} on {guest.node}" for guest in never_read], 5)
+    return Held(
+        reason=Hold.CONFIG_UNREAD,
+        message=f"{use.refusal}: {min(use.claims)[0]} may be in use. The addresses of {guests}"
+        " were never read.",
+        remedy="Bring the node back, or check that the API token has VM.Audit on these guests.",
+    )

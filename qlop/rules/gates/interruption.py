@@ -1,0 +1,172 @@
+"""Check each step that interrupts a guest, whichever rule has planned it.
+
+Reboots, restarts, moves, replacements and rollbacks pass the same checks. A running guest does not
+notice that its ISO file, a disk or a bridge is gone, so the next start is checked before the stop.
+Actions before the stop still run, because they may correct this. An emergency skips that check.
+
+A rule calls ``why_not`` itself only if it has an alternative, or would ask for an approval first.
+Budgets and the fuse count several guests, and follow this gate.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from qlop.model.action import action as act
+from qlop.model.action import expect
+from qlop.model.guest import hotplug, start_needs
+from qlop.model.guest.guest import GuestKind, MigrationMode, Power
+from qlop.model.ids import ReplicaId, ServiceName
+from qlop.model.observed.config_versions import as_written
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders import UndoRestore
+from qlop.model.plan.plan import PlannedAction, ProposedAction
+from qlop.model.reading import Known
+from qlop.model.units import MIB
+from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.capacity import Capacity
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.config import can_start
+from qlop.rules.gates import ha_manager
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions import guest_running_qlop
+
+
+@dataclass(frozen=True, slots=True)
+class _NextStart:
+    """The guest that serves the users after a step, with the configuration that it has then."""
+
+    guest: ObservedGuest
+    lead: str
+    """How a hold begins: ``Not rebooted, because the start``."""
+    is_elsewhere: bool = False
+
+
+def hold_interruptions(builder: PlanBuilder) -> None:
+    """Hold each guest from its first action that must not be done."""
+    for subject, chain in [*builder.actions.items()]:
+        replica = (chain[0].service, chain[0].index)
+        for position, planned in enumerate(chain) if subject not in builder.passed else ():
+            if held := _of_step(builder, replica, chain, position):
+                builder.hold_from(subject, planned.id, held)
+                break
+    for request in [*builder.awaiting_approval.values()]:
+        if isinstance(request, PlannedAction):
+            guest_running_qlop.withdraw(builder, request)
+
+
+def why_not(
+    builder: PlanBuilder, replica: ReplicaId, steps: Sequence[ProposedAction]
+) -> Held | None:
+    """Return why the gate would hold one of these steps, None if they all pass."""
+    holds = (_of_step(builder, replica, steps, position) for position in range(len(steps)))
+    return next(filter(None, holds), None)
+
+
+def _of_step(
+    builder: PlanBuilder, replica: ReplicaId, steps: Sequence[ProposedAction], position: int
+) -> Held | None:
+    step = steps[position]
+    start = _next_start(builder, replica, steps, position)
+    return (
+        (start and _start_hold(builder, step, replica[0], start))
+        or ha_manager.stuck_hold(builder, step)
+        or guest_running_qlop.own_hold(builder, step)
+    )
+
+
+def _next_start(
+    builder: PlanBuilder, replica: ReplicaId, steps: Sequence[ProposedAction], position: int
+) -> _NextStart | None:
+    """Return the start that must follow a step, None if the step stops nobody or nothing follows."""
+    action = steps[position].action
+    guest = builder.source.observed.guests.get(action.vmid)
+    if guest is None or not isinstance(guest.config, Known):
+        return None
+    if isinstance(action, act.RebootGuest | act.RestartGuest):
+        done = "restarted" if expect.HEALING.is_in(steps[position]) else "rebooted"
+        return _NextStart(_prepared(guest, steps[:position]), f"Not {done}, because the start")
+    if isinstance(action, act.MigrateGuest) and action.mode is MigrationMode.RESTART:
+        return _NextStart(guest, "Not moved, because the start", is_elsewhere=True)
+    if isinstance(action, act.RollbackSnapshot) and action.start and guest.power is Power.RUNNING:
+        trial = builder.source.history.trials.get(replica)
+        before = trial.before if trial is not None else {}
+        written = {key: value for key, value in before.items() if value}
+        have = as_written(guest.kind, config_of(guest), written, before.keys() - written.keys())
+        return _NextStart(replace(guest, config=Known(have)), "Not rolled back, because the start")
+    if isinstance(action, act.ShutdownGuest):
+        return _after_shutdown(builder, replica, guest, steps[position:])
+    return None
+
+
+def _after_shutdown(
+    builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest, later: Sequence[ProposedAction]
+) -> _NextStart | None:
+    """Return the start after a shutdown. It may be in a later plan, and of another guest."""
+    want, owners = builder.wanted.get(replica), builder.ownership
+    if want is None or want.power is not Power.RUNNING or owners.owned.get(replica) is not guest:
+        return None
+    starts = (one.action.vmid for one in later if isinstance(one.action, act.StartGuest))
+    successor = owners.successors.get(replica)
+    vmid = next(
+        (one for one in starts if one != guest.vmid), successor.vmid if successor else None
+    )
+    if vmid is not None:
+        new = builder.source.observed.guests.get(vmid)
+        lead = f"Not shut down, because the start of the new guest {vmid}"
+        return _NextStart(new, lead) if new and isinstance(new.config, Known) else None
+    order = builder.orders.restores.get(replica)
+    if isinstance(order, UndoRestore) and order.vmid == guest.vmid:
+        lead = f"Not shut down, because the start of the previous guest {order.previous}"
+        old = (one for one in owners.predecessors.get(replica, ()) if one.vmid == order.previous)
+        return next((_NextStart(one, lead) for one in old), None)
+    if guest.node in builder.capacity.drained or guest.vmid in builder.source.history.drains.homes:
+        return _NextStart(guest, "Not moved, because the start", is_elsewhere=True)
+    return _NextStart(guest, "Not shut down, because the start")
+
+
+def _prepared(guest: ObservedGuest, steps: Iterable[ProposedAction]) -> ObservedGuest:
+    """Return a guest after the writes that come with its reboot. They may remove an obstacle."""
+    have = config_of(guest)
+    for write in (step.action for step in steps if step.prepares):
+        if isinstance(write, act.ConfigureGuest) and write.vmid == guest.vmid:
+            written = as_written(guest.kind, have, write.set, write.delete)
+            have = replace(written, pending=have.pending | {*write.set, *write.delete})
+    return replace(guest, config=Known(have))
+
+
+def _start_hold(
+    builder: PlanBuilder, step: ProposedAction, service: ServiceName, start: _NextStart
+) -> Held | None:
+    find = _obstacles_of_move if start.is_elsewhere else obstacles
+    held = can_start.reboot_hold(start.guest, find(start.guest, builder.capacity), start.lead)
+    return can_start.unless_emergency(builder, step.action.subject, service, start.guest, held)
+
+
+def obstacles(
+    guest: ObservedGuest, capacity: Capacity, *, lists_disks: bool = True
+) -> Iterator[can_start.Obstacle]:
+    """Yield the obstacles of the next start of a guest on its node."""
+    have, needs = config_of(guest), can_start.needs_of(guest)
+    needs = replace(
+        needs,
+        nics=[nic.properties for _, nic in sorted(have.nics.items())],
+        volumes=[
+            *needs.volumes,
+            *start_needs.own_disks(have.disks.values() if lists_disks else ()),
+        ],
+    )
+    yield from can_start.of_config(guest)
+    yield from can_start.obstacles(needs, guest.node, capacity)
+    yield from can_start.of_pending_devices(guest, capacity)
+    is_resized = guest.kind is GuestKind.VM and "memory" in have.pending
+    size = hotplug.number(have.options, "memory") * MIB if is_resized else 0
+    if 0 < capacity.node(guest.node).memory_bytes < size:
+        remedy = "Revert the pending memory in PVE."
+        yield can_start.Obstacle(Hold.NO_CAPACITY, "has less memory than is pending", remedy)
+
+
+def _obstacles_of_move(guest: ObservedGuest, capacity: Capacity) -> Iterator[can_start.Obstacle]:
+    """Yield the obstacles that a guest takes along. The choice of the target checks the rest."""
+    needs = start_needs.StartNeeds(volumes=start_needs.own_disks(config_of(guest).disks.values()))
+    found = (*can_start.of_config(guest), *can_start.obstacles(needs, guest.node, capacity))
+    return (one for one in found if one.weight is can_start.Weight.LASTING)

@@ -1,0 +1,91 @@
+"""Restore guests that were ordered together by priority, and start them after a pending dump."""
+
+import math
+from collections.abc import Iterable
+from functools import cache
+
+from qlop.model.action.action import RestoreGuest, StartGuest
+from qlop.model.desired.state import Desired, DesiredGuest
+from qlop.model.ids import ServiceName
+from qlop.model.local_time import utc_text
+from qlop.model.orders import Restore
+from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+
+
+def by_priority(desired: Desired) -> list[DesiredGuest]:
+    """Return the guests by ``startup.order``, each after the services that it depends on.
+
+    Guests without an order come last, as in PVE.
+    """
+
+    def own(name: ServiceName) -> float:
+        options = (desired.guests[one].options for one in desired.services[name].guests)
+        startup = next(options, {}).get("startup", "")
+        return math.inf if isinstance(startup, str) else float(startup.get("order", "inf"))
+
+    @cache
+    def with_needed(name: ServiceName) -> tuple[ServiceName, ...]:
+        needed = sorted(desired.services[name].depends_on, key=lambda one: (own(one), one))
+        return tuple(dict.fromkeys([*(one for each in needed for one in with_needed(each)), name]))
+
+    names = sorted(desired.services, key=lambda name: (own(name), name))
+    services = dict.fromkeys(one for name in names for one in with_needed(name))
+    return [desired.guests[guest] for name in services for guest in desired.services[name].guests]
+
+
+def ordered_first(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
+    """Return missing guests, first those with a restore, so that room goes to them by priority."""
+    ranks = {want.name: rank for rank, (want, _) in enumerate(_ordered(builder))}
+    return sorted(missing, key=lambda want: ranks.get(want.name, len(ranks)))
+
+
+def hold_later(builder: PlanBuilder) -> None:
+    """Hold restores behind more urgent ones to the same storage, and starts behind a dump."""
+    first: dict[tuple[object, str], DesiredGuest] = {}
+    for want, order in _ordered(builder):
+        if order.dump_at is not None:
+            _hold_dependents(builder, want, order)
+        planned = next(iter(builder.actions.get(want.name, ())), None)
+        if planned is None or not isinstance(planned.action, RestoreGuest):
+            continue
+        queues = [(order.at, queue) for queue in planned.queues if queue.startswith("storage:")]
+        before = next((first[queue] for queue in queues if queue in first), None)
+        first = dict.fromkeys(queues, want) | first
+        if before is not None:
+            message = f"The restore waits for that of {before.name}, which uses the same storage."
+            held = Held(
+                reason=Hold.DEPENDENCY,
+                message=message,
+                remedy="No action needed.",
+                waits_for=(before.name,),
+            )
+            builder.hold(want.name, held)
+
+
+def _ordered(builder: PlanBuilder) -> list[tuple[DesiredGuest, Restore]]:
+    """Return the guests whose restore was ordered while they were missing or on a dead node, by priority."""
+    orders = builder.orders.restores
+    return [
+        (want, order)
+        for want in (by_priority(builder.source.desired) if orders else ())
+        if isinstance(order := orders.get(want.replica), Restore)
+        if order.missing_since or order.lost_with
+    ]
+
+
+def _hold_dependents(builder: PlanBuilder, server: DesiredGuest, order: Restore) -> None:
+    assert order.dump_at is not None, "the caller has checked it"
+    held = Held(
+        reason=Hold.DEPENDENCY,
+        message=f"The guest waits until the dump from {utc_text(order.dump_at)} is restored"
+        f" into {server.name}.",
+        remedy=f"For details: `qlop dumps {order.dump}`. To go on without this dump, after"
+        f" {server.name} is restored: `qlop revoke {order.id}`.",
+    )
+    desired = builder.source.desired
+    for name, start in builder.first_actions(
+        lambda one: isinstance(one.action, StartGuest)
+    ).items():
+        if name in desired.guests and server.service in desired.services[start.service].depends_on:
+            builder.hold_from(name, start.id, held)

@@ -1,0 +1,133 @@
+"""Find the template from which a guest is cloned, for a given node."""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from difflib import SequenceMatcher
+
+from qlop.model.desired.state import CloneSource, DesiredGuest
+from qlop.model.guest.device import is_local_path
+from qlop.model.guest.guest import Disk, GuestKind
+from qlop.model.ids import NodeName, StorageId
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.reading import Known
+from qlop.rules.builder.capacity import storage_on
+
+NAMES_SHOWN = 5
+
+_NO_LINKS = frozenset({"lvm", "iscsi", "iscsidirect"})
+"""Storage types without linked clones (``volume_has_feature`` of their plugins)."""
+
+_LINKS_AS_QCOW2 = frozenset({"dir", "nfs", "cifs"})
+"""Storage types whose linked clones are qcow2 files, which containers can't use."""
+
+
+def find(
+    guest: DesiredGuest,
+    source: CloneSource,
+    node: NodeName,
+    observed: Observed,
+    templates: Sequence[ObservedGuest],
+) -> ObservedGuest | str:
+    """Return the template from which ``guest`` can be cloned to ``node``, or why there is none.
+
+    A clone can be on another node than its template only if both nodes share the storages of the
+    new disks, and of all drives of the template, also of ISO files and the cloud-init drive
+    (``clone_vm`` in ``PVE/API2/Qemu.pm`` and ``PVE/API2/LXC.pm``). Templates on the node itself
+    come first, then the lowest VMID.
+    """
+    of_kind = [candidate for candidate in templates if candidate.kind is guest.kind]
+    found = [one for one in of_kind if source.means(one.vmid, one.name)]
+    if not found:
+        existing = _names(of_kind, source.template) or "none"
+        return f"lacks template {source.template} ({guest.kind.noun} templates: {existing})"
+    reasons: list[str] = []
+    for candidate in sorted(found, key=lambda template: (template.node != node, template.vmid)):
+        reason = _refusal(candidate, source, node, observed)
+        if reason is None:
+            return candidate
+        reasons.append(reason)
+    return reasons[0]
+
+
+def sizes(template: ObservedGuest) -> Mapping[StorageId, int]:
+    """Return the size of a template's disks on each storage that it uses."""
+    assert isinstance(template.config, Known), "only a template that was read is cloned"
+    found: Counter[StorageId] = Counter()
+    for disk in template.config.value.disks.values():
+        if disk.storage is not None and not disk.is_cdrom:
+            found[disk.storage] += disk.size_bytes or 0
+    return found
+
+
+def lost_storages(template: ObservedGuest, observed: Observed) -> list[StorageId]:
+    """Return the storages of a template that are disabled or removed. One that is down is not lost."""
+    listed = {name for name, node in observed.storages if node == template.node}
+    if not (listed and observed.is_online(template.node) and isinstance(template.config, Known)):
+        return []
+    disks = template.config.value.disks.values()
+    return sorted({disk.storage for disk in disks if disk.storage} - listed)
+
+
+def slots(template: ObservedGuest) -> frozenset[str]:
+    """Return the slots in which a clone of a template has disks."""
+    assert isinstance(template.config, Known), "only a template that was read is cloned"
+    return frozenset(template.config.value.disks)
+
+
+def _refusal(
+    template: ObservedGuest, source: CloneSource, node: NodeName, observed: Observed
+) -> str | None:
+    """Return why a template can't be cloned to ``node``, None if it can."""
+    refused = f"can't use template {template.vmid}"
+    if not isinstance(template.config, Known):
+        return f"{refused}: its configuration could not be read"
+    if not observed.is_online(template.node):
+        return f"{refused}: its node {template.node} is offline"
+    if template.lock and not any(  # The next clone waits in the queue of the template.
+        (task.verb, task.vmid, task.exit_status) == ("vzclone", template.vmid, "")
+        for task in observed.tasks
+    ):
+        hint = f"; after an interrupted clone, run `pct unlock {template.vmid}` on {template.node}"
+        return f"{refused}: it is locked ({template.lock}{hint * (template.lock == 'disk')})"
+    disks = [disk for _, disk in sorted(template.config.value.disks.items())]
+    for disk in disks:
+        if why := _drive_refusal(template, disk, source, observed):
+            return f"{refused}: {why}"
+    if template.node == node:
+        return None
+    needed = [(disk.storage, f"it has {disk.slot}") for disk in disks]
+    needed.append((source.storage if source.full else None, "source.clone.storage"))
+    for name, use in needed:
+        if name is None:
+            continue
+        storage = storage_on(observed, name, node)
+        if storage is None or not storage.shared or not storage_on(observed, name, template.node):
+            return f"{refused} of {template.node}: storage {name} is not shared ({use})"
+    return None
+
+
+def _drive_refusal(
+    template: ObservedGuest, disk: Disk, source: CloneSource, observed: Observed
+) -> str:
+    """Return why PVE can't clone a drive to any node, empty if it can."""
+    if is_local_path(disk):
+        return f"PVE can't clone {disk.slot}, a directory or device of {template.node}"
+    if source.is_built and disk.storage in lost_storages(template, observed):
+        return f"its storage {disk.storage} is disabled or removed"
+    if source.full or disk.storage is None or disk.is_cdrom or disk.slot == "tpmstate0":
+        return ""
+    storage = storage_on(observed, disk.storage, template.node)
+    is_container = template.kind is GuestKind.CONTAINER
+    if storage and storage.plugin in (_NO_LINKS | _LINKS_AS_QCOW2 if is_container else _NO_LINKS):
+        return f"storage {disk.storage} can't link {disk.slot}, so full: true is required"
+    return ""
+
+
+def _names(templates: Iterable[ObservedGuest], wanted: int | str) -> str:
+    """Return the names of templates, first those that are most like ``wanted``."""
+    names = sorted(
+        {f"{one.vmid} {one.name}" if isinstance(wanted, int) else one.name for one in templates},
+        key=lambda name: (-SequenceMatcher(a=name.lower(), b=str(wanted).lower()).ratio(), name),
+    )
+    more = len(names) - NAMES_SHOWN
+    return ", ".join(names[:NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")

@@ -1,0 +1,112 @@
+"""Return whether a guest is ready, as far as this is known."""
+
+from datetime import datetime
+
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_run import RunKind
+from qlop.model.guest.health import Condition, RunningCheck
+from qlop.model.local_time import utc_clock_text
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Known
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.ownership import marks
+from qlop.rules.ownership.marks import config_of
+
+
+def condition_of(builder: PlanBuilder, want: DesiredGuest) -> tuple[Condition, str]:
+    """Return the health of a guest, and the reason if it is not healthy.
+
+    Without checks, a running guest is healthy.
+    """
+    guest = builder.ownership.owned.get(want.replica)
+    if guest is None:
+        return Condition.UNHEALTHY, "the guest does not exist"
+    if guest.power is Power.UNKNOWN:
+        return Condition.UNKNOWN, "it is unknown whether the guest is running"
+    if guest.power is not Power.RUNNING:
+        return Condition.UNHEALTHY, f"the guest is {guest.power.value}"
+    if marks.is_pending(config_of(guest)):
+        return Condition.UNKNOWN, "the guest is new, and its user data has not succeeded yet"
+    if not builder.source.desired.services[want.service].checks:
+        return Condition.HEALTHY, ""
+    health = builder.source.observed.health.get(guest.vmid)
+    if health is None:
+        return Condition.UNKNOWN, "no health check has run yet"
+    return health.condition, health.message
+
+
+def has_failed_since(builder: PlanBuilder, guest: ObservedGuest, at: datetime) -> bool:
+    """Return whether the checks have failed all the time. Nobody knows that of a stopped guest."""
+    health = builder.source.observed.health.get(guest.vmid)
+    if guest.power is not Power.RUNNING or health is None:
+        return False
+    return health.condition is Condition.UNHEALTHY and health.since <= at
+
+
+def readiness_of(builder: PlanBuilder, want: DesiredGuest) -> tuple[Condition, str]:
+    """Return the health of a guest for guests and changes that wait for it.
+
+    Without checks, the health is unknown for some time after a start by qlop (``readyAfter``).
+    """
+    health = condition_of(builder, want)
+    guest = builder.ownership.owned.get(want.replica)
+    if guest and guest.power is Power.RUNNING and is_unprovisioned(builder, want, guest):
+        return Condition.UNKNOWN, "the guest is new, and its software is not installed yet"
+    until = _ready_at(builder, want)
+    if health[0] is not Condition.HEALTHY or until is None:
+        return health
+    builder.replan_at(until)
+    started = builder.last_starts[want.name]
+    return Condition.UNKNOWN, (
+        f"the guest was started at {utc_clock_text(started)} and has no health"
+        f" checks, so qlop gives it until {utc_clock_text(until)} to boot"
+    )
+
+
+def is_unprovisioned(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
+    """Return whether a new guest still waits for the first success of its playbooks or script."""
+    source = builder.source
+    if guest.vmid not in source.history.unprovisioned:
+        return False
+    found = source.observed.guest_runs.get(guest.vmid)
+    run = found.value.get(RunKind.PROVISION) if isinstance(found, Known) else None
+    is_done = run and run.good_digest and run.hardware_id == config_of(guest).hardware_id
+    return not is_done and source.desired.services[want.service].provision is not None
+
+
+def _ready_at(builder: PlanBuilder, want: DesiredGuest) -> datetime | None:
+    """Return when a guest without checks counts as ready, None if it does already."""
+    service = builder.source.desired.services[want.service]
+    started = builder.last_starts.get(want.name)
+    if started is None or not all(isinstance(check, RunningCheck) for check in service.checks):
+        return None
+    until = started + service.update.ready_after
+    return until if builder.source.now < until else None
+
+
+def is_down(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    """Return whether a guest that should run is not available, or may soon be unavailable.
+
+    Guests with any action in flight count. Running guests with unknown health do not (see
+    ``is_uncertain``).
+    """
+    guest = builder.ownership.owned.get(want.replica)
+    if guest is None or guest.power is not Power.RUNNING or want.replica in builder.in_flight:
+        return True
+    return condition_of(builder, want)[0] is Condition.UNHEALTHY
+
+
+def is_uncertain(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    """Return whether a guest was checked and its health is still unknown."""
+    guest = builder.ownership.owned.get(want.replica)
+    if guest is None or guest.vmid not in builder.source.observed.health:
+        return False
+    return condition_of(builder, want)[0] is Condition.UNKNOWN
+
+
+def is_coming_up(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    """Return whether qlop started a guest without checks so recently that it may not be ready."""
+    guest = builder.ownership.owned.get(want.replica)
+    runs = guest is not None and guest.power is Power.RUNNING
+    return runs and readiness_of(builder, want)[0] is not condition_of(builder, want)[0]

@@ -1,0 +1,240 @@
+"""Detect services that were probably renamed in the manifests.
+
+For qlop, a service with another name is another service. A renamed service would lose its guest
+with all data, and get an empty one. So the new guest is not created, and the old one is not
+shut down, until a person has decided.
+"""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from qlop.model import guest_addresses
+from qlop.model.action.action import ShutdownGuest
+from qlop.model.action.action_id import approval_key
+from qlop.model.desired.site_policy import Prune
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.option import is_met
+from qlop.model.ids import GuestName
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders import approval_id
+from qlop.model.plan.plan import PlannedAction
+from qlop.model.reading import Known
+from qlop.model.text import after_colon
+from qlop.model.verdict import Act, Held, Hold
+from qlop.rules.builder import approvals
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.config import drives
+from qlop.rules.ownership.marks import mark_of
+from qlop.rules.removal import waiting_for_deletion
+
+_NAMING = frozenset({"name", "hostname", "description", "tags"})
+"""Options that also differ between two guests with the same configuration."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Rename:
+    """A removed guest that a new guest looks like. ``why`` is what both have in common."""
+
+    name: GuestName
+    guest: ObservedGuest
+    want: DesiredGuest
+    why: str
+
+
+def creation_holds(
+    builder: PlanBuilder, missing: Sequence[DesiredGuest]
+) -> Mapping[GuestName, Held]:
+    """Return the holds of missing guests that may exist under an old name.
+
+    Removed guests that the policy has stopped do not count: a person was asked before that.
+    """
+    keeps = builder.source.desired.cluster.policy.prune.mode is Prune.NEVER
+    orphans = {
+        waiting_for_deletion.last_known_name(builder, guest, replica): guest
+        for replica, guest in builder.ownership.owned.items()
+        if replica not in builder.wanted and (keeps or guest.power is not Power.STOPPED)
+    }
+    if not orphans or not missing:
+        return {}
+    found = _by_configuration(orphans, missing) | _by_address(orphans, missing)
+    return {rename.want.name: _creation_hold(builder, rename) for rename in found.values()}
+
+
+def _creation_hold(builder: PlanBuilder, rename: _Rename) -> Held:
+    guest, want = rename.guest, rename.want
+    return Held(
+        reason=Hold.POSSIBLE_DUPLICATE,
+        message=f"Not created: it may be {rename.name} ({guest.vmid} on {guest.node}) with a"
+        f" new name. {rename.name} was removed from the manifests, and {want.name}"
+        f" {rename.why}.",
+        remedy=f"If it was renamed: `{_command(builder, rename)}`. If {want.name} is a new"
+        f" guest: `qlop not-ours {guest.vmid}`. qlop then no longer manages"
+        f" {rename.name}.",
+    )
+
+
+def _command(builder: PlanBuilder, rename: _Rename) -> str:
+    old = builder.renames.current(mark_of(rename.guest)).service
+    return f"qlop rename {old} {rename.want.service}"
+
+
+def hold_renamed(builder: PlanBuilder) -> None:
+    """Ask in the holds of removed guests whether they were renamed, and hold their shutdown."""
+    orphans = {
+        verdict.vmid: name for name, verdict in builder.verdicts.items() if name in builder.orphans
+    }
+    removed = {
+        orphans[guest.vmid]: guest
+        for replica, guest in builder.ownership.owned.items()
+        if replica not in builder.wanted and guest.vmid in orphans
+    }
+    if not removed:
+        return
+    new_guests = [
+        want for want in builder.source.desired.guests.values() if _is_new(builder, want)
+    ]
+    same_address = _by_address(removed, new_guests)
+    for name, rename in sorted((_by_configuration(removed, new_guests) | same_address).items()):
+        shutdowns = (
+            planned
+            for planned in builder.actions.get(name, ())
+            if isinstance(planned.action, ShutdownGuest)
+        )
+        shutdown = next(shutdowns, None)
+        if shutdown is None:
+            _mention(builder, rename)
+        elif name in same_address:
+            _ask_before_shutdown(builder, rename, shutdown)
+
+
+def _is_new(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    """Return whether a guest does not exist yet, or never ran."""
+    guest = builder.ownership.owned.get(want.replica)
+    reserved = builder.source.history.reservations.get(want.replica)
+    is_idle = guest is None or guest.power is Power.STOPPED
+    return is_idle and (reserved is None or not reserved.ran)
+
+
+def _by_address(
+    orphans: Mapping[GuestName, ObservedGuest], new_guests: Sequence[DesiredGuest]
+) -> dict[GuestName, _Rename]:
+    """Return the removed guests whose VMID, address or MAC address a new guest has."""
+    found: dict[GuestName, _Rename] = {}
+    for name, guest in orphans.items():
+        claims = {*guest_addresses.observed_addresses(guest)}
+        for want in new_guests:
+            if want.kind is not guest.kind:
+                continue
+            shared = sorted(claims & {*guest_addresses.desired_addresses(want)})
+            if want.vmid == guest.vmid:
+                why = f"has the same VMID, {guest.vmid}"
+            elif shared and name not in found:
+                why = f"has the same address, {shared[0][0]}"
+            else:
+                continue
+            found[name] = _Rename(name=name, guest=guest, want=want, why=why)
+    return found
+
+
+def _by_configuration(
+    orphans: Mapping[GuestName, ObservedGuest], new_guests: Sequence[DesiredGuest]
+) -> dict[GuestName, _Rename]:
+    """Return the removed guests whose configuration is that of a new guest without fixed address.
+
+    If several services have the same configuration, the result is ambiguous and none is returned.
+    """
+    pairs = [
+        _Rename(name=name, guest=guest, want=want, why="has the same configuration")
+        for name, guest in orphans.items()
+        for want in new_guests
+        if mark_of(guest).index == want.index
+        and not any(guest_addresses.desired_addresses(want))
+        and _has_same_configuration(want, guest)
+    ]
+    services = {(mark_of(rename.guest).service, rename.want.service) for rename in pairs}
+    old_services = Counter(old for old, _ in services)
+    new_services = Counter(new for _, new in services)
+    return {
+        rename.name: rename
+        for rename in pairs
+        if old_services[mark_of(rename.guest).service] == new_services[rename.want.service] == 1
+    }
+
+
+def _has_same_configuration(want: DesiredGuest, guest: ObservedGuest) -> bool:
+    """Return whether a guest has the options, disks and networks in a manifest."""
+    if want.kind is not guest.kind or not isinstance(guest.config, Known) or not want.disks:
+        return False
+    have = guest.config.value
+    bridges = {nic.slot: nic.properties.get("bridge") for nic in want.nics}
+    return (
+        all(
+            is_met(want.kind, key, want.options[key], have.options.get(key))
+            for key in want.options.keys() - _NAMING
+        )
+        and all(
+            disk.slot in have.disks and disk.size_bytes in {None, have.disks[disk.slot].size_bytes}
+            for disk in drives.with_cloud_init_slot(want, have).disks
+        )
+        and bridges == {slot: nic.properties.get("bridge") for slot, nic in have.nics.items()}
+    )
+
+
+def _mention(builder: PlanBuilder, rename: _Rename) -> None:
+    """Add the question to the hold of a removed guest."""
+    verdict = builder.verdicts[rename.name].verdict
+    held = verdict.held if isinstance(verdict, Act) else verdict
+    if not isinstance(held, Held):
+        return
+    message = f"{held.message} {_question(rename)}"
+    if held.reason is Hold.REMOVAL_UNCONFIRMED:
+        builder.reword_hold(rename.name, replace(held, message=message))
+    elif rename.name in builder.removed:
+        remedy = f"{_remedy(builder, rename)} If it was not renamed: {after_colon(held.remedy)}"
+        builder.reword_hold(rename.name, replace(held, message=message, remedy=remedy))
+
+
+def _ask_before_shutdown(builder: PlanBuilder, rename: _Rename, shutdown: PlannedAction) -> None:
+    """Hold the shutdown of a removed guest until a person approves it.
+
+    Until then, no guest with its VMID is created, and no guest with its address is started.
+    """
+    request = Held(
+        reason=Hold.APPROVAL,
+        message=f"The guest was removed from the manifests. {_question(rename)} Shutting it"
+        " down needs an approval.",
+        remedy=f"{_remedy(builder, rename)} To shut it down: `qlop approve"
+        f" {approval_id(approval_key(shutdown.action))}`.",
+    )
+    what = f"to shut down the guest: {shutdown.reason}"
+    if held := approvals.require(builder, shutdown, what, request):
+        builder.hold_from(rename.name, shutdown.id, held)
+
+
+def _question(rename: _Rename) -> str:
+    return f"Was it renamed? {rename.want.name} ({rename.want.origin.file}) {rename.why}."
+
+
+def _remedy(builder: PlanBuilder, rename: _Rename) -> str:
+    """Return how to keep a guest: with its old name or, if possible, with the new one."""
+    kept = f"To keep it, write the name {rename.name} in the manifests again."
+    if rename.want.replica in builder.ownership.owned:
+        return kept
+    return f"{kept} To keep it with its new name: `{_command(builder, rename)}`."
+
+
+def pending_hold(builder: PlanBuilder) -> Held | None:
+    """Return the hold for all that waits while qlop asks whether a service was renamed."""
+    desired, existing = builder.source.desired, builder.guests_by_service
+    guests = [name for name in builder.renamed if desired.guests[name].service not in existing]
+    if not guests:
+        return None
+    name = min(guests)
+    return Held(
+        reason=Hold.DEPENDENCY,
+        message=f"Not changed until it is known whether {name} is a new guest or a renamed one.",
+        remedy=f"See `qlop explain {name}`.",
+        waits_for=(name,),
+    )

@@ -1,0 +1,197 @@
+"""Record when a removed guest was seen stopped: its grace period begins then.
+
+A tombstone is valid for exactly one guest and its configuration. If somebody changes or starts
+the guest, restores its manifest, or the journal is lost, the grace period begins again.
+"""
+
+from datetime import datetime, timedelta
+
+from qlop.model.action.action import DestroyGuest
+from qlop.model.action.verb import Verb
+from qlop.model.desired.site_policy import Prune
+from qlop.model.desired.source_name import is_restored
+from qlop.model.guest.guest import Power
+from qlop.model.history.records import Tombstone, TombstoneCleared
+from qlop.model.history.uptime import protection_end
+from qlop.model.ids import GuestName, ReplicaId
+from qlop.model.local_time import utc_text
+from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
+from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import removed_guest_name
+
+KEPT_AFTER_RESTORE = timedelta(days=7)
+"""How long a guest is kept at least that was replaced by its backup."""
+
+
+def last_known_name(builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId) -> GuestName:
+    """Return the name that an orphaned guest had in the manifests.
+
+    The journal has this name. Without the journal, qlop derives it from the service and from the
+    name in PVE.
+    """
+    service, index = replica
+    reserved = builder.source.history.reservations.get(replica)
+    name = removed_guest_name(service, index)
+    if replica in builder.wanted:
+        name = builder.wanted[replica].name
+    elif reserved is not None and reserved.vmid == guest.vmid and reserved.name:
+        name = reserved.name
+    elif index == 1 and guest.name == service:
+        name = GuestName(service)
+    if name in builder.source.desired.guests or name in builder.verdicts:
+        return GuestName(f"{name}@{guest.vmid}")
+    return name
+
+
+def valid_tombstone(
+    builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest, have: GuestConfig
+) -> Tombstone | None:
+    """Return the tombstone of exactly this guest and configuration, None if there is none."""
+    tombstone = builder.source.history.tombstones.get(guest.vmid)
+    if tombstone is None or (tombstone.service, tombstone.index) != replica:
+        return None
+    is_same = (tombstone.hardware_id, tombstone.digest) == (have.hardware_id, have.digest)
+    return tombstone if is_same else None
+
+
+def new_tombstone(
+    builder: PlanBuilder,
+    name: GuestName,
+    replica: ReplicaId,
+    guest: ObservedGuest,
+    have: GuestConfig,
+) -> Tombstone:
+    """Return a tombstone whose grace period begins now."""
+    return Tombstone(
+        at=builder.source.now,
+        service=replica[0],
+        index=replica[1],
+        vmid=guest.vmid,
+        name=name,
+        hardware_id=have.hardware_id,
+        digest=have.digest,
+    )
+
+
+def kept_until(source: PlanInput, tombstone: Tombstone) -> datetime:
+    """Return when a grace period ends. Time in which qlop did not run does not count.
+
+    A guest that was replaced by its backup is kept for a week at least, so that people can return
+    to it.
+    """
+    grace = source.desired.cluster.policy.prune.grace
+    guest = source.observed.guests.get(tombstone.vmid)
+    config = guest.config.value if guest is not None and isinstance(guest.config, Known) else None
+    if config is not None and config.mark is not None and is_restored(config.mark.next_build):
+        grace = max(grace, KEPT_AFTER_RESTORE)
+    return protection_end(source.history.runs, tombstone.at, tombstone.at + grace)
+
+
+def grace_hold(
+    builder: PlanBuilder,
+    tombstone: Tombstone,
+    backup: ObservedBackup | Held | None,
+    why: str,
+    *,
+    was_replaced: bool,
+) -> Held:
+    """Return the hold of a guest in its grace period. ``backup`` is its backup, or the problem."""
+    until = kept_until(builder.source, tombstone)
+    builder.replan_at(until)
+    missing = ""
+    if isinstance(backup, Held) and backup.reason is Hold.BACKUP_NEEDED:
+        missing = f" A backup is required first: {backup.message}"
+    return Held(
+        reason=Hold.TOMBSTONED,
+        message=f"The guest was {why}. It is stopped, and will be destroyed with its disks"
+        f" after {utc_text(until)}.{missing}",
+        remedy="To keep it: "
+        + ("" if was_replaced else "put its manifest back, or run ")
+        + f"`qlop keep {tombstone.name}`.",
+        until=until,
+    )
+
+
+def removal_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
+    """Return why a guest is not destroyed yet, None if it can be destroyed now.
+
+    One guest of a node is destroyed at a time, within the limits of the fuse. If the plan
+    interrupts any other guest, no guest is destroyed, because a deletion is never urgent.
+    """
+    owned = builder.ownership.owned.values()
+    uncertain = sorted(other.vmid for other in owned if other.power is Power.UNKNOWN)
+    if uncertain:
+        return Held(
+            reason=Hold.POWER_UNKNOWN,
+            message="The waiting time before its deletion is over. No guest is destroyed until"
+            f" it is known whether {', '.join(map(str, uncertain[:5]))} is running.",
+        )
+    disruptions = [
+        planned.action
+        for chain in builder.actions.values()
+        for planned in chain
+        if planned.disruption
+    ]
+    destroying = [action.node for action in disruptions if isinstance(action, DestroyGuest)]
+    busy_nodes = {*destroying} | {
+        in_flight.intended.node
+        for in_flight in builder.source.history.inflight.values()
+        if in_flight.intended.verb is Verb.DESTROY
+    }
+    fuse = builder.source.desired.cluster.policy.fuse
+    limit = max(fuse.guests, int(fuse.share * len(owned)), 1)
+    if len(destroying) == len(disruptions) < limit and guest.node not in busy_nodes:
+        return None
+    return Held(
+        reason=Hold.BUDGET,
+        message="The waiting time before its deletion is over. The guest is destroyed when no"
+        f" other guest on {guest.node} is being destroyed, shut down or rebooted.",
+    )
+
+
+def cleared_tombstones(builder: PlanBuilder) -> list[TombstoneCleared]:
+    """Return the records that cancel tombstones which are no longer valid."""
+    history = builder.source.history
+    in_flight = {vmid for action in history.inflight.values() for vmid in action.intended.touches}
+    return [
+        TombstoneCleared(
+            at=builder.source.now,
+            service=tombstone.service,
+            index=tombstone.index,
+            vmid=vmid,
+            name=tombstone.name,
+            reason=reason,
+        )
+        for vmid, tombstone in sorted(history.tombstones.items())
+        if vmid not in in_flight and (reason := _cancelled_by(builder, tombstone))
+    ]
+
+
+def _cancelled_by(builder: PlanBuilder, tombstone: Tombstone) -> str:
+    """Return why a tombstone is no longer valid; empty text if it is valid or this is unknown."""
+    replica = (tombstone.service, tombstone.index)
+    guest = builder.source.observed.guests.get(tombstone.vmid)
+    if guest is None:
+        return "the guest no longer exists"
+    if not isinstance(guest.config, Known):
+        return ""
+    owners = builder.ownership
+    is_active = owners.owned.get(replica) is guest
+    if (
+        not is_active
+        and guest not in owners.predecessors.get(replica, ())
+        and owners.successors.get(replica) is not guest
+    ):
+        return "the guest was replaced by another one, or is no longer managed"
+    if is_active and replica in builder.wanted:
+        return "the guest is in the manifests again"
+    if builder.source.desired.cluster.policy.prune.mode_of(tombstone.service) is not Prune.DESTROY:
+        return "the policy keeps the guest"
+    if replica in builder.orders.undeleted:
+        return f"{builder.orders.undeleted[replica].by} cancelled the deletion"
+    if guest.power in {Power.RUNNING, Power.PAUSED}:
+        return "the guest was started"
+    return ""

@@ -1,0 +1,200 @@
+"""Find the keys that were removed from a manifest, and the values that they should get now.
+
+The result is a desired guest with more values. So a restored value is an ordinary change, with all
+its checks and approvals. A value that a person has changed since qlop wrote it stays.
+"""
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+
+from qlop.model.desired.change_policy import POOL, ChangeMode
+from qlop.model.desired.state import DesiredGuest, DesiredNic
+from qlop.model.guest import option, variables
+from qlop.model.guest.device import boot_order
+from qlop.model.guest.guest import GuestKind, Properties
+from qlop.model.guest.option_table import DISK_BASES, Form
+from qlop.model.guest.value_record import Entry, ValueRecord, checksum, parse_record
+from qlop.model.observed.config_versions import as_running
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.secret import PASSWORD_OPTION
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.reverts import fields
+
+OTHERS = ".*"
+"""The end of the entry with the properties that went with another change, although no manifest
+named them: the MAC of a removed NIC, or a gateway. Its checksum is that of the remaining ones."""
+
+_IN_EACH_DEVICE = ("audio0.device", "rng0.source")
+"""PVE requires these properties. Without one, the whole device goes."""
+_IN_EACH_NIC = {GuestKind.VM: "model", GuestKind.CONTAINER: "name"}
+
+
+def record_of(have: GuestConfig) -> ValueRecord:
+    """Return the value record of a guest, empty if it has none."""
+    return parse_record(have.mark.record) if have.mark is not None else {}
+
+
+def removed(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> dict[str, Entry]:
+    """Return the fields that the manifest no longer names, and that still have qlop's value."""
+    record = record_of(have)
+    if not record or guest.kind is not want.kind:
+        return {}
+    return {
+        name: record[name]
+        for name in sorted(record.keys() - fields.declared(want).keys())
+        if _can_stay(want, have, name)
+        # Older releases have recorded the tags of each new guest, also without the key.
+        and not (name == fields.TAGS and want.only_adds_tags and record[name].earlier is None)
+        and want.change_policy.of_field(name) is not ChangeMode.IGNORE
+        and (
+            record[name].written in {"", checksum(fields.value_of(guest, have, name))}
+            or name in _without_appended_drives(want, have)  # PVE has changed it, not a person.
+        )
+    }
+
+
+def _can_stay(want: DesiredGuest, have: GuestConfig, name: str) -> bool:
+    """Return whether a name is a field of the guest, and does not go with a removed device."""
+    key, _, part = name.partition(".")
+    base, rule = option.base_of(key), option.rule_for(want.kind, key)
+    if rule is None or name.endswith(OTHERS) or key == PASSWORD_OPTION:
+        return name == POOL
+    if bool(part) is not (rule.form is Form.PROPERTIES and base not in fields.DEVICES):
+        return False
+    if name == "machine.type" and option.is_windows(have.options.get("ostype")):
+        return (
+            record_of(have)[name].earlier != ""
+        )  # Windows needs the version that PVE has pinned.
+    if base in DISK_BASES[want.kind]:
+        return key in have.disks and part not in {"mp", "media", *rule.fixed}
+    if base in {"net", "ipconfig"}:
+        slot = key.replace("ipconfig", "net")
+        is_listed = any(nic.slot == slot for nic in want.nics)
+        return slot in have.nics and (is_listed or not want.networks_declared)
+    return base not in want.declared_devices and not rule.create_only
+
+
+def with_earlier(
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    declared: DesiredGuest | None = None,
+) -> DesiredGuest:
+    """Return ``want`` with the earlier value of each removed key, if its policy restores them.
+
+    With each policy, a removed key whose value is only pending keeps the value that is in effect.
+    ``declared`` is the whole manifest, if ``want`` is only a part of it.
+    """
+    restores, values = want.change_policy.restores_removed, {}
+    if not (restores or have.pending):
+        return want
+    for name, entry in removed(declared or want, guest, have).items():
+        if restores and entry.earlier is not None:
+            key, _, part = name.partition(".")
+            # The rules that protect backups read this flag, so it is never left to its default.
+            default = option.property_default(want.kind, key, part) if part == "backup" else ""
+            values[name] = entry.earlier or default
+        elif entry.written and (running := running_value(guest, have, name)) is not None:
+            values[name] = running
+    for key in (fields.key_of(name) for name in _IN_EACH_DEVICE if values.get(name) == ""):
+        values |= fields.below(key, dict.fromkeys(fields.properties_of(have, key), ""))
+    values = _without_appended_drives(want, have) | values
+    values |= _running_paths(declared or want, guest, have)
+    want = _without_added_nics(fields.with_values(want, have, values), have)
+    return fields.with_values(want, have, dict(_returning(want, have))) if restores else want
+
+
+def as_in(
+    old: ObservedGuest, want: DesiredGuest, part: DesiredGuest, new: ObservedGuest
+) -> DesiredGuest:
+    """Return ``part`` with the old guest's value for each key that went after ``new`` was created."""
+    have, before = config_of(new), as_running(config_of(old))
+    names = removed(want, new, have).keys() - {variables.OPTION} if old.kind is new.kind else ()
+    values = {name: fields.value_of(old, before, name) for name in sorted(names)}
+    return fields.with_values(part, have, values)
+
+
+def _running_paths(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> fields.Values:
+    """Return the running path of each unlisted mount point for which qlop left another one pending."""
+    record = record_of(have)
+    names = (f"{key}.mp" for key in sorted(have.pending - {disk.slot for disk in want.disks}))
+    return {
+        name: path
+        for name in names
+        if name in record and record[name].written == checksum(fields.value_of(guest, have, name))
+        if (path := running_value(guest, have, name))
+    }
+
+
+def _without_appended_drives(want: DesiredGuest, have: GuestConfig) -> fields.Values:
+    """Return the running boot order, if PVE has appended the CD drives that qlop wrote."""
+    if "boot" not in have.pending or "boot" in want.options:
+        return {}
+    before, after = boot_order(as_running(have).options), boot_order(have.options)
+    added, record = after[len(before) :], record_of(have)
+    is_ours = all(record.get(f"{slot}.{fields.ISO}", Entry()).written for slot in added)
+    is_appended = before and added and after == before + added
+    return {"boot.order": ";".join(before)} if is_appended and is_ours else {}
+
+
+def running_value(guest: ObservedGuest, have: GuestConfig, name: str) -> str | None:
+    """Return the value that discards the pending change of a field, None if it has none."""
+    key = fields.key_of(name)
+    if key not in have.pending or (key in have.disks and key in have.pending_new):
+        return None
+    old, new = (fields.value_of(guest, one, name) for one in (as_running(have), have))
+    if old == new:
+        return None
+    return variables.restorable(old, new) if name == variables.OPTION else old
+
+
+def _without_added_nics(want: DesiredGuest, have: GuestConfig) -> DesiredGuest:
+    """Return ``want`` without the NICs that came with a ``networks`` key which is gone again."""
+    added = {nic.slot for nic in want.nics if nic.properties.get(_IN_EACH_NIC[want.kind]) == ""}
+    if not added:
+        return want
+    nics = {slot: DesiredNic(slot=slot, mac=None, properties={}) for slot in sorted(have.nics)}
+    nics |= {nic.slot: nic for nic in want.nics}
+    kept = tuple(nic for slot, nic in nics.items() if slot not in added)
+    return replace(want, nics=kept, networks_declared=True)
+
+
+def _returning(want: DesiredGuest, have: GuestConfig) -> Iterator[tuple[str, str]]:
+    """Yield the ``OTHERS`` of each option whose remaining properties get their old values again."""
+    others = {
+        fields.key_of(name): entry
+        for name, entry in record_of(have).items()
+        if name.endswith(OTHERS)
+    }
+    declared, nics = fields.declared(want) if others else {}, {*have.nics}
+    for key, entry in sorted(others.items(), reverse=True):  # A NIC comes before its address.
+        rule, prefix = option.rule_for(want.kind, key), f"{key}."
+        named = {
+            one.removeprefix(prefix): declared[one] for one in declared if one.startswith(prefix)
+        }
+        if rule is None or not _has_place(want, have, key, nics):
+            continue
+        lost = option.parse_properties(entry.earlier or "", rule)
+        after = {**fields.properties_of(have, key), **named}
+        is_taken = f"{lost.get(fields.MAC)}" in {nic.mac for nic in want.nics if nic.slot != key}
+        if rest_checksum(want.kind, key, after, lost) == entry.written and not is_taken:
+            nics.add(key)
+            yield from ((prefix + one, lost[one]) for one in sorted(lost.keys() - named.keys()))
+
+
+def _has_place(want: DesiredGuest, have: GuestConfig, key: str, nics: Collection[str]) -> bool:
+    base, slot = option.base_of(key), key.replace("ipconfig", "net")
+    if base in {"net", "ipconfig"}:
+        is_wanted = not want.networks_declared or any(nic.slot == slot for nic in want.nics)
+        return is_wanted and (base == "net" or slot in nics)
+    return base not in DISK_BASES[want.kind] or key in have.disks
+
+
+def rest_checksum(kind: GuestKind, key: str, properties: Properties, lost: Collection[str]) -> str:
+    """Return the checksum of the properties of an option, without ``lost`` and without defaults."""
+    rest = {
+        name: value
+        for name, value in properties.items()
+        if name not in lost and value != option.property_default(kind, key, name)
+    }
+    return checksum(option.render_properties(rest))

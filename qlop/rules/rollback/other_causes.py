@@ -1,0 +1,99 @@
+"""Find reasons to doubt that a change has broken its guest. Then no disk is rolled back unasked."""
+
+from datetime import datetime, timedelta
+
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
+from qlop.model.history.trial import Trial
+from qlop.model.observed.state import ObservedGuest
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.preconditions.readiness import condition_of
+from qlop.rules.rollback import interrupted_watch
+from qlop.rules.stops import during_trial, power_tasks
+from qlop.rules.stops.why_off import why_off
+
+_FIRST_START_WITHIN = timedelta(seconds=15)
+"""PVE starts a VM in a task of its own, after the task of its reboot has ended."""
+
+
+def doubt(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial: Trial) -> str:
+    """Return why the present failure is too weak for a rollback of the disks, empty if it is not."""
+    assert trial.bad is not None, "only a bad change is undone"
+    source, bad_at = builder.source, trial.bad.at
+    applied_at = trial.applied_at or bad_at
+    if has_recovered(builder, guest, bad_at) or interrupted_watch.started_after(
+        builder, guest, bad_at
+    ):
+        return "the guest may have worked since then"
+    if _was_edited(builder, guest, applied_at, bad_at) or during_trial.has_other_settings(
+        builder, guest, trial
+    ):
+        return "somebody has changed the guest in PVE"
+    if during_trial.may_have_other_firewall(builder, guest, trial):
+        return "its firewall may have changed too"
+    if during_trial.was_suspended(builder, guest, trial):
+        return "the guest was suspended, so somebody may have worked on it"
+    if guest.power is not Power.RUNNING:
+        failed_at = why_off(builder, guest).failed_start_at
+        has_run = (
+            failed_at is None
+            or failed_at - source.cluster_ahead > applied_at + _FIRST_START_WITHIN
+        )
+        return f"the guest is {guest.power.value}, so no check shows a fault" if has_run else ""
+    if _is_only_silent(builder, guest):
+        return "only its agent has fallen silent, so the guest may work"
+    if any(
+        (task.verb, task.node) == ("vzdump", guest.node)
+        and (task.ended_at or source.cluster_now) - source.cluster_ahead > applied_at
+        for task in (*builder.node_tasks, *power_tasks.recent(builder, guest))
+    ):
+        return "a backup may have interrupted the guest"
+    return _other_failure(builder, want, applied_at)
+
+
+def has_recovered(builder: PlanBuilder, guest: ObservedGuest, since: datetime) -> bool:
+    """Return whether a failed check has passed again after a time."""
+    health = builder.source.observed.health.get(guest.vmid)
+    return health is not None and (health.recovered_at or since) > since
+
+
+def _was_edited(
+    builder: PlanBuilder, guest: ObservedGuest, applied_at: datetime, bad_at: datetime
+) -> bool:
+    source, watched = builder.source, builder.watched.get(guest.vmid)
+    ends = (change.ended_at for change in (watched.changes if watched else ()))
+    return any(end > bad_at for end in ends if end) or any(
+        edit.vmid == guest.vmid
+        and edit.at - source.cluster_ahead > applied_at
+        and power_tasks.is_person(builder, edit.user)
+        for edit in source.observed.edits
+    )
+
+
+def _other_failure(builder: PlanBuilder, want: DesiredGuest, applied_at: datetime) -> str:
+    """Name a dependency that fails, or a guest that fails too although it was not changed."""
+    source, services = builder.source, builder.source.desired.services
+    for name, other in sorted(source.desired.guests.items()):
+        guest = builder.ownership.owned.get(other.replica)
+        if other.service in services[want.service].depends_on:
+            if condition_of(builder, other)[0] is not Condition.HEALTHY:
+                return f"the guest depends on {name}, which is not healthy either"
+        elif (
+            guest is not None
+            and guest.power is Power.RUNNING
+            and other.replica not in source.history.trials
+            and want.service not in services[other.service].depends_on
+            and (health := source.observed.health.get(guest.vmid)) is not None
+            and health.condition is Condition.UNHEALTHY
+            and health.since > applied_at
+        ):
+            return f"{name} has failed at the same time, without a change"
+    return ""
+
+
+def _is_only_silent(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    health = builder.source.observed.health.get(guest.vmid)
+    checks = health.checks if health is not None and guest.power is Power.RUNNING else ()
+    failed = [one for one in checks if one.condition is Condition.UNHEALTHY]
+    return bool(failed) and all(one.is_silent for one in failed)

@@ -1,0 +1,33 @@
+"""Ask a person about the result of a trial, with ``qlop approve``.
+
+The same action can follow several results. So only an answer from after the result is valid.
+"""
+
+from datetime import datetime
+
+from qlop.model.action.action_id import approval_key
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.orders import Approve, approval_id
+from qlop.model.plan.plan import ProposedAction
+from qlop.rules.builder import approvals
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import in_sequence
+
+
+def answer_to(builder: PlanBuilder, step: ProposedAction, judged_at: datetime) -> Approve | None:
+    """Return the unused approval or the refusal of a step, if it was given after ``judged_at``."""
+    source = builder.source
+    answer = approvals.approval_of(builder.orders, source.history, step.action, source.now)
+    return answer if answer is not None and answer.at >= judged_at else None
+
+
+def is_valid_now(builder: PlanBuilder, answer: Approve) -> bool:
+    """Return whether an answer is an approval whose time has begun."""
+    return answer.since is None or answer.since <= builder.source.now
+
+
+def ask(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) -> str:
+    """Request the approval of a step, and return the id for ``qlop approve``."""
+    (planned,) = in_sequence([step], want.service, want.index)
+    builder.request(planned)
+    return approval_id(approval_key(step.action))

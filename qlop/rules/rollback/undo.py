@@ -1,0 +1,153 @@
+"""Restore the configuration that a guest had before a bad change."""
+
+from dataclasses import replace
+
+from qlop.model.action.action import (
+    GuestAction,
+    RebootGuest,
+    RollbackSnapshot,
+    ShutdownGuest,
+    StartGuest,
+)
+from qlop.model.desired.state import DesiredGuest, DesiredService
+from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
+from qlop.model.history.trial import Trial, TrialRole
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.plan import Precondition, ProposedAction
+from qlop.model.plan.reason import Reason
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.rules.changes import pending_changes, power
+from qlop.rules.config import allowed_changes, config_actions
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.rollback import as_before
+
+
+def undo_actions(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    trial: Trial,
+    service: DesiredService,
+) -> Proposal:
+    """Return the remaining actions that undo a change, or why that is not possible now.
+
+    If the manifest allows it, the disks are rolled back first, and the snapshot also restores the
+    configuration. Then the options that still differ are written, as far as the checks allow.
+    The guest is started or rebooted at the end.
+    """
+    if guest.power not in {Power.RUNNING, Power.STOPPED, Power.PAUSED}:
+        return Proposal.hold(
+            Hold.POWER_UNKNOWN,
+            message=f"The change has to be undone, but the guest is {guest.power.value}.",
+            remedy="qlop continues when PVE shows the guest as running or stopped. If this"
+            " lasts, look at the guest in PVE.",
+        )
+    if power.is_in_unmanaged_ha(builder, guest):
+        return Proposal.hold(
+            Hold.HA_MANAGED,
+            message="The change has to be undone, but PVE HA controls the power of the guest.",
+            remedy="Remove the guest from HA, or undo the change by hand.",
+        )
+    have = config_of(guest)
+    if service.rollback.disks and trial.applied_at is not None and not trial.rolled_back:
+        rollback = _rollback(want, guest, have, trial)
+        if rollback is not None:
+            return rollback
+    if guest.power is Power.PAUSED:  # PVE can't reboot it.
+        return power.plan_power(builder, want, guest, have)
+    earlier = as_before.as_before(want, have, trial.before)
+    impact = Impact.REBOOT if guest.power is Power.RUNNING else Impact.NONE
+    writes = [
+        replace(write, impact=impact, role=TrialRole.UNDO)
+        for write in allowed_changes.checked_writes(builder, earlier, guest, have, _reason(trial))
+    ]
+    return Proposal(steps=(*writes, *_restart(want, guest, have, trial, written=bool(writes))))
+
+
+def _rollback(
+    want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, trial: Trial
+) -> Proposal | None:
+    """Return the rollback of the disks, None if their snapshot does not exist."""
+    if isinstance(guest.snapshots, Unknown):
+        return Proposal.hold(
+            Hold.OBSERVATION_INCOMPLETE,
+            message="The disks have to be rolled back, but the snapshots of the guest"
+            " could not be listed.",
+            remedy="Check that the node answers, and that the API token has VM.Audit"
+            " on this guest.",
+        )
+    listed = guest.snapshots.value if isinstance(guest.snapshots, Known) else ()
+    if not any(
+        snapshot.name == trial.snapshot and snapshot.ours and not snapshot.stage
+        for snapshot in listed
+    ):
+        return None
+    action = RollbackSnapshot(
+        **on_guest(want.name, guest), snapshot=trial.snapshot, start=want.power is Power.RUNNING
+    )
+    return Proposal(steps=(_step(action, trial, Impact.DATA_LOSS, precondition_of(have)),))
+
+
+def _restart(
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    trial: Trial,
+    *,
+    written: bool,
+) -> tuple[ProposedAction, ...]:
+    """Return the start or reboot that applies the restored options."""
+    if want.power is not Power.RUNNING:
+        return ()
+    if guest.power is Power.STOPPED:
+        start = StartGuest(**on_guest(want.name, guest))
+        return (_step(start, trial, Impact.HOT, precondition_of(have, Power.STOPPED)),)
+    is_pending = not config_actions.runs_with(want.kind, trial.before, have)
+    is_applied = trial.applied_at is not None and not trial.failed
+    if not is_pending and not (written and is_applied):
+        return ()
+    action = _reboot(want, guest, trial)
+    step = _step(action, trial, Impact.REBOOT, precondition_of(have, Power.RUNNING))
+    return (
+        replace(
+            step,
+            reason=Reason(
+                step.reason, pending_changes.pending_text(guest.kind, have, trial.before)
+            ),
+        ),
+    )
+
+
+def _reboot(want: DesiredGuest, guest: ObservedGuest, trial: Trial) -> RebootGuest | ShutdownGuest:
+    """Return the reboot of an unhealthy guest, or its shutdown if it may be stopped by force.
+
+    An unhealthy guest may ignore a request to reboot. The next plan starts a stopped guest.
+    """
+    if want.may_stop:
+        return power.shutdown(want.name, guest, want.shutdown_timeout, force_stop=True)
+    return RebootGuest(
+        **on_guest(want.name, guest),
+        grace_s=int(want.shutdown_timeout.total_seconds()),
+        applies=("what was before", *sorted(trial.before)),
+    )
+
+
+def _reason(trial: Trial) -> str:
+    assert trial.bad is not None, "only a bad change is undone"
+    return f"the change made the guest unhealthy: {trial.bad.reason}"
+
+
+def _step(
+    action: GuestAction, trial: Trial, impact: Impact, precondition: Precondition
+) -> ProposedAction:
+    return ProposedAction(
+        action=action,
+        reason=_reason(trial),
+        impact=impact,
+        precondition=precondition,
+        role=TrialRole.UNDO,
+    )
