@@ -300,7 +300,7 @@ def read_state(given: OrderOptions) -> State:
 def state_of_cluster(given: OrderOptions) -> State:
     """Return the state without the daemon."""
     from qlop.cli import read_cluster
-    from qlop.render.status import status_document
+    from qlop.render.status.status import status_document
 
     result, _ = read_cluster.read(options.settings_of(given.config, given.overrides))
     state = parse_state(status_document(result.status))

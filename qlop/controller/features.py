@@ -10,8 +10,8 @@ from qlop.controller.early_warnings.next_start import NextStartCheck
 from qlop.features.backups.plan import backup_status
 from qlop.features.backups.run.past_damage import PastDamage
 from qlop.features.backups.show.backups import backup_events
+from qlop.features.drain.plan.failure_check import FailureCheck
 from qlop.features.drain.plan.node_failures import node_failures
-from qlop.features.drain.run.failure_check import FailureCheck
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.drain.show.drain import drain_events
 from qlop.features.dumps.plan import choose
@@ -20,8 +20,8 @@ from qlop.features.load_tests.run.runner import LoadTestRunner, failed_tests
 from qlop.features.restore_tests.plan.restore_proof import failed_restore_tests
 from qlop.features.risks.plan.report import without_manifests
 from qlop.features.risks.run.check import RiskCheck
+from qlop.features.survive.plan.outlook_check import OutlookCheck
 from qlop.features.survive.run.failover_watch import FailoverWatch
-from qlop.features.survive.run.outlook_check import OutlookCheck
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
 from qlop.model.features.backups import BackupStatus

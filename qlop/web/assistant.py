@@ -11,7 +11,8 @@ from aiohttp import web
 
 from qlop.model.plan.plan import NOTES, Plan, Planned
 from qlop.model.view import Control, View
-from qlop.render import explain, explanation, history, history_folding, plan, status
+from qlop.render import explain, explanation, history, history_folding, plan
+from qlop.render.status import status
 from qlop.text import subject_names
 from qlop.text.line import Line, line, plain, printable
 from qlop.web import health, history_query, journal_threads

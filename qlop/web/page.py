@@ -26,8 +26,9 @@ from qlop.model.view import Control, View
 from qlop.ports import PortError
 from qlop.render import event, history, plan
 from qlop.render.offer import offer_document
-from qlop.render.page import approvals, fleet, guests, overview, services
-from qlop.render.page.situation import Fields, Situation, first_rows, situation_of
+from qlop.render.page import approvals, guests, overview, services
+from qlop.render.status import fleet
+from qlop.render.status.situation import Fields, Situation, first_rows, situation_of
 from qlop.text import line
 from qlop.text.json_value import Plain, json_value
 from qlop.version import full_version

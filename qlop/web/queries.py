@@ -20,7 +20,7 @@ from qlop.render import (
     plan,
     site_progress,
 )
-from qlop.render.page import fleet
+from qlop.render.status import fleet
 from qlop.text import line
 from qlop.text.json_value import json_value
 from qlop.text.line import in_zone

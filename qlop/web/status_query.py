@@ -4,7 +4,7 @@ from zoneinfo import ZoneInfo
 
 from qlop.model.local_time import parse_since
 from qlop.model.view import View
-from qlop.render import status
+from qlop.render.status import status
 from qlop.text import line
 from qlop.text.route import Answer, NoAnswerError
 from qlop.web import health

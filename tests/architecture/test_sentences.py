@@ -63,8 +63,8 @@ ONLY_SHOWN = {
     "cli/recovery/follow_order.py": 1,
     "features/backups/plan/backup_status.py": 1,
     "features/dumps/show/dumps.py": 1,
-    "render/page/briefing/lines.py": 1,
-    "render/page/briefing/rows.py": 1,
+    "render/status/briefing/lines.py": 1,
+    "render/status/briefing/rows.py": 1,
     "render/page/parts.py": 1,
 }
 """These only shorten what people read, for example to avoid a repetition. Add no more."""

@@ -18,7 +18,7 @@ from qlop.model.reading import Known
 from qlop.render.page.guests import Filter, orders_for
 from qlop.render.page.overview import overview
 from qlop.render.plan import plan_lines
-from qlop.render.status import status_lines
+from qlop.render.status.status import status_lines
 from qlop.text.line import Span
 from tests import builders as b
 from tests.page.clinic import view_of

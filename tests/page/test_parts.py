@@ -13,9 +13,9 @@ from qlop.model.guest.guest import Power
 from qlop.model.history.deed import Deed
 from qlop.model.orders import Revoke, Scope, ScopeKind, Suspend
 from qlop.model.verdict import Held, Hold
-from qlop.render.page.briefing.briefing import briefing_of
 from qlop.render.page.guests import Filter
 from qlop.render.page.overview import overview
+from qlop.render.status.briefing.briefing import briefing_of
 from qlop.text.json_value import json_value
 from qlop.web.authorization import Right
 from qlop.web.tokens import line_of

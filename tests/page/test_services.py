@@ -9,7 +9,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.orders import Rename
 from qlop.model.verdict import Held, Hold
 from qlop.render.page import approvals, guests, services
-from qlop.render.page.situation import GuestState, situation_of
+from qlop.render.status.situation import GuestState, situation_of
 from tests import builders as b
 from tests.page import clinic
 from tests.planner.planning import ORDER, ordered

@@ -15,7 +15,7 @@ from qlop.model.history.deed import Deed
 from qlop.model.local_time import parse_since
 from qlop.model.orders import NO_END, Accept, Freeze, Scope, ScopeKind, Suspend
 from qlop.model.verdict import Held, Hold
-from qlop.render.page.briefing.safe import safety_of
+from qlop.render.status.briefing.safe import safety_of
 from qlop.text.line import Tone
 from tests.laws.recovery.clinic import DAY_S, Clinic, vm
 from tests.render import worlds

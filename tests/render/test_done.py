@@ -9,7 +9,7 @@ from qlop.journal.record_json import decode
 from qlop.model.action import expect
 from qlop.model.guest.guest import Power
 from qlop.model.history.deed import Deed
-from qlop.render.page.briefing.done import done_rows
+from qlop.render.status.briefing.done import done_rows
 from tests.render.test_status import GOOD
 from tests.scenarios import stage, story
 from tests.scenarios.converged_start import BEGIN

@@ -14,8 +14,8 @@ from qlop.model.status import ObjectStatus
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.render.page.guests import Filter
 from qlop.render.page.overview import overview
-from qlop.render.page.situation import situation_of
-from qlop.render.status import status_lines
+from qlop.render.status.situation import situation_of
+from qlop.render.status.status import status_lines
 from qlop.text.line import plain
 from tests.render import worlds
 from tests.scenarios import stage, story

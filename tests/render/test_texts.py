@@ -28,8 +28,9 @@ from qlop.model.plan.plan import PlannedObject
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Act, Converged, Held, Hold, SubjectVerdict
-from qlop.render import event, explain, explanation, finding, history, plan, status
+from qlop.render import event, explain, explanation, finding, history, plan
 from qlop.render.explain_manifest import manifest_fields
+from qlop.render.status import status
 from qlop.text import line, subject_names
 from qlop.text.json_value import json_value
 from tests import builders as b

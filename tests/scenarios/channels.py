@@ -12,9 +12,9 @@ from qlop.model.problem import DOWN
 from qlop.notify.outbox import Outbox
 from qlop.notify.tracker import Tracker
 from qlop.render.page import overview, parts
-from qlop.render.page.briefing.briefing import briefing_of
-from qlop.render.page.situation import situation_of
 from qlop.render.problems.find import problems_of
+from qlop.render.status.briefing.briefing import briefing_of
+from qlop.render.status.situation import situation_of
 from qlop.settings.reporting import NotifySettings
 from qlop.telemetry.gauges.operation import GAUGES
 from qlop.text.line import Tone

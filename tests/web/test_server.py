@@ -13,7 +13,7 @@ from pydantic import SecretStr
 from qlop.model.orders import Order
 from qlop.model.view import View
 from qlop.ports import ErrorKind, PortError
-from qlop.render import status
+from qlop.render.status import status
 from qlop.settings.values import Address
 from qlop.text import line
 from qlop.web import health, monitoring, server

@@ -32,7 +32,7 @@ from qlop.render.explain_manifest import (
     nic_text,
     rule_fields,
 )
-from qlop.render.page.situation import Fields, Situation, situation_of
+from qlop.render.status.situation import Fields, Situation, situation_of
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.config import allowed_changes, config_actions, config_diff, drives, select_fields
 from qlop.rules.replacement import following

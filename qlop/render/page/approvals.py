@@ -23,8 +23,8 @@ from qlop.model.orders import Order, kind_of
 from qlop.model.plan.change_text import of_step
 from qlop.model.plan.plan import PlanInput, Planned, PlannedAction
 from qlop.render.order import what_text, with_end
-from qlop.render.page.situation import Fields, Situation, first_rows
 from qlop.render.plan import IMPACT_TONES, IMPACT_WORDS, approval_document, other_applied
+from qlop.render.status.situation import Fields, Situation, first_rows
 
 NIGHT_BEGINS, NIGHT_ENDS = time(1), time(5)
 _SIZE = re.compile(r"([\d.]+) ?([KMGT]iB)")

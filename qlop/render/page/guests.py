@@ -25,7 +25,7 @@ from qlop.model.waits import need_in
 from qlop.render import history
 from qlop.render.order import subject_of
 from qlop.render.page.approvals import approval_rows, order_rows
-from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation
+from qlop.render.status.situation import PROBLEMS, Fields, GuestState, Situation
 from qlop.text import line
 
 GUESTS_SHOWN = 50

@@ -8,8 +8,8 @@ from qlop.model.problem import Problem
 from qlop.model.reading import Known
 from qlop.model.status import SubjectStatus
 from qlop.model.verdict import held_in
-from qlop.render.page.situation import Situation
 from qlop.render.problems import space
+from qlop.render.status.situation import Situation
 
 _MAY_FOLLOW = frozenset({Cause.NOT_RUNNING, Cause.UNHEALTHY})
 

@@ -16,11 +16,11 @@ from qlop.model.remedy import Remedy, command
 from qlop.model.status import NodeStatus
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.page.approvals import order_rows, tonight
-from qlop.render.page.briefing.briefing import Briefing, briefing_of
 from qlop.render.page.guests import Filter, RatedGuest, by_urgency, guest_list
 from qlop.render.page.incidents import Incident, incidents_of
 from qlop.render.page.parts import DONE_PERIODS, four_parts, notes_beside_outage
-from qlop.render.page.situation import PROBLEMS, Fields, Situation, first_rows
+from qlop.render.status.briefing.briefing import Briefing, briefing_of
+from qlop.render.status.situation import PROBLEMS, Fields, Situation, first_rows
 from qlop.text import line
 
 NAMES_ON_NODE_MAX = 24

@@ -14,10 +14,10 @@ from qlop.model.outage import CLUSTER, Cause
 from qlop.model.problem import Problem
 from qlop.model.text import short
 from qlop.render.page.approvals import approval_rows
-from qlop.render.page.briefing.briefing import DONE_FOR, Briefing
-from qlop.render.page.briefing.rows import Note, Row
-from qlop.render.page.situation import ROWS_MAX, Fields, Situation, first_rows
 from qlop.render.plan import MESSAGE_LENGTH_MAX
+from qlop.render.status.briefing.briefing import DONE_FOR, Briefing
+from qlop.render.status.briefing.rows import Note, Row
+from qlop.render.status.situation import ROWS_MAX, Fields, Situation, first_rows
 
 DONE_PERIODS: Final = {"": DONE_FOR, "3d": timedelta(days=3), "7d": timedelta(days=7)}
 """The choices of the part "Done". Each key is also a value of ``qlop status --since``."""

@@ -15,7 +15,7 @@ from qlop.model.verdict import Converged, held_in
 from qlop.model.view import View
 from qlop.render.page.approvals import approval_rows, order_rows
 from qlop.render.page.guests import GUESTS_SHOWN, Filter, applies_to, backup_cell, guest_row
-from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation, first_rows
+from qlop.render.status.situation import PROBLEMS, Fields, GuestState, Situation, first_rows
 
 Published = Mapping[ServiceName, tuple[DesiredService, Route]]
 """The load balancer and the route of each published service."""

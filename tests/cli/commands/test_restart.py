@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from qlop.cli import order_options
 from qlop.model.guest.guest import Power
-from qlop.render.status import status_document
+from qlop.render.status.status import status_document
 from tests.render import worlds
 
 

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from qlop.cli import order_options
-from qlop.render.status import status_document
+from qlop.render.status.status import status_document
 from tests import builders as b
 from tests.render import worlds
 

@@ -13,7 +13,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.model.event import Event
 from qlop.model.status import Status
 from qlop.render.event import event_document, event_line
-from qlop.render.status import status_document
+from qlop.render.status.status import status_document
 from qlop.text.line import plain
 from tests.scenarios import stage, story
 from tests.scenarios.daemon_run import DaemonRun

@@ -21,7 +21,8 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.needs import Need
 from qlop.model.verdict import Act
-from qlop.render import event, status
+from qlop.render import event
+from qlop.render.status import status
 from qlop.settings.values import Address
 from qlop.text.json_value import Plain
 from qlop.text.line import plain

@@ -8,9 +8,9 @@ import pytest
 from qlop.features.risks.show.report import report_lines
 from qlop.model.guest.guest import Power
 from qlop.model.remedy import commands_in
-from qlop.render.page.briefing.safe import safety_of
 from qlop.render.page.overview import Filter, overview
-from qlop.render.page.situation import situation_of
+from qlop.render.status.briefing.safe import safety_of
+from qlop.render.status.situation import situation_of
 from tests.features.risks.office import ZFS, Office, spec_of, vm
 from tests.laws.blindness.blind_api import Fault, Mode
 from tests.simulated.pasted_block import block_in, paste

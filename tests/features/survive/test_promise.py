@@ -18,7 +18,7 @@ from qlop.render.explanation import explanations_of
 from qlop.render.handbook import recovery
 from qlop.render.handbook.facts import Facts
 from qlop.render.problems.find import problems_of
-from qlop.render.status import status_document, status_lines
+from qlop.render.status.status import status_document, status_lines
 from qlop.text.line import plain
 from tests.scenarios import stage, story
 from tests.scenarios.converged_start import BEGIN

@@ -11,10 +11,10 @@ from qlop.cli.applying import plan_file
 from qlop.controller.prediction.lookahead import look_ahead
 from qlop.model.action.verb import verb_of
 from qlop.model.history.folds.fold import folding_of
-from qlop.render import status
 from qlop.render.explanation import explanations_of
 from qlop.render.page import guests, overview
-from qlop.render.page.situation import situation_of
+from qlop.render.status import status
+from qlop.render.status.situation import situation_of
 from qlop.text.json_value import json_value
 from tests.features.templates.site import BASE, CHANGED, WEB, play
 from tests.web.views import VIEW

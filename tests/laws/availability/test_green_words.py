@@ -18,7 +18,7 @@ from qlop.model.green_words import proven
 from qlop.ports import port_error
 from qlop.render.explain import explanation_document, explanation_lines
 from qlop.render.explanation import explanations_of
-from qlop.render.status import status_document, status_lines
+from qlop.render.status.status import status_document, status_lines
 from qlop.text.line import Tone, plain
 from qlop.web.health import cluster_problems
 from tests import virtual_time

@@ -15,8 +15,8 @@ from qlop.model.status import Status
 from qlop.model.verdict import Hold
 from qlop.model.waits import WaitClock
 from qlop.render.event import is_warning
-from qlop.render.page.briefing.briefing import briefing_of
-from qlop.render.page.situation import situation_of
+from qlop.render.status.briefing.briefing import briefing_of
+from qlop.render.status.situation import situation_of
 from tests.model.test_needs import timed
 from tests.notify.test_notifier import GOOD, held
 from tests.render.worlds import DB, NOW

@@ -34,7 +34,7 @@ from qlop.pve.parsers.parse_agent import parse_addresses
 from qlop.pve.reads import api_reads
 from qlop.render.finding import findings_lines
 from qlop.render.plan import NEED_WORDS
-from qlop.render.status import status_document
+from qlop.render.status.status import status_document
 from qlop.settings.connections import ApiSettings
 from qlop.settings.settings import Settings
 from qlop.text.line import Line, Span, Tone, line

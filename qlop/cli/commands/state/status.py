@@ -113,7 +113,7 @@ def _unmanaged_part(reply: DaemonReply | Refusal) -> DaemonReply | Refusal:
     """Return the unmanaged guests of a status."""
     if isinstance(reply, Refusal) or not isinstance(reply.document, dict):
         return reply
-    from qlop.render.status import parse_unmanaged, unmanaged_lines
+    from qlop.render.status.status import parse_unmanaged, unmanaged_lines
 
     found = reply.document.get("unmanaged", [])
     lines = unmanaged_lines(parse_unmanaged(found))

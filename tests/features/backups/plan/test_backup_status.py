@@ -18,7 +18,7 @@ from qlop.model.reading import Unknown
 from qlop.model.schedule import parse_schedule
 from qlop.model.status import BEFORE_FIRST_CYCLE
 from qlop.planner import planner
-from qlop.render.status import status_lines
+from qlop.render.status.status import status_lines
 from qlop.text.line import plain
 from tests import builders as b
 from tests.features.backups.plan.test_backup_jobs import DAILY, OPTIONS, source

@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from qlop.features.drain.plan.failure_check import FailureCheck
 from qlop.features.drain.plan.maintenance_step import step_of
 from qlop.features.drain.plan.node_failures import after_moves, node_failures
 from qlop.features.drain.plan.rebalance import hold_in
-from qlop.features.drain.run.failure_check import FailureCheck
 from qlop.features.drain.show.drain import failure_warnings
 from qlop.model.active_orders import fold
 from qlop.model.desired.state import Placement

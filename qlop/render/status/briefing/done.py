@@ -10,7 +10,7 @@ from qlop.model.status import Status
 from qlop.model.subject import SubjectKind, parse_subject
 from qlop.model.units import counted
 from qlop.render import by_hand
-from qlop.render.page.briefing.rows import Note, Row
+from qlop.render.status.briefing.rows import Note, Row
 
 DETAILS_SHOWN = 2
 """A guest that was changed more often shows only the last changes. Its history has all."""

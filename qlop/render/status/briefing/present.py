@@ -7,8 +7,8 @@ from qlop.model.needs import Need
 from qlop.model.outage import CLUSTER, with_guests
 from qlop.model.problem import Problem, Proof
 from qlop.model.text import names_text
-from qlop.render.page.briefing.rows import Entry, Note, Row, about, rows_by_part
-from qlop.render.page.situation import Situation
+from qlop.render.status.briefing.rows import Entry, Note, Row, about, rows_by_part
+from qlop.render.status.situation import Situation
 
 _FIRST_WAITS = ("order", "drain", "deletion")
 

@@ -6,10 +6,10 @@ from datetime import datetime
 
 from qlop.model.local_time import utc_text
 from qlop.model.text import names_text, short
-from qlop.render.page.briefing.briefing import DONE_FOR, Briefing
-from qlop.render.page.briefing.rows import Note, Row
 from qlop.render.plan import MESSAGE_LENGTH_MAX
 from qlop.render.problems import accepted
+from qlop.render.status.briefing.briefing import DONE_FOR, Briefing
+from qlop.render.status.briefing.rows import Note, Row
 from qlop.text.line import Line, Span, Tone, in_zone, line
 from qlop.text.wrap import WIDTH, wrapped
 

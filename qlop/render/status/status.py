@@ -23,11 +23,11 @@ from qlop.render import status_tables as tables
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.finding import finding_document, finding_lines
 from qlop.render.order import order_document, order_lines, order_text, with_end
-from qlop.render.page.briefing.briefing import briefing_of
-from qlop.render.page.briefing.lines import SHOW_ALL, briefing_lines
-from qlop.render.page.situation import Situation, situation_of
 from qlop.render.plan import approval_document, matching_text, verdict_document
 from qlop.render.problems.accepted import problem_document
+from qlop.render.status.briefing.briefing import briefing_of
+from qlop.render.status.briefing.lines import SHOW_ALL, briefing_lines
+from qlop.render.status.situation import Situation, situation_of
 from qlop.render.status_tables import unmanaged_lines as unmanaged_lines  # noqa: PLC0414 - for `--unmanaged`
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, Plain, json_value

@@ -9,11 +9,11 @@ from qlop.model.outage import CLUSTER, Cause
 from qlop.model.problem import Doubt
 from qlop.model.text import first_names
 from qlop.model.units import counted
-from qlop.render.page.briefing.done import done_rows
-from qlop.render.page.briefing.present import present_rows
-from qlop.render.page.briefing.rows import Row
-from qlop.render.page.briefing.safe import Safety, safety_of
-from qlop.render.page.situation import Situation
+from qlop.render.status.briefing.done import done_rows
+from qlop.render.status.briefing.present import present_rows
+from qlop.render.status.briefing.rows import Row
+from qlop.render.status.briefing.safe import Safety, safety_of
+from qlop.render.status.situation import Situation
 from qlop.text.duration import age_text
 from qlop.text.line import Tone
 
