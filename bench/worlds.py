@@ -20,12 +20,12 @@ from pvesim.cluster_spec import (
 from qlop.controller.manifests.active import ActiveManifests
 from qlop.manifest.load import load
 from qlop.model.action.action import CreateGuest
+from qlop.model.cluster.privileges import READ_ONLY
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import History
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.privileges import READ_ONLY
 from qlop.observer.observer import Observer
 from qlop.planner import planner
 from qlop.pve.reads.limits import WantedReads

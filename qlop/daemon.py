@@ -31,10 +31,7 @@ from qlop.controller.status.comparison import comparison
 from qlop.controller.uptime_file import UptimeFile
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
-from qlop.model.command_error import CommandError
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.event import Event, EventKind
-from qlop.model.green_words import proven
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.selection import (
     EVERYTHING,
@@ -42,14 +39,17 @@ from qlop.model.history.selection import (
     following_renames,
 )
 from qlop.model.ids import GuestName
-from qlop.model.masking import Masker
+from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
-from qlop.model.orders import Head, Order
+from qlop.model.orders.orders import Head, Order
 from qlop.model.plan.preview import Preview, Review
 from qlop.model.reading import Known, Unknown
-from qlop.model.status import BEFORE_FIRST_CYCLE
-from qlop.model.view import OfferedRestore, View
+from qlop.model.secrets.masking import Masker
+from qlop.model.status.event import Event, EventKind
+from qlop.model.status.green_words import proven
+from qlop.model.status.status import BEFORE_FIRST_CYCLE
+from qlop.model.status.view import OfferedRestore, View
 from qlop.notify.notifier import Notifier
 from qlop.ports import ErrorKind, PortError
 from qlop.render.event import is_warning

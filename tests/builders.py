@@ -6,8 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import Verb
-from qlop.model.active_orders import fold as fold_orders
-from qlop.model.archives import Verification
+from qlop.model.archives.archives import Verification
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, Update
 from qlop.model.desired.site_policy import Policy
 from qlop.model.desired.state import (
@@ -22,7 +21,6 @@ from qlop.model.desired.state import (
     Snapshots,
     Source,
 )
-from qlop.model.finding import Origin
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power
 from qlop.model.guest.lineage import parse_lineage
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, derived_uuid, signed_description
@@ -47,6 +45,7 @@ from qlop.model.ids import (
     StorageId,
     VmId,
 )
+from qlop.model.messages.finding import Origin
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.state import (
     BackupContent,
@@ -60,7 +59,8 @@ from qlop.model.observed.state import (
 )
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
-from qlop.model.orders import Order, Undelete
+from qlop.model.orders.active_orders import fold as fold_orders
+from qlop.model.orders.orders import Order, Undelete
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Reading
 from qlop.model.units import GIB

@@ -16,9 +16,9 @@ from qlop.features.firewall.run import proof
 from qlop.features.images.run.transfers import Transfers
 from qlop.features.load_tests.run.runner import LoadTestRunner, Measure
 from qlop.journal.ledger import Ledger
-from qlop.model.event import Event
 from qlop.model.history.records import AnyIntended, Finished
 from qlop.model.observed.own_machine import OwnMachine
+from qlop.model.status.event import Event
 from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.observer import Observer

@@ -6,7 +6,6 @@ from itertools import groupby
 from typing import assert_never
 
 from qlop.audit_trail.writer import Trail
-from qlop.model import active_orders, orders
 from qlop.model.action import expect
 from qlop.model.action.action_id import approval_key, does
 from qlop.model.action.traits import nodes_of
@@ -15,6 +14,7 @@ from qlop.model.desired.commit import Commit
 from qlop.model.guest.purpose import original_service
 from qlop.model.history.records import AnyIntended, Finished, History
 from qlop.model.ids import ActionId, Revision
+from qlop.model.orders import active_orders, orders
 from qlop.model.plan import write_group
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
 from qlop.render import by_hand

@@ -7,7 +7,7 @@ from typing_extensions import override
 
 from qlop.audit_trail.writer import Trail
 from qlop.model.guest import variables
-from qlop.model.masking import without_queries
+from qlop.model.secrets.masking import without_queries
 from qlop.ports import Json, PortError, PveApi, PveCall
 from qlop.text.json_value import Document, json_value
 

@@ -12,13 +12,13 @@ from qlop.cli import daemon_client, options, terminal
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.site_zone import SITE_ZONE
 from qlop.cli.terminal import CommandError
-from qlop.model import local_time
+from qlop.model.times import local_time
 
-# Find the guests that the arguments of commands name. ``model/guest_names.py`` has the rules.
+# Find the guests that the arguments of commands name. ``model/status/guest_names.py`` has the rules.
 
 if TYPE_CHECKING:
     from qlop.controller.cycle import CycleResult
-    from qlop.model.guest_names import Named
+    from qlop.model.status.guest_names import Named
 
 
 def found_in(seen: "CycleResult", text: str) -> "Named":
@@ -27,7 +27,7 @@ def found_in(seen: "CycleResult", text: str) -> "Named":
     Raises:
         CommandError: if it fits several.
     """
-    from qlop.model import guest_names
+    from qlop.model.status import guest_names
 
     try:
         found = guest_names.resolve(text, seen.source, seen.plan)

@@ -19,7 +19,7 @@ from qlop.cli.help.command_text import PlainCommand, PlainGroup
 from qlop.cli.recovery.unread import with_failed_reads
 from qlop.cli.site_zone import SITE_ZONE
 from qlop.cli.terminal import CommandError
-from qlop.model.text import misspelled
+from qlop.model.messages.text import misspelled
 from qlop.version import full_version
 
 DEBUG = "--debug"

@@ -19,9 +19,9 @@ from qlop.journal import order_json
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model import units
 from qlop.model.action.action_id import action_name
-from qlop.model.active_orders import Orders, in_force, orders_of
 from qlop.model.ids import ActionId, OrderId
-from qlop.model.orders import (
+from qlop.model.orders.active_orders import Orders, in_force, orders_of
+from qlop.model.orders.orders import (
     BreakGlass,
     Drain,
     Freeze,

@@ -12,7 +12,7 @@ def warn(reply: DaemonReply, directory: Path) -> None:
     commit = reply.document.get("commit_in_force") if isinstance(reply.document, dict) else None
     if not isinstance(commit, dict):
         return
-    from qlop.model.remedy import Remedy, command
+    from qlop.model.messages.remedy import Remedy, command
     from qlop.sources import user_clone
 
     if not user_clone.lacks(directory, str(commit["id"])):

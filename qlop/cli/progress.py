@@ -12,8 +12,8 @@ from rich.progress import Progress as RichProgress
 
 from qlop.cli import terminal
 from qlop.controller.cycle import CycleResult
-from qlop.model.event import Event
-from qlop.model.local_time import utc_clock_text
+from qlop.model.status.event import Event
+from qlop.model.times.local_time import utc_clock_text
 from qlop.model.units import rounded_size
 from qlop.render.event import event_line
 from qlop.text.line import Span, Tone, line

@@ -8,7 +8,7 @@ import functools
 from collections.abc import Callable
 from datetime import UTC, datetime
 
-from qlop.model.local_time import with_local_times
+from qlop.model.times.local_time import with_local_times
 
 
 class SiteZone:

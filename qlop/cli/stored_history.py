@@ -9,7 +9,7 @@ from qlop.journal import sqlite
 from qlop.journal.orderbook import stored_renames
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.selection import EVERYTHING, Selection, following_renames
-from qlop.model.renames import Renamings
+from qlop.model.orders.renames import Renamings
 
 
 def records(

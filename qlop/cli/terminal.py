@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, TextIO
 
 from qlop.cli import output
 from qlop.cli.site_zone import SITE_ZONE
-from qlop.model.command_error import CommandError as CommandError  # noqa: PLC0414 - commands import it from here
+from qlop.model.messages.command_error import CommandError as CommandError  # noqa: PLC0414 - commands import it from here
 from qlop.text.ansi import ansi
 from qlop.text.json_value import Plain
 from qlop.text.line import Line, Span, Tone, line, plain

@@ -18,8 +18,8 @@ from qlop.cli import options, stored_history
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.terminal import CommandError
 from qlop.journal import orderbook
-from qlop.model.orders import Order
-from qlop.model.view import View
+from qlop.model.orders.orders import Order
+from qlop.model.status.view import View
 from qlop.ports import PortError
 from qlop.text.route import Answer, NoAnswerError
 

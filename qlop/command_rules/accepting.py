@@ -2,10 +2,10 @@
 
 from collections.abc import Callable, Iterable, Sequence
 
-from qlop.model.command_error import CommandError
-from qlop.model.orders import Accept, Head
-from qlop.model.remedy import command
-from qlop.model.text import first_names
+from qlop.model.messages.command_error import CommandError
+from qlop.model.messages.remedy import command
+from qlop.model.messages.text import first_names
+from qlop.model.orders.orders import Accept, Head
 from qlop.text.json_value import Document, texts_in
 
 

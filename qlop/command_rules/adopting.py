@@ -4,10 +4,10 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from qlop.model.active_orders import in_force
-from qlop.model.command_error import CommandError
 from qlop.model.ids import GuestName, ServiceName, VmId
+from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.state import Observed
+from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.preview import AdoptionPreview
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -4,14 +4,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
 
 from qlop.model.action.action_id import action_name
-from qlop.model.command_error import CommandError
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId
-from qlop.model.orders import (
+from qlop.model.messages.command_error import CommandError
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.orders.orders import (
     Approve,
     Order,
 )
-from qlop.model.remedy import Remedy, command
 from qlop.model.units import counted
 from qlop.text.json_value import Plain, json_value
 

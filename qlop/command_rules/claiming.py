@@ -2,12 +2,12 @@
 
 from collections.abc import Callable, Iterable, Sequence
 
-from qlop.model.command_error import CommandError
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import GuestName, VmId
+from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import NO_END, Head, NotOurs, Order, Release
+from qlop.model.orders.orders import NO_END, Head, NotOurs, Order, Release
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.rules.adoption import claim as claims

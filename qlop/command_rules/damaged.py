@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TypeVar
 
-from qlop.model.archives import Archive, Verification
+from qlop.model.archives.archives import Archive, Verification
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known

@@ -3,18 +3,18 @@
 from collections.abc import Callable, Iterator
 from datetime import timedelta
 
-from qlop.model.backup_job import backs_up
-from qlop.model.command_error import CommandError
+from qlop.model.archives.backup_job import backs_up
 from qlop.model.desired.state import declared_job
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, VmId
+from qlop.model.messages.command_error import CommandError
+from qlop.model.messages.remedy import Command, Remedy, command
+from qlop.model.messages.text import first_names
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import NO_END, REVOKED_FOR, Freeze, Head, Order, Release, Revoke
+from qlop.model.orders.orders import NO_END, REVOKED_FOR, Freeze, Head, Order, Release, Revoke
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
-from qlop.model.remedy import Command, Remedy, command
-from qlop.model.status import Status
-from qlop.model.text import first_names
+from qlop.model.status.status import Status
 from qlop.model.units import counted
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data.backup_jobs import jobs_by_guest, known_jobs

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.observed.last_known import VanishedGuest
-from qlop.model.orders import Head, Revoke
+from qlop.model.orders.orders import Head, Revoke
 from qlop.model.plan.plan import PlanInput
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data.disk_data import DiskData

@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 
 from qlop.command_rules.missing import missing_guests
-from qlop.model.command_error import CommandError
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ReplicaId
-from qlop.model.local_time import utc_text
+from qlop.model.messages.command_error import CommandError
 from qlop.model.plan.plan import PlanInput
-from qlop.model.status import Status
+from qlop.model.status.status import Status
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.existence import deleted_guests, journal_gap, missing_guest, possible_duplicate

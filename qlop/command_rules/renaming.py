@@ -4,13 +4,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from qlop.command_rules.claiming import genuine_mark
-from qlop.model.active_orders import fold
-from qlop.model.command_error import CommandError
 from qlop.model.ids import ClusterName, ServiceName, VmId
+from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Head, Rename, RenameCluster
+from qlop.model.orders.active_orders import fold
+from qlop.model.orders.orders import Head, Rename, RenameCluster
+from qlop.model.orders.renames import is_named_after
 from qlop.model.plan.plan import PlanInput
-from qlop.model.renames import is_named_after
 from qlop.rules.adoption import mark_write
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.existence import deleted_guests, last_seen

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-from qlop.model import orders as kind
-from qlop.model.command_error import CommandError
-from qlop.model.orders import Order, OrderKind, ScopeKind, kind_of
+from qlop.model.messages.command_error import CommandError
+from qlop.model.orders import orders as kind
+from qlop.model.orders.orders import Order, OrderKind, ScopeKind, kind_of
 from qlop.model.subject import parse_subject
 from qlop.render.order import names_of, subject_of, what_text
 

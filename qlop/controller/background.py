@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Protocol
 
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 
 Work = Callable[[], Coroutine[None, None, None]]
 

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from statistics import median_low
 from typing import Final
 
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 from qlop.model.units import format_span
 from qlop.ports import Clock
 

@@ -23,26 +23,26 @@ from qlop.controller.status import cycle_warnings, status, status_events, workin
 from qlop.controller.status.cycle_status import StatusBuilder
 from qlop.controller.status.watch_status import WatchStatus
 from qlop.controller.waiting_marks import WaitingMarks
-from qlop.model import relocation
 from qlop.model.desired.state import Desired
-from qlop.model.event import Event
-from qlop.model.finding import Finding
-from qlop.model.fleet_report import COMMIT_WAITING, NO_COMMIT_YET, NOT_FETCHED
-from qlop.model.green_words import proven
 from qlop.model.history.action_nodes import waiting_for_node
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
 from qlop.model.ids import ActionId, CycleId, GuestName, NodeName, VmId
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.observed.state import Observed, ObservedTask
+from qlop.model.plan import relocation
 from qlop.model.plan.keeping import Writing
 from qlop.model.plan.plan import Plan, PlanInput, VerifiedDumps
 from qlop.model.plan.questions import FIRST, Questions
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.reading import Absent, Reading
-from qlop.model.secret import SecretRef
-from qlop.model.status import Status
-from qlop.model.waits import WaitClock
+from qlop.model.secrets.secret import SecretRef
+from qlop.model.status.event import Event
+from qlop.model.status.fleet_report import COMMIT_WAITING, NO_COMMIT_YET, NOT_FETCHED
+from qlop.model.status.green_words import proven
+from qlop.model.status.status import Status
+from qlop.model.status.waits import WaitClock
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.planner import planner
 from qlop.planner.unchanged import is_unchanged

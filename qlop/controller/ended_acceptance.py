@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from datetime import datetime
 
 from qlop.model.ids import OrderId
-from qlop.model.orders import REVOKED_FOR, Drain, Revoke
-from qlop.model.status import Status
+from qlop.model.orders.orders import REVOKED_FOR, Drain, Revoke
+from qlop.model.status.status import Status
 from qlop.render.problems.passing import outlived
 
 

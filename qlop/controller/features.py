@@ -23,14 +23,14 @@ from qlop.features.risks.run.check import RiskCheck
 from qlop.features.survive.plan.outlook_check import OutlookCheck
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.model.desired.state import Desired
-from qlop.model.event import Event
 from qlop.model.features.backups import BackupStatus
-from qlop.model.finding import Finding
 from qlop.model.history.records import GuestsSeen, Inflight, ObjectIntended
 from qlop.model.ids import ClusterName
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.status import Status
+from qlop.model.status.event import Event
+from qlop.model.status.status import Status
 from qlop.model.subject import service_of_access
 from qlop.pve.reads.limits import WantedReads
 from qlop.rules import lost_answers

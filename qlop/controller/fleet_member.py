@@ -7,8 +7,9 @@ from typing import Final
 
 from qlop.controller.git.commit_progress import is_settled
 from qlop.controller.git.git_watch import GitWatch
-from qlop.model.finding import Finding
-from qlop.model.fleet_report import (
+from qlop.model.messages.finding import Finding
+from qlop.model.messages.text import sentence
+from qlop.model.status.fleet_report import (
     COMMIT_WAITING,
     REPORT_EVERY,
     REPORTS_FAILED,
@@ -16,13 +17,12 @@ from qlop.model.fleet_report import (
     FleetStatus,
     Reports,
 )
-from qlop.model.local_time import utc_text
-from qlop.model.needs import Need, need_of
-from qlop.model.outage import Cause, outages
-from qlop.model.status import ObjectStatus, Status
-from qlop.model.text import sentence
+from qlop.model.status.needs import Need, need_of
+from qlop.model.status.outage import Cause, outages
+from qlop.model.status.status import ObjectStatus, Status
+from qlop.model.status.waits import need_in
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, held_in
-from qlop.model.waits import need_in
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
 from qlop.sources.git_command import GitError

@@ -2,10 +2,10 @@
 
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
-from qlop.model.command_error import CommandError
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.outage import offline_remedy
+from qlop.model.status.outage import offline_remedy
 from qlop.model.verdict import Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 

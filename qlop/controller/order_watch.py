@@ -9,12 +9,12 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import assert_never
 
-from qlop.model import orders as kind
-from qlop.model.active_orders import Orders, orders_of
 from qlop.model.history.uptime import Run, permission_end, protection_end
 from qlop.model.ids import OrderId, VmId
-from qlop.model.orders import Order
-from qlop.model.renames import Renamings
+from qlop.model.orders import orders as kind
+from qlop.model.orders.active_orders import Orders, orders_of
+from qlop.model.orders.orders import Order
+from qlop.model.orders.renames import Renamings
 from qlop.ports import Clock, PortError
 
 POLL = timedelta(seconds=1)

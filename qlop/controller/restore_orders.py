@@ -8,19 +8,19 @@ from enum import Enum, auto
 from qlop.controller import guest_in_use
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
-from qlop.model.command_error import CommandError
 from qlop.model.desired.source_name import may_return_to
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import GuestName
-from qlop.model.local_time import utc_text
+from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.state import ObservedBackup
-from qlop.model.orders import Head, MakeCopy, Restore, UndoRestore
+from qlop.model.orders.orders import Head, MakeCopy, Restore, UndoRestore
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
+from qlop.model.status.view import OfferedRestore
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Hold
-from qlop.model.view import OfferedRestore
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.creation import create_guest
 from qlop.rules.data import replicas

@@ -11,10 +11,15 @@ from pydantic import TypeAdapter, ValidationError
 
 from qlop.controller.cycle import CycleResult
 from qlop.model.action.verb import verb_of
-from qlop.model.finding import Finding
 from qlop.model.ids import ServiceName
+from qlop.model.messages.finding import Finding
 from qlop.model.reading import Known, Unknown
-from qlop.model.service_uptime import ServiceState, ServiceUptime, interrupts, service_states
+from qlop.model.status.service_uptime import (
+    ServiceState,
+    ServiceUptime,
+    interrupts,
+    service_states,
+)
 from qlop.system import atomic_file
 
 NAME = "uptime.json"

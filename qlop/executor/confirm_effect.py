@@ -16,7 +16,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.source_file import CD_NAME
 from qlop.model.history.records import Intended
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
-from qlop.model.pauses import grown
+from qlop.model.times.pauses import grown
 from qlop.ports import Clock, ErrorKind, PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_archives import parse_archives

@@ -21,7 +21,6 @@ from qlop.journal.ledger import Ledger
 from qlop.model.action import expect
 from qlop.model.desired.site_policy import Limits
 from qlop.model.desired.state import Desired
-from qlop.model.event import Event, EventKind
 from qlop.model.history.records import (
     AnyIntended,
     CommitRecord,
@@ -34,9 +33,10 @@ from qlop.model.history.records import (
 )
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, CycleId, NodeName, SubjectId, Upid
-from qlop.model.pauses import grown
 from qlop.model.plan import write_group
 from qlop.model.plan.plan import Plan, Planned
+from qlop.model.status.event import Event, EventKind
+from qlop.model.times.pauses import grown
 from qlop.ports import Clock, ErrorKind, PortError, PveApi
 from qlop.pve.calls import action_calls
 from qlop.render.action import outcome_text, started_text

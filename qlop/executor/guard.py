@@ -19,7 +19,7 @@ from qlop.model.action.action import (
     StartGuest,
 )
 from qlop.model.action.traits import applies_pending
-from qlop.model.archives import Verification
+from qlop.model.archives.archives import Verification
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedBackup

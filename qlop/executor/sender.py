@@ -41,8 +41,7 @@ from qlop.model.action.action import (
     WriteFile,
 )
 from qlop.model.action.traits import TRAITS, Channel, Effect, traits_of
-from qlop.model.cluster_object import HA_MODE
-from qlop.model.event import EventKind
+from qlop.model.cluster.cluster_object import HA_MODE
 from qlop.model.features.firewall import AccessChange
 from qlop.model.guest import source_file, variables
 from qlop.model.guest.guest import GuestKind
@@ -59,6 +58,7 @@ from qlop.model.history.records import (
 from qlop.model.ids import GuestName, Upid
 from qlop.model.plan.plan import Planned, PlannedAction, PlannedObject
 from qlop.model.plan.sent_action import as_sent
+from qlop.model.status.event import EventKind
 from qlop.model.subject import SubjectKind
 from qlop.model.units import counted
 from qlop.ports import (

@@ -8,8 +8,8 @@ from datetime import timedelta
 import structlog
 
 from qlop.model.ids import NodeName, SubjectId, Upid
-from qlop.model.masking import without_queries, without_variables
 from qlop.model.reading import Known
+from qlop.model.secrets.masking import without_queries, without_variables
 from qlop.ports import Clock, ErrorKind, Method, PortError, PveApi, PveCall, port_error
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse import UNEXPECTED_STATUS, is_success, parse_exit_status, parse_task_log

@@ -14,7 +14,7 @@ import structlog
 from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
-from qlop.model.cluster_object import HA_MODE
+from qlop.model.cluster.cluster_object import HA_MODE
 from qlop.model.guest.source_file import VOLUME
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.folds.outcomes import FAILS_BY_TARGET
@@ -33,8 +33,8 @@ from qlop.model.history.records import (
 )
 from qlop.model.history.trial import TrialRole, is_visible
 from qlop.model.ids import ActionId, NodeName, ServiceName, VmId
-from qlop.model.lifetime import Lifetime
 from qlop.model.subject import service_of_access
+from qlop.model.times.lifetime import Lifetime
 
 log = structlog.get_logger()
 

@@ -20,7 +20,7 @@ import pydantic_core
 
 from qlop.journal import order_json
 from qlop.model.history.folds.fold import HistoryFold
-from qlop.model.renames import Renamings
+from qlop.model.orders.renames import Renamings
 from qlop.system import atomic_file
 
 NAME = "history.cache"

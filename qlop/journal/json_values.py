@@ -12,7 +12,7 @@ from pydantic import TypeAdapter, ValidationError
 from pydantic_core import CoreSchema, SchemaValidator, from_json, to_json
 
 from qlop.model.history.records import JournalRecord
-from qlop.model.orders import Order
+from qlop.model.orders.orders import Order
 
 T = TypeVar("T", bound=JournalRecord | Order)
 

@@ -8,7 +8,7 @@ from datetime import datetime
 from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.history.records import History, JournalRecord
 from qlop.model.history.renamed_records import renamed_records
-from qlop.model.renames import Renamings
+from qlop.model.orders.renames import Renamings
 from qlop.ports import Journal
 
 

@@ -13,7 +13,7 @@ from qlop.journal.json_values import (
     to_fields,
     to_line,
 )
-from qlop.model.orders import KINDS, Approve, Order, Revoke, Suspend
+from qlop.model.orders.orders import KINDS, Approve, Order, Revoke, Suspend
 
 FORMAT = 1
 """The format of all other orders."""

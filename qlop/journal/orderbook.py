@@ -17,9 +17,9 @@ from pathlib import Path
 from qlop.journal import order_json
 from qlop.journal.replica import Replica
 from qlop.journal.sqlite_file import BUSY_TIMEOUT_S, SqliteFile, open_read_only
-from qlop.model.active_orders import Orders, fold
-from qlop.model.orders import Order
-from qlop.model.renames import Renamings
+from qlop.model.orders.active_orders import Orders, fold
+from qlop.model.orders.orders import Order
+from qlop.model.orders.renames import Renamings
 from qlop.ports import PortError
 
 _FILE = SqliteFile(

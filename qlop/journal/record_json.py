@@ -24,6 +24,7 @@ from qlop.journal.json_values import (
 from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
+from qlop.model.archives.retention import RetentionApproved
 from qlop.model.features.drain import Home
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.healing import Recovered, StepDue
@@ -43,7 +44,6 @@ from qlop.model.history.records import (
 )
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat
-from qlop.model.retention import RetentionApproved
 
 FORMAT = 6
 """The newest format. It changes with each new kind of record that an older qlop would misread."""

@@ -27,7 +27,7 @@ from qlop.model.history.selection import (
     EVERYTHING,
     Selection,
 )
-from qlop.model.renames import Renamings
+from qlop.model.orders.renames import Renamings
 from qlop.ports import ErrorKind, PortError
 
 _FILE = SqliteFile(

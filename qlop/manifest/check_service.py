@@ -23,7 +23,7 @@ from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.yaml.positions import Path
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 from qlop.model.units import counted
 
 _SHORT_SHUTDOWN_S = 30

@@ -25,9 +25,9 @@ from qlop.model.desired.site_policy import (
     RestoreProof,
 )
 from qlop.model.desired.state import DesiredCluster, NodeHardware
-from qlop.model.finding import Finding
 from qlop.model.guest.source_file import DEFAULT_STORAGE
 from qlop.model.ids import ClusterName, NodeName, ServiceName, StorageId
+from qlop.model.messages.finding import Finding
 from qlop.model.units import format_span
 
 DEFAULT_INTERVAL = timedelta(seconds=30)

@@ -32,11 +32,11 @@ from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.contact_address import ip_config
 from qlop.model.desired.manifest_files import SourceFile
 from qlop.model.desired.state import DesiredGuest, DesiredService
-from qlop.model.finding import Severity
+from qlop.model.formats.stored_text import stored_text
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, NodeName, PoolId, ServiceName, VmId
-from qlop.model.stored_text import stored_text
-from qlop.model.windows import Window
+from qlop.model.messages.finding import Severity
+from qlop.model.times.windows import Window
 
 DEFAULT_SHUTDOWN = timedelta(minutes=3)
 """Three times PVE's default, because a database may need time to write its data."""

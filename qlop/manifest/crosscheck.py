@@ -9,8 +9,8 @@ from qlop.manifest.schema import suggestions
 from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.validate import Entry, error
 from qlop.manifest.yaml.positions import Path
-from qlop.model.finding import Finding, Severity
 from qlop.model.ids import ServiceName
+from qlop.model.messages.finding import Finding, Severity
 
 
 def check_names(entries: Iterable[Entry]) -> Iterator[Finding]:

@@ -23,10 +23,10 @@ from qlop.manifest.schema.validate import Entry, check_document
 from qlop.manifest.yaml.document import invisible_cause, parse_file, with_normal_spaces
 from qlop.model.desired.manifest_files import SourceFile, SourceTree, digest_of
 from qlop.model.desired.state import Desired, DesiredCluster, FileSource
-from qlop.model.finding import Finding, Origin, Severity
+from qlop.model.formats.stored_text import stored_text
 from qlop.model.ids import Revision
-from qlop.model.secret import name_of_file
-from qlop.model.stored_text import stored_text
+from qlop.model.messages.finding import Finding, Origin, Severity
+from qlop.model.secrets.secret import name_of_file
 
 MAX_VALUES = 2_000_000
 """Values in all manifests, with expanded aliases: twice as many as 10,000 services need."""

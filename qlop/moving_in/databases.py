@@ -6,7 +6,7 @@ A whole server needs no dump: its stopped data folders are copied. No dump is wr
 import re
 from collections.abc import Callable
 
-from qlop.model.text import first_names
+from qlop.model.messages.text import first_names
 from qlop.model.units import counted
 from qlop.moving_in import machine, rsync
 from qlop.moving_in.failure import CopyError

@@ -7,7 +7,7 @@ from functools import partial
 
 from qlop.model import units
 from qlop.model.ids import ServiceName
-from qlop.model.orders import Suspend
+from qlop.model.orders.orders import Suspend
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.moving_in import new_guest, rsync, server_checks
 from qlop.moving_in.connections import Connections

@@ -5,13 +5,13 @@ from dataclasses import dataclass, replace
 from enum import Enum
 
 from qlop.features.drain.plan import targets
-from qlop.model import guest_addresses
+from qlop.model.addresses import guest_addresses
 from qlop.model.guest.device import is_local_path
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.state import BackupContent, GuestConfig, Observed, ObservedGuest
 from qlop.model.observed.vmid_uses import NOT_READ
-from qlop.model.orders import ScopeKind
+from qlop.model.orders.orders import ScopeKind
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.units import rounded_size

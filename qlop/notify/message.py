@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final, Literal
 
-from qlop.model.local_time import local_text, with_local_times
-from qlop.model.problem import DOWN, NOTE
-from qlop.model.topic import Topic
+from qlop.model.status.problem import DOWN, NOTE
+from qlop.model.status.topic import Topic
+from qlop.model.times.local_time import local_text, with_local_times
 from qlop.model.units import counted
 from qlop.notify.outbox import Notice
 from qlop.notify.parts import Parts

@@ -8,9 +8,9 @@ from typing import Final
 
 import structlog
 
-from qlop.model.finding import Finding
-from qlop.model.pauses import grown
-from qlop.model.status import NOTIFICATION_FAILED, Status
+from qlop.model.messages.finding import Finding
+from qlop.model.status.status import NOTIFICATION_FAILED, Status
+from qlop.model.times.pauses import grown
 from qlop.notify import destination, message, outbox
 from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender

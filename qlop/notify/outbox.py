@@ -9,8 +9,8 @@ from typing import Final
 import structlog
 from pydantic import BaseModel, Field
 
-from qlop.model.problem import Proof
-from qlop.model.topic import Topic
+from qlop.model.status.problem import Proof
+from qlop.model.status.topic import Topic
 
 NOTICES_MAX: Final = 10_000
 """More notices are not kept for a destination that is down. Its next message has their number."""

@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from qlop.model.problem import Problem
-from qlop.model.text import first_names, sentence
-from qlop.model.topic import Topic
+from qlop.model.messages.text import first_names, sentence
+from qlop.model.status.problem import Problem
+from qlop.model.status.topic import Topic
 from qlop.model.units import counted
 from qlop.notify.outbox import Told
 from qlop.render.problems import accepted

@@ -5,10 +5,10 @@ from dataclasses import replace
 from datetime import datetime
 
 from qlop.features.risks.show.in_daemon import is_complete
-from qlop.model.needs import Need
-from qlop.model.problem import Delay, Problem, Proof
-from qlop.model.status import Status
-from qlop.model.topic import Topic
+from qlop.model.status.needs import Need
+from qlop.model.status.problem import Delay, Problem, Proof
+from qlop.model.status.status import Status
+from qlop.model.status.topic import Topic
 from qlop.notify import texts
 from qlop.notify.outbox import Notice, Outbox
 from qlop.render.problems.ends import Evidence

@@ -16,7 +16,7 @@ from typing import NoReturn
 from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS, Aim
 from qlop.model.action.verb import Verb
-from qlop.model.cluster_object import moved_by_ha
+from qlop.model.cluster.cluster_object import moved_by_ha
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import AnyIntended, ObjectIntended
 from qlop.model.ids import VmId

@@ -16,13 +16,13 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OWN_TAG, OwnerMark, parse_mark, signed_description
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, GuestName
+from qlop.model.messages.text import after_colon, sentence
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.orders import Adopt
+from qlop.model.orders.orders import Adopt
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import PlanInput, PlannedAction, ProposedAction
 from qlop.model.plan.preview import AdoptionPreview
 from qlop.model.reading import Known
-from qlop.model.text import after_colon, sentence
 from qlop.model.verdict import Held, Hold
 from qlop.planner import existing_guest
 from qlop.rules.adoption import lost_mark, mark_write

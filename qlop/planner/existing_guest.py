@@ -13,7 +13,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from qlop.model.desired.state import CloneSource, Desired, DesiredGuest
-from qlop.model.finding import Finding
 from qlop.model.history.records import History
 from qlop.model.ids import NodeName
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.rules.builder.capacity import Capacity, storage_on
 from qlop.rules.builder.missing_privilege import VNET

@@ -16,11 +16,11 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Tombstone
 from qlop.model.ids import GuestName, ReplicaId
-from qlop.model.local_time import local_text, utc_text
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.observed.task_words import WAIT_FOR_TASK, task_text
-from qlop.model.orders import Undelete
+from qlop.model.orders.orders import Undelete
 from qlop.model.plan.plan import ProposedAction
+from qlop.model.times.local_time import local_text, utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.adoption import release, renaming
 from qlop.rules.builder.decisions import REPLAN_AFTER

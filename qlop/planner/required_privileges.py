@@ -3,7 +3,8 @@
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from qlop.model import privileges
+from qlop.model.cluster import privileges
+from qlop.model.cluster.privileges import MAPPING_PATH, RUNNER_PATH, STORAGE_PATH, Feature, Grant
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import Desired, DesiredGuest, ExistingSource, user_data_of
 from qlop.model.features.healing import StepKind
@@ -16,7 +17,6 @@ from qlop.model.guest.health import (
     QueryCheck,
 )
 from qlop.model.guest.source_file import DEFAULT_STORAGE
-from qlop.model.privileges import MAPPING_PATH, RUNNER_PATH, STORAGE_PATH, Feature, Grant
 from qlop.model.subject import OBJECT_KINDS, SubjectKind
 
 _FEATURES_OF_OBJECTS = {

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import fields
 from operator import attrgetter
 
-from qlop.model.cluster_object import ObservedObjects
+from qlop.model.cluster.cluster_object import ObservedObjects
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.replication import without_times
 from qlop.model.observed.state import Observed

@@ -8,7 +8,7 @@ from typing import assert_never
 from qlop.model.action import action as act
 from qlop.model.action.action import Action
 from qlop.model.action.verb import verb_of
-from qlop.model.cluster_object import HA_MODE
+from qlop.model.cluster.cluster_object import HA_MODE
 from qlop.model.desired.source_name import source_text
 from qlop.model.guest import source_file, wording
 from qlop.model.guest.build_mark import template_in_name

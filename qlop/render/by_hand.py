@@ -10,9 +10,9 @@ from qlop.model.guest import wording
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import NOT_KNOWN, HandChange, HandState, Watched
 from qlop.model.history.records import GuestsSeen, JournalRecord
+from qlop.model.messages.text import sentence
 from qlop.model.plan.plan import NOTES, PlannedAction
-from qlop.model.status import Status
-from qlop.model.text import sentence
+from qlop.model.status.status import Status
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line
 

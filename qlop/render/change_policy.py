@@ -4,8 +4,8 @@ from typing import assert_never
 
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.features.healing import HealingMode
+from qlop.model.times.windows import WEEKDAYS, CalendarWindow, CronWindow, Window
 from qlop.model.units import format_span
-from qlop.model.windows import WEEKDAYS, CalendarWindow, CronWindow, Window
 
 
 def change_policy_text(change_policy: ChangePolicy) -> str:

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from qlop.model.check_result import CheckedArea, CheckResult, Outcome
+from qlop.model.messages.check_result import CheckedArea, CheckResult, Outcome
 from qlop.text.json_value import Document
 from qlop.text.line import Line, Span, Tone, line
 

@@ -1,7 +1,7 @@
 """Name a commit or a revision in one line."""
 
 from qlop.model.desired.commit import Commit
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 
 SUBJECT_LENGTH_MAX = 72
 """The usual maximum length of the first line of a commit message."""

@@ -13,8 +13,8 @@ from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.downtime import interruptions
 from qlop.model.history.records import Intended, JournalRecord, Outcome
 from qlop.model.ids import ActionId, GuestName, ServiceName
-from qlop.model.local_time import utc_text, with_local_times
-from qlop.model.status import Status, SubjectStatus
+from qlop.model.status.status import Status, SubjectStatus
+from qlop.model.times.local_time import utc_text, with_local_times
 from qlop.model.verdict import held_in
 from qlop.render import history
 from qlop.render.commit import commit_text

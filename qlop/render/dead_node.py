@@ -4,10 +4,10 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from qlop.model.ids import NodeName
-from qlop.model.local_time import utc_text
+from qlop.model.messages.text import first_names
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.site_restore import Comeback, Way
-from qlop.model.text import first_names
+from qlop.model.times.local_time import utc_text
 from qlop.render.site_restore import note_lines, whole_minutes
 from qlop.text.duration import age_text
 from qlop.text.line import Line, Span, Tone, line, table

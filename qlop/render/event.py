@@ -2,10 +2,10 @@
 
 from collections.abc import Mapping
 
-from qlop.model.event import Event, EventKind
-from qlop.model.local_time import utc_clock_text
-from qlop.model.needs import Need
-from qlop.model.text import short
+from qlop.model.messages.text import short
+from qlop.model.status.event import Event, EventKind
+from qlop.model.status.needs import Need
+from qlop.model.times.local_time import utc_clock_text
 from qlop.render.plan import MESSAGE_LENGTH_MAX, NEED_WORDS
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line

@@ -9,15 +9,15 @@ from qlop.features.survive.show.outlook import outlook_document, outlook_lines
 from qlop.model.evidence import Evidence
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
-from qlop.model.local_time import utc_text
-from qlop.model.needs import need_of
+from qlop.model.messages.text import after_colon
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.reading import Absent, Known, Unknown
+from qlop.model.status.needs import need_of
 from qlop.model.subject import (
     SubjectKind,
     parse_subject,
 )
-from qlop.model.text import after_colon
+from qlop.model.times.local_time import utc_text
 from qlop.model.units import format_size, format_span
 from qlop.model.verdict import Act, Converged, Held
 from qlop.render.action import action_text

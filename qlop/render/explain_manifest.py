@@ -17,10 +17,10 @@ from qlop.model.guest.guest import GuestKind, Properties
 from qlop.model.guest.health import check_text
 from qlop.model.guest.option import base_of, render_properties
 from qlop.model.guest.owner_mark import OwnerMark, is_ours
+from qlop.model.messages.text import short
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
-from qlop.model.text import short
 from qlop.model.units import format_size, format_span
 from qlop.render.change_policy import change_policy_text, mode_word, window_text
 from qlop.text.json_value import MASK, SECRET_KEYS

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from qlop.model.cluster_object import DesiredObject
+from qlop.model.cluster.cluster_object import DesiredObject
 from qlop.model.desired.state import (
     DesiredGuest,
     DesiredService,
@@ -15,7 +15,6 @@ from qlop.model.desired.state import (
 from qlop.model.evidence import Evidence
 from qlop.model.features.backups import BackupStatus
 from qlop.model.features.survive import SurviveStatus
-from qlop.model.green_words import evidence_of
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.health import Health
 from qlop.model.history.records import JournalRecord
@@ -25,7 +24,9 @@ from qlop.model.history.selection import (
 from qlop.model.ids import GuestName, ObjectId, ServiceName, SubjectId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput, Planned
-from qlop.model.status import Status, SubjectStatus
+from qlop.model.status.green_words import evidence_of
+from qlop.model.status.status import Status, SubjectStatus
+from qlop.model.status.waits import key_of
 from qlop.model.subject import (
     IN_GUEST_KINDS,
     OBJECT_KINDS,
@@ -35,7 +36,6 @@ from qlop.model.subject import (
     parse_subject,
 )
 from qlop.model.verdict import Converged, SubjectVerdict
-from qlop.model.waits import key_of
 from qlop.render.explain_manifest import built_from_text
 from qlop.render.history import Entry, entries
 

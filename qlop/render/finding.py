@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from qlop.model.finding import Finding, Severity
+from qlop.model.messages.finding import Finding, Severity
 from qlop.model.units import counted
 from qlop.text.json_value import Document
 from qlop.text.line import Line, Span, Tone, line

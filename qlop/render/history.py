@@ -9,6 +9,7 @@ from typing import assert_never
 from qlop.features.load_tests.show.report import record_text
 from qlop.features.survive.show.outlook import failover_text
 from qlop.model.action import expect
+from qlop.model.archives.retention import RetentionApproved
 from qlop.model.features.drain import Home
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.healing import Recovered, StepDue
@@ -34,11 +35,10 @@ from qlop.model.history.records import (
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, Upid, VmId
-from qlop.model.local_time import utc_seconds_text
-from qlop.model.orders import Order, Revoke
-from qlop.model.renames import with_new_names
-from qlop.model.retention import RetentionApproved
+from qlop.model.orders.orders import Order, Revoke
+from qlop.model.orders.renames import with_new_names
 from qlop.model.subject import access_of
+from qlop.model.times.local_time import utc_seconds_text
 from qlop.render import by_hand
 from qlop.render.by_hand import HandEvent
 from qlop.render.commit import commit_text

@@ -7,7 +7,7 @@ from typing import Final
 from qlop.model.action import expect
 from qlop.model.action.verb import Verb
 from qlop.model.history.records import Intended, Outcome
-from qlop.model.local_time import utc_text
+from qlop.model.times.local_time import utc_text
 from qlop.model.units import counted
 from qlop.render.history import Attempt, Entry, Folded
 

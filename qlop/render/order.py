@@ -4,11 +4,11 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import assert_never
 
-from qlop.model import orders as kind
 from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import Verb
-from qlop.model.local_time import utc_text
-from qlop.model.orders import NO_END, Order, ReplicaOrder, approval_id, kind_of
+from qlop.model.orders import orders as kind
+from qlop.model.orders.orders import NO_END, Order, ReplicaOrder, approval_id, kind_of
+from qlop.model.times.local_time import utc_text
 from qlop.model.units import counted
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, json_value

@@ -5,11 +5,11 @@ from datetime import datetime
 from enum import Enum
 from typing import Final, assert_never
 
-from qlop.model import backup_failure
 from qlop.model.action import expect
 from qlop.model.action.action_id import action_name
 from qlop.model.action.traits import Aim, kept_running, verbs_for
 from qlop.model.action.verb import Verb
+from qlop.model.archives import backup_failure
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.guest import Power
@@ -18,11 +18,19 @@ from qlop.model.guest.purpose import Purpose, name_of_copy, service_of_copy
 from qlop.model.history.records import Finished, Intended, Outcome
 from qlop.model.history.selection import Records, about
 from qlop.model.ids import GuestName
-from qlop.model.local_time import utc_text
-from qlop.model.needs import Need, need_of
-from qlop.model.orders import BackUp, DeleteCopy, MakeCopy, Recreate, Restart, Restore, UndoRestore
+from qlop.model.orders.orders import (
+    BackUp,
+    DeleteCopy,
+    MakeCopy,
+    Recreate,
+    Restart,
+    Restore,
+    UndoRestore,
+)
 from qlop.model.plan.plan import PlanInput
-from qlop.model.status import Status, SubjectStatus
+from qlop.model.status.needs import Need, need_of
+from qlop.model.status.status import Status, SubjectStatus
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import TEMPORARY_HOLDS, Act, Hold, held_in
 from qlop.render import history
 from qlop.render.order import noun_of

@@ -20,17 +20,17 @@ from qlop.model.action.action import (
 from qlop.model.action.action_id import action_name, approval_key
 from qlop.model.action.traits import destination
 from qlop.model.action.verb import verb_of
+from qlop.model.formats.stored_text import stored_fields
 from qlop.model.guest import wording
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.wording import Wording
 from qlop.model.ids import ActionId, SubjectId
-from qlop.model.needs import Need, need_of
-from qlop.model.orders import approval_id
+from qlop.model.messages.text import names_text, short, short_pair
+from qlop.model.orders.orders import approval_id
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import Change, Plan, Planned, PlannedAction, PlannedObject, TrippedFuse
-from qlop.model.stored_text import stored_fields
-from qlop.model.text import names_text, short, short_pair
+from qlop.model.status.needs import Need, need_of
 from qlop.model.units import counted
 from qlop.model.verdict import KEEPING, Act, Converged, Held, Hold, SubjectVerdict, held_in
 from qlop.render.action import action_text

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from qlop.features.drain.show.drain import failure_warnings
-from qlop.model.finding import Severity
+from qlop.model.messages.finding import Severity
 from qlop.model.plan import change_text
 from qlop.model.plan.preview import AdoptionPreview, Preview, refused
 from qlop.render.finding import finding_document, findings_lines

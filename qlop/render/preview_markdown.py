@@ -5,14 +5,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.commit import BEHIND
 from qlop.model.desired.site_policy import Prune
-from qlop.model.finding import Severity
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, SubjectId
-from qlop.model.local_time import with_local_times
-from qlop.model.orders import approval_id
+from qlop.model.messages.finding import Severity
+from qlop.model.messages.text import names_text, sentence, short
+from qlop.model.orders.orders import approval_id
 from qlop.model.plan.plan import Plan, Planned
 from qlop.model.plan.preview import Comparison, Preview, refuses
-from qlop.model.text import names_text, sentence, short
+from qlop.model.times.local_time import with_local_times
 from qlop.model.units import counted
 from qlop.model.verdict import Hold, SubjectVerdict, held_in
 from qlop.render.action import planned_text

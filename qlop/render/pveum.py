@@ -5,8 +5,8 @@ They can be run again: existing roles keep their privileges.
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from qlop.model import privileges
-from qlop.model.privileges import Feature, Grant
+from qlop.model.cluster import privileges
+from qlop.model.cluster.privileges import Feature, Grant
 
 CALLER = "qlop@pve!daemon"
 

@@ -12,11 +12,11 @@ from qlop.model.features.dumps import DumpStatus, DumpTask, whole_dumps
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import GuestName
-from qlop.model.needs import Need, need_of
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import PlanInput
-from qlop.model.relocation import relocation_of
-from qlop.model.status import ObjectStatus, Status, SubjectStatus
+from qlop.model.plan.relocation import relocation_of
+from qlop.model.status.needs import Need, need_of
+from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import IN_GUEST_KINDS, parse_subject
 from qlop.model.verdict import TEMPORARY_HOLDS, Act, Hold, held_in
 from qlop.render.order_progress import FAILURES_MAX, OPTIONAL, ROUTINE, Stage

@@ -5,12 +5,12 @@ from collections.abc import Sequence
 from typing import assert_never
 
 from qlop.model.guest.health import Condition
-from qlop.model.needs import Need, need_of
 from qlop.model.observed.unmanaged import Unmanaged
-from qlop.model.status import NodeStatus, ObjectStatus, Status, SubjectStatus
+from qlop.model.status.needs import Need, need_of
+from qlop.model.status.status import NodeStatus, ObjectStatus, Status, SubjectStatus
+from qlop.model.status.waits import need_in
 from qlop.model.units import GIB, counted
 from qlop.model.verdict import Act, Converged, Held, Hold, held_in
-from qlop.model.waits import need_in
 from qlop.text.line import Line, Span, Tone, line
 from qlop.text.wrap import narrow_table
 

@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS, Effect
 from qlop.model.action.verb import Verb
-from qlop.model.cluster_object import ENABLE, HA_MODE
+from qlop.model.cluster.cluster_object import ENABLE, HA_MODE
 from qlop.model.guest import source_file
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunState
@@ -19,9 +19,9 @@ from qlop.model.guest.source_file import planned_id
 from qlop.model.history.folds import software
 from qlop.model.history.records import Inflight, Intended, ObjectIntended, Outcome
 from qlop.model.ids import NodeName, Upid, VmId
-from qlop.model.masking import without_queries
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.reading import Known
+from qlop.model.secrets.masking import without_queries
 from qlop.model.subject import SubjectKind, parse_subject
 
 SETTLE = timedelta(seconds=60)

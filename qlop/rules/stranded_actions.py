@@ -13,10 +13,10 @@ from qlop.model.guest.guest import Power
 from qlop.model.history.action_nodes import silent_node, task_node
 from qlop.model.history.records import AnyIntended, History, Inflight, Intended, Outcome
 from qlop.model.ids import NodeName, Upid
-from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
-from qlop.model.outage import offline_remedy
 from qlop.model.reading import Known
+from qlop.model.status.outage import offline_remedy
+from qlop.model.times.local_time import utc_clock_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.changes import power
 from qlop.rules.lost_answers import Settled, has_taken_effect

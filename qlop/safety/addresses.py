@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator
 
-from qlop.model import guest_addresses
 from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
-from qlop.model.finding import Finding
+from qlop.model.addresses import guest_addresses
 from qlop.model.guest.guest import Power
+from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.safety.finding import refused
 

@@ -12,14 +12,14 @@ from typing import TypeVar
 from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, Creation, DestroyGuest, ShutdownGuest
 from qlop.model.action.traits import traits_of
-from qlop.model.archives import Verification
+from qlop.model.archives.archives import Verification
 from qlop.model.desired.site_policy import BackupNeed, Prune
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OWN_TAG, OwnerMark, is_ours, parse_mark, strip_mark
 from qlop.model.history.uptime import protection_end
 from qlop.model.ids import GuestName, ObjectId, SubjectId, VmId
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, Precondition
 from qlop.model.reading import Known

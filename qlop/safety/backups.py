@@ -4,24 +4,30 @@ from collections.abc import Collection, Iterator
 from dataclasses import astuple
 from datetime import datetime
 
-from qlop.model import backup_job
 from qlop.model.action.action import DeleteBackup, DeleteSnapshot, RemoveObject
-from qlop.model.active_orders import in_force
-from qlop.model.archives import Archive, is_made_by_qlop
-from qlop.model.backup_job import policy_of_job
-from qlop.model.cluster_object import ObservedObject, is_ours
+from qlop.model.archives import backup_job
+from qlop.model.archives.archives import Archive, is_made_by_qlop
+from qlop.model.archives.backup_job import policy_of_job
+from qlop.model.archives.retention import (
+    Kept,
+    RetentionApproved,
+    RetentionPolicy,
+    is_scheduled,
+    kept,
+)
+from qlop.model.cluster.cluster_object import ObservedObject, is_ours
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.features.backups import AGE_MAX
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, ClusterName, StorageId, VmId
-from qlop.model.orders import RenameCluster
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.active_orders import in_force
+from qlop.model.orders.orders import RenameCluster
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, PlannedObject
 from qlop.model.reading import Known
-from qlop.model.retention import Kept, RetentionApproved, RetentionPolicy, is_scheduled, kept
 from qlop.model.subject import SubjectKind
-from qlop.model.windows import parse_cron
+from qlop.model.times.windows import parse_cron
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config
 from qlop.safety.orders import is_approved

@@ -4,14 +4,14 @@ from collections.abc import Iterator
 
 from qlop.model.action.action import SetServers
 from qlop.model.action.traits import takes_down
-from qlop.model.active_orders import in_force
+from qlop.model.addresses.guest_addresses import present_address
 from qlop.model.desired.contact_address import static_address
 from qlop.model.features.balancer import CONFIG_FILE, Key
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.guest.health import Condition
-from qlop.model.guest_addresses import present_address
 from qlop.model.ids import VmId
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.safety.finding import refused

@@ -7,15 +7,15 @@ from dataclasses import replace
 
 from qlop.model.action.action import ConfigureGuest, ResumeGuest, RollbackSnapshot, StartGuest
 from qlop.model.action.traits import takes_down
-from qlop.model.active_orders import in_force
 from qlop.model.desired.state import DesiredService
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.health import Condition
 from qlop.model.history.trial import LATE, PROMPT, SNAPSHOT_AGE_MAX, Trial
 from qlop.model.ids import ReplicaId, VmId
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.safety.finding import broken, refused

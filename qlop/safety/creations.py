@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 
 from qlop.model.action.action import Creation
-from qlop.model.active_orders import in_force
-from qlop.model.finding import Finding
 from qlop.model.ids import ReplicaId
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
-from qlop.model.relocation import is_retired
+from qlop.model.plan.relocation import is_retired
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import is_data, is_on_template, known_config
 from qlop.safety.restores import is_ordered

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 
 from qlop.model.action import action as act
-from qlop.model.finding import Finding
 from qlop.model.guest.means import Means
+from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.relocation import Relocation, relocation_of
+from qlop.model.plan.relocation import Relocation, relocation_of
 from qlop.safety.finding import refused
 
 

@@ -5,13 +5,13 @@ from collections.abc import Iterator
 
 from qlop.model.action.action import ConfigureGuest, Creation, DeleteBackup
 from qlop.model.action.verb import Verb
-from qlop.model.active_orders import in_force
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import parse_mark
 from qlop.model.guest.value_record import parse_record
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.safety.finding import refused

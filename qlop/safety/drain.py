@@ -9,12 +9,12 @@ from collections.abc import Collection, Iterator
 from qlop.model.action.action import Creation, MigrateGuest
 from qlop.model.action.traits import destination
 from qlop.model.action.verb import Verb
-from qlop.model.active_orders import in_force
-from qlop.model.cluster_object import ENABLE, HA_MODE
-from qlop.model.finding import Finding
+from qlop.model.cluster.cluster_object import ENABLE, HA_MODE
 from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.ids import NodeName
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import (
     Plan,
     PlanInput,

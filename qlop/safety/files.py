@@ -5,14 +5,14 @@ from dataclasses import replace
 from itertools import product
 
 from qlop.model.action.action import WriteFile
+from qlop.model.addresses.peer_addresses import KEEPALIVED_FILE, with_present_peers
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.balancer import Route
 from qlop.model.features.files import DesiredFile, is_ours
 from qlop.model.features.firewall import contains
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import FileLocation
 from qlop.model.guest.purpose import Purpose, original_service, purpose_of
-from qlop.model.peer_addresses import KEEPALIVED_FILE, with_present_peers
+from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Absent, Known
 from qlop.safety import cut_off, renames

@@ -1,6 +1,6 @@
 """Create the findings of the audit: about one action, or about the whole plan."""
 
-from qlop.model.finding import Finding, Severity
+from qlop.model.messages.finding import Finding, Severity
 from qlop.model.plan.plan import Planned
 
 

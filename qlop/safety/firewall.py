@@ -4,8 +4,7 @@ from collections.abc import Collection, Iterator
 
 from qlop.model.action.action import RemoveObject, StartGuest
 from qlop.model.action.verb import Verb
-from qlop.model.active_orders import in_force
-from qlop.model.cluster_object import is_ours
+from qlop.model.cluster.cluster_object import is_ours
 from qlop.model.features.firewall import (
     OWN_NETWORK,
     AccessChange,
@@ -15,11 +14,12 @@ from qlop.model.features.firewall import (
     group_rule,
     includes,
 )
-from qlop.model.finding import Finding
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Intended
 from qlop.model.ids import ClusterName, GuestName, ServiceName, VmId
-from qlop.model.orders import Rename
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.active_orders import in_force
+from qlop.model.orders.orders import Rename
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
 from qlop.safety import cut_off, renames
 from qlop.safety.finding import refused

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from qlop.model.action.action import MigrateGuest
 from qlop.model.action.traits import Downtime, traits_of
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import MigrationMode
+from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import refused
 

@@ -7,15 +7,15 @@ from collections.abc import Iterator
 
 from qlop.model.action import action as act
 from qlop.model.action import expect
-from qlop.model.active_orders import in_force
-from qlop.model.cluster_object import is_ours
-from qlop.model.finding import Finding
+from qlop.model.cluster.cluster_object import is_ours
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import parse_mark
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders.active_orders import in_force
+from qlop.model.orders.renames import cluster_names
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
-from qlop.model.renames import cluster_names
 from qlop.model.subject import Subject, SubjectKind
 from qlop.safety.finding import refused
 

@@ -5,11 +5,11 @@ from datetime import timedelta
 
 from qlop.model.action import expect
 from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit
-from qlop.model.active_orders import in_force
 from qlop.model.features.healing import HealingMode
-from qlop.model.finding import Finding
 from qlop.model.guest.health import AgentCheck, Condition, Health, ProgramCheck, check_text
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import refused
 from qlop.safety.ha_guests import has_own_resource

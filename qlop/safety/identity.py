@@ -7,14 +7,14 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from qlop.model.action.action import ConfigureGuest, Creation
-from qlop.model.active_orders import Orders, in_force
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.owner_mark import OwnerMark, parse_mark, strip_mark
 from qlop.model.ids import ReplicaId, VmId
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import GuestConfig
-from qlop.model.orders import Rename
+from qlop.model.orders.active_orders import Orders, in_force
+from qlop.model.orders.orders import Rename
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import refused
 from qlop.safety.managed_guests import known_config

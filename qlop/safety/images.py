@@ -6,10 +6,10 @@ from qlop.model.action import expect
 from qlop.model.action.action import AddObject
 from qlop.model.action.action_id import does
 from qlop.model.action.verb import Verb
-from qlop.model.finding import Finding
 from qlop.model.guest import source_file
 from qlop.model.guest.source_file import is_own, planned_id
 from qlop.model.ids import ClusterName, NodeName
+from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
 from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind

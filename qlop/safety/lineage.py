@@ -6,12 +6,12 @@ This uses only the lineages in the owner marks (``model.guest.lineage``), the or
 from collections.abc import Iterable, Iterator
 
 from qlop.model.action.action import ConfigureGuest, ResumeGuest, StartGuest
-from qlop.model.active_orders import in_force
 from qlop.model.desired.source_name import is_restored, source_name
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.lineage import Turn
 from qlop.model.guest.owner_mark import OwnerMark, parse_mark
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import refused
 from qlop.safety.managed_guests import ManagedGuest, managed_guests

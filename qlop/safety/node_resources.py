@@ -6,8 +6,8 @@ PVE accepts all of these. The guest then has no network, or fails at its next st
 from collections.abc import Iterator, Mapping
 
 from qlop.model.action.action import ConfigureGuest, CreateGuest
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
+from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.units import MIB
 from qlop.safety.finding import refused

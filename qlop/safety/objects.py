@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 
 from qlop.model.action.action import AddObject, RemoveObject
-from qlop.model.active_orders import in_force
-from qlop.model.backup_job import ENABLED, VMIDS
-from qlop.model.cluster_object import COMMENT, ObservedObject, is_ours
+from qlop.model.archives.backup_job import ENABLED, VMIDS
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, is_ours
 from qlop.model.desired.site_policy import Prune
-from qlop.model.finding import Finding
 from qlop.model.ids import ClusterName
-from qlop.model.orders import RenameCluster
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.active_orders import in_force
+from qlop.model.orders.orders import RenameCluster
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
 from qlop.model.reading import Known
 from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind

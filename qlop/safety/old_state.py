@@ -4,10 +4,10 @@ from collections.abc import Iterator
 
 from qlop.model.action.traits import traits_of
 from qlop.model.action.verb import Verb, verb_of
-from qlop.model.active_orders import in_force, orders_of
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.active_orders import in_force, orders_of
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.relocation import is_agreed_replacement
+from qlop.model.plan.relocation import is_agreed_replacement
 from qlop.safety.finding import refused
 from qlop.safety.orders import is_approved
 

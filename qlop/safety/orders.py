@@ -6,7 +6,6 @@ This uses only the orders, the manifests and the clock, not the results of ``pla
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
-from qlop.model import backup_job
 from qlop.model.action.action import (
     BackUpGuest,
     ConfigureGuest,
@@ -24,7 +23,8 @@ from qlop.model.action.action import (
 from qlop.model.action.action_id import action_name, approval_key
 from qlop.model.action.traits import nodes_of
 from qlop.model.action.verb import Verb
-from qlop.model.active_orders import Orders, in_force
+from qlop.model.archives import backup_job
+from qlop.model.archives.retention import RetentionApproved, is_scheduled
 from qlop.model.desired.change_policy import (
     PLACEMENT,
     POWER,
@@ -36,18 +36,18 @@ from qlop.model.desired.change_policy import (
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import BackupMode
-from qlop.model.finding import Finding
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.history.by_hand import Watched
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import GuestName, ServiceName, VmId
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.active_orders import Orders, in_force
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
-from qlop.model.relocation import is_agreed_replacement
-from qlop.model.retention import RetentionApproved, is_scheduled
-from qlop.model.schedule import pve_calendar_event
-from qlop.model.windows import is_open
+from qlop.model.plan.relocation import is_agreed_replacement
+from qlop.model.times.schedule import pve_calendar_event
+from qlop.model.times.windows import is_open
 from qlop.safety import cut_off, limit_cuts, restores, writes
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import is_on_template, known_config, managed_guests

@@ -16,10 +16,10 @@ from qlop.model.features.firewall import (
     group_rule,
     includes,
 )
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import FileLocation
 from qlop.model.ids import ServiceName
-from qlop.model.orders import Rename
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.orders import Rename
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.safety.finding import refused

@@ -18,11 +18,11 @@ from qlop.model.action.action import (
 from qlop.model.desired.change_policy import REPLACE, ChangeMode, ReplacementOrder
 from qlop.model.desired.source_name import has_version
 from qlop.model.desired.state import CloneSource
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark, parse_mark, strip_mark
 from qlop.model.ids import ReplicaId, VmId
+from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import OtherGuest, Plan, PlanInput, PlannedAction
 from qlop.safety.disk_data import NEW_VOLUME, is_approved_loss
 from qlop.safety.finding import refused

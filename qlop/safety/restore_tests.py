@@ -5,15 +5,15 @@ This uses only the owner marks, the Cluster document, the observation and the jo
 
 from collections.abc import Iterator, Mapping
 
-from qlop.model import windows as maintenance_times
 from qlop.model.action.action import DeleteCopy, RebootGuest, RestoreGuest, StartGuest, StopCopy
 from qlop.model.features.load_tests import Measurement
 from qlop.model.features.restore_tests import TestNetwork
-from qlop.model.finding import Finding, Severity
 from qlop.model.guest.purpose import original_service, purpose_of
+from qlop.model.messages.finding import Finding, Severity
 from qlop.model.observed.state import GuestConfig
+from qlop.model.orders.renames import former_names
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
-from qlop.model.renames import former_names
+from qlop.model.times import windows as maintenance_times
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import is_on_template, known_config, managed_guests
 

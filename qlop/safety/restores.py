@@ -5,9 +5,9 @@ from qlop.model.action.verb import Verb
 from qlop.model.desired.source_name import guest_name
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.means import Means
-from qlop.model.orders import Restore, UndoRestore
+from qlop.model.orders.orders import Restore, UndoRestore
 from qlop.model.plan.plan import PlanInput, PlannedAction
-from qlop.model.relocation import relocation_of, valid_orders
+from qlop.model.plan.relocation import relocation_of, valid_orders
 from qlop.safety.managed_guests import known_config, managed_guests
 
 

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 
 from qlop.model.action.action import CheckSoftware, ProvisionGuest, RunAction, UpdatePackages
-from qlop.model.active_orders import in_force
-from qlop.model.finding import Finding
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.guest.impact import Impact
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.safety.finding import refused

@@ -7,14 +7,14 @@ from collections.abc import Iterator, Mapping
 
 from qlop.model.action.action import AddObject, RemoveObject
 from qlop.model.action.action_id import action_id, approval_key
-from qlop.model.active_orders import in_force
-from qlop.model.cluster_object import COMMENT, ObservedObject, is_ours
-from qlop.model.finding import Finding
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, is_ours
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import is_ours as is_managed
 from qlop.model.ids import ClusterName, NodeName
+from qlop.model.messages.finding import Finding
 from qlop.model.observed import ha_objects
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import PlanInput, PlannedObject
 from qlop.model.reading import Known
 from qlop.model.subject import Subject, SubjectKind

@@ -18,11 +18,11 @@ from qlop.model.action.verb import Verb
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.source_name import has_version, split_user_data, with_user_data
 from qlop.model.desired.state import CloneSource, DesiredGuest, WhenMissing
-from qlop.model.finding import Finding
 from qlop.model.guest.build_mark import Build, Stage, template_of
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import VmId
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import broken, refused

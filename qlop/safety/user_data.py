@@ -4,9 +4,9 @@ import re
 from collections.abc import Iterator
 
 from qlop.model.action.action import StartGuest
-from qlop.model.finding import Finding
 from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.source_file import CD_NAME
+from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.safety.finding import refused
 from qlop.safety.managed_guests import known_config

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 from qlop.model.action.action import ConfigureGuest, RebootGuest, RestartGuest
-from qlop.model.finding import Finding
 from qlop.model.guest.option import is_met
 from qlop.model.guest.owner_mark import parse_mark, strip_mark
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.config_versions import as_running, as_written
 from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.plan import NOTES, Plan, PlanInput, PlannedAction

@@ -10,7 +10,7 @@ from typing import Final
 
 from pydantic import BaseModel, SecretStr
 
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 from qlop.secrets import secret_file, store
 from qlop.secrets.secret_file import FoundSecret, RotatingSecret
 from qlop.settings.settings import Settings

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from pydantic import SecretStr
 
-from qlop.model.finding import Finding, Origin
+from qlop.model.messages.finding import Finding, Origin
 
 BYTES_MAX = 16 * 1024
 """Enough for a private key with its certificates. A longer file is not a secret."""

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from qlop.model.desired.state import Desired
-from qlop.model.secret import (
+from qlop.model.secrets.secret import (
     NAME_PATTERN,
     PASSWORD_OPTION,
     ROOT_PASSWORD,

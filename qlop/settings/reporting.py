@@ -10,7 +10,7 @@ from pydantic import (
     SecretStr,
 )
 
-from qlop.model.topic import Topic
+from qlop.model.status.topic import Topic
 from qlop.settings.values import DEFAULT_LISTEN_PORT, Address, Listen, Section, Span, split_list
 from qlop.system import paths
 

@@ -10,7 +10,7 @@ from pydantic import (
     field_validator,
 )
 
-from qlop.model.privileges import LEASE_MAPPING
+from qlop.model.cluster.privileges import LEASE_MAPPING
 from qlop.settings.connections import (
     ApiSettings,
     DumpSettings,

@@ -19,8 +19,8 @@ from qlop.model.desired.manifest_files import (
     SourceTree,
     has_yaml_ending,
 )
-from qlop.model.finding import Finding, Origin
-from qlop.model.secret import name_of_file
+from qlop.model.messages.finding import Finding, Origin
+from qlop.model.secrets.secret import name_of_file
 from qlop.sources import git, lookalikes
 
 CLUSTERS: Final = "clusters"

@@ -18,10 +18,10 @@ from qlop.model.desired.manifest_files import (
     SourceTree,
     has_yaml_ending,
 )
-from qlop.model.finding import Finding
-from qlop.model.fleet_report import NOT_FETCHED
+from qlop.model.messages.finding import Finding
+from qlop.model.messages.text import sentence
 from qlop.model.reading import Unknown
-from qlop.model.text import sentence
+from qlop.model.status.fleet_report import NOT_FETCHED
 from qlop.model.units import counted
 from qlop.sources import files, git_command, lookalikes
 from qlop.sources.git_command import GitError

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import PurePosixPath
 
 from qlop.model.desired.manifest_files import encoding_of
-from qlop.model.finding import Finding, Origin
+from qlop.model.messages.finding import Finding, Origin
 
 FILES_MAX = 100
 """So many other files are looked into, and so many warnings are given."""

@@ -6,7 +6,7 @@ The daemon runs as another user, so it may not be able to read the files itself.
 import base64
 
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
-from qlop.model.finding import Finding, Origin, Severity
+from qlop.model.messages.finding import Finding, Origin, Severity
 from qlop.render.finding import finding_document
 from qlop.text.json_value import Document
 

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import BinaryIO, Final, NoReturn
 
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 from qlop.sources import files
 
 DEADLINE_S: Final = 30.0

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from qlop.model.desired.manifest_edit import Editor, WriteError
-from qlop.model.remedy import Remedy
+from qlop.model.messages.remedy import Remedy
 from qlop.ports import ManifestWriter
 from qlop.settings.settings import Settings
 from qlop.sources.write.file_writer import FileWriter

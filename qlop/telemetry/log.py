@@ -13,7 +13,7 @@ from typing import Any, TextIO
 import structlog
 from pydantic import SecretBytes, SecretStr
 
-from qlop.model.masking import MASK, Masker, is_secret_name
+from qlop.model.secrets.masking import MASK, Masker, is_secret_name
 from qlop.settings.reporting import LogFormat, LogLevel
 from qlop.telemetry.repeats import FoldingHandler
 

@@ -23,10 +23,10 @@ from prometheus_client import (
 )
 
 from qlop.model.action.verb import Verb
-from qlop.model.event import EventKind
-from qlop.model.green_words import proven
 from qlop.model.history.records import Outcome
-from qlop.model.status import BEFORE_FIRST_CYCLE, Status
+from qlop.model.status.event import EventKind
+from qlop.model.status.green_words import proven
+from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
 from qlop.telemetry.gauges import cluster, guests, operation, usage
 from qlop.text import gauge
 

@@ -10,7 +10,7 @@ from datetime import datetime
 from enum import Enum
 from typing import TypeVar
 
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 
 Series = Iterable[tuple[tuple[str, ...], float | None]]
 """Label values with a value each. None means that the value is unknown: there is no series."""

@@ -1,6 +1,6 @@
 """The keys of each class in JSON. People use them in their scripts, so none is ever removed.
 
-A field is published only if it is listed here. ``qlop.model.name_table`` explains the rows. A
+A field is published only if it is listed here. ``qlop.model.formats.name_table`` explains the rows. A
 renamed field keeps its key: write ``key=field``.
 """
 

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from enum import Enum, IntEnum
 from functools import cache
 
-from qlop.model.name_table import row_of
+from qlop.model.formats.name_table import row_of
 from qlop.text.json_keys import JSON_KEYS
 
 Document = dict[str, "Plain"]

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
 
-from qlop.model.local_time import with_local_times
+from qlop.model.times.local_time import with_local_times
 
 
 class Tone(Enum):

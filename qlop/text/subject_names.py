@@ -2,8 +2,8 @@
 
 from difflib import get_close_matches
 
-from qlop.model.guest_names import Named
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.status.guest_names import Named
 from qlop.text.line import Line, Span, Tone, line
 
 NAMES_MAX = 10

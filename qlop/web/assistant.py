@@ -10,7 +10,7 @@ from dataclasses import replace
 from aiohttp import web
 
 from qlop.model.plan.plan import NOTES, Plan, Planned
-from qlop.model.view import Control, View
+from qlop.model.status.view import Control, View
 from qlop.render import explain, explanation, history, history_folding, plan
 from qlop.render.status import status
 from qlop.text import subject_names

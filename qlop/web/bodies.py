@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from aiohttp import web
 
 from qlop.journal import order_json
-from qlop.model.orders import Order
-from qlop.model.view import Control, View
+from qlop.model.orders.orders import Order
+from qlop.model.status.view import Control, View
 from qlop.render import order
 from qlop.text import line
 from qlop.text.ansi import ansi

@@ -1,7 +1,7 @@
 """Answer ``qlop explain``, with or without a daemon."""
 
-from qlop.model.status import ONLY_WATCHES
-from qlop.model.view import View
+from qlop.model.status.status import ONLY_WATCHES
+from qlop.model.status.view import View
 from qlop.render import explain
 from qlop.render.explanation import explanations_of, selection_for
 from qlop.text import line, subject_names

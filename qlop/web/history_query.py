@@ -5,10 +5,10 @@ from datetime import datetime
 from zoneinfo import ZoneInfo
 
 from qlop.model.history.selection import about
-from qlop.model.local_time import parse_since, utc_text
-from qlop.model.orders import Order
-from qlop.model.renames import with_new_names
-from qlop.model.view import View
+from qlop.model.orders.orders import Order
+from qlop.model.orders.renames import with_new_names
+from qlop.model.status.view import View
+from qlop.model.times.local_time import parse_since, utc_text
 from qlop.ports import PortError
 from qlop.render import history, history_folding
 from qlop.text import line

@@ -2,11 +2,11 @@
 
 from aiohttp import web
 
-from qlop.model.command_error import CommandError
 from qlop.model.desired.offer import Consent, Edits
 from qlop.model.desired.patch import Wishes
 from qlop.model.ids import GuestName, VmId
-from qlop.model.view import Control
+from qlop.model.messages.command_error import CommandError
+from qlop.model.status.view import Control
 from qlop.render.offer import offer_document
 from qlop.text.json_value import Document
 from qlop.web.authorization import Caller

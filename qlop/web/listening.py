@@ -16,7 +16,7 @@ from typing import Final
 import structlog
 from aiohttp import web
 
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 from qlop.settings.values import Address
 from qlop.web import local_socket
 from qlop.web.connections import Connections

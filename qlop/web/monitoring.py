@@ -6,8 +6,8 @@ from collections.abc import Callable
 from aiohttp import web
 
 from qlop.model.desired.state import Exporter
-from qlop.model.status import Status, SubjectStatus
-from qlop.model.view import View
+from qlop.model.status.status import Status, SubjectStatus
+from qlop.model.status.view import View
 from qlop.text.json_value import Plain
 from qlop.text.line import printable
 from qlop.web import health

@@ -10,9 +10,9 @@ from pydantic import SecretStr
 from qlop.journal import order_json
 from qlop.journal.json_values import RecordError
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.orders import with_proven_user
+from qlop.model.orders.orders import with_proven_user
 from qlop.model.plan.preview import Review
-from qlop.model.view import Control
+from qlop.model.status.view import Control
 from qlop.ports import PortError
 from qlop.render import preview
 from qlop.sources import transfer

@@ -9,20 +9,20 @@ from pathlib import Path
 
 from aiohttp import web
 
-from qlop.model.command_error import CommandError
 from qlop.model.desired.offer import Consent
 from qlop.model.desired.patch import Wishes
-from qlop.model.guest_names import AmbiguousNameError
 from qlop.model.history.by_hand import HandState
 from qlop.model.history.selection import (
     about,
 )
 from qlop.model.ids import OrderId, ServiceName
+from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.usage import PERIODS
-from qlop.model.orders import Head
+from qlop.model.orders.orders import Head
 from qlop.model.reading import Known, Unknown
-from qlop.model.status import SubjectStatus
-from qlop.model.view import Control, View
+from qlop.model.status.guest_names import AmbiguousNameError
+from qlop.model.status.status import SubjectStatus
+from qlop.model.status.view import Control, View
 from qlop.ports import PortError
 from qlop.render import event, history, plan
 from qlop.render.offer import offer_document

@@ -5,11 +5,11 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.action.action_id import approval_key
-from qlop.model.command_error import CommandError
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, GuestName, NodeName, OrderId
-from qlop.model.orders import (
+from qlop.model.messages.command_error import CommandError
+from qlop.model.orders.orders import (
     APPROVED_FOR,
     NO_END,
     REFUSED_FOR,
@@ -28,10 +28,10 @@ from qlop.model.orders import (
     ScopeKind,
     Suspend,
 )
-from qlop.model.outage import CLUSTER
-from qlop.model.status import Status
+from qlop.model.status.outage import CLUSTER
+from qlop.model.status.status import Status
+from qlop.model.status.view import Control, OfferedRestore
 from qlop.model.units import parse_span
-from qlop.model.view import Control, OfferedRestore
 from qlop.render.page.approvals import tonight
 from qlop.render.problems.find import problems_of
 from qlop.telemetry.clock import SystemIds

@@ -3,15 +3,15 @@
 from collections.abc import Sequence
 from functools import partial
 
-from qlop.model.active_orders import fold, in_force
-from qlop.model.guest_names import AmbiguousNameError
 from qlop.model.history.selection import (
     WITHOUT_BACKUPS,
     Selection,
 )
-from qlop.model.orders import Order
-from qlop.model.renames import with_new_names
-from qlop.model.view import View
+from qlop.model.orders.active_orders import fold, in_force
+from qlop.model.orders.orders import Order
+from qlop.model.orders.renames import with_new_names
+from qlop.model.status.guest_names import AmbiguousNameError
+from qlop.model.status.view import View
 from qlop.ports import PortError
 from qlop.render import (
     commit_report,

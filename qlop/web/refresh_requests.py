@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Sequence
 
 from aiohttp import web
 
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 from qlop.render.finding import finding_document, finding_lines
 from qlop.web.bodies import document_answer
 

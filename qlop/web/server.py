@@ -8,8 +8,8 @@ from functools import partial
 from aiohttp import web
 from pydantic import SecretStr
 
-from qlop.model.guest_names import AmbiguousNameError
-from qlop.model.view import Control
+from qlop.model.status.guest_names import AmbiguousNameError
+from qlop.model.status.view import Control
 from qlop.ports import PortError
 from qlop.settings.values import Address
 from qlop.text import line

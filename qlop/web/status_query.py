@@ -2,8 +2,8 @@
 
 from zoneinfo import ZoneInfo
 
-from qlop.model.local_time import parse_since
-from qlop.model.view import View
+from qlop.model.status.view import View
+from qlop.model.times.local_time import parse_since
 from qlop.render.status import status
 from qlop.text import line
 from qlop.text.route import Answer, NoAnswerError

@@ -8,8 +8,8 @@ from http import HTTPStatus
 
 import structlog
 
-from qlop.model.finding import Finding
-from qlop.model.view import View
+from qlop.model.messages.finding import Finding
+from qlop.model.status.view import View
 from qlop.settings.reporting import UptimeKumaSettings
 from qlop.system import http_client
 from qlop.system.tls import client_context

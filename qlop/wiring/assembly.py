@@ -26,8 +26,8 @@ from qlop.journal import run_output
 from qlop.journal.ledger import Ledger
 from qlop.journal.orderbook import stored_renames
 from qlop.journal.sqlite import SqliteJournal
-from qlop.model.event import Event
 from qlop.model.history.records import AnyIntended, Finished
+from qlop.model.status.event import Event
 from qlop.ports import Clock, PortError, PveApi
 from qlop.pve.reads.failed_reads import watched
 from qlop.settings.settings import Settings

@@ -13,16 +13,16 @@ from qlop.controller.background import Silent, Tasks
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.loop import Loop, Triggers
 from qlop.journal.orderbook import SqliteOrderBook
-from qlop.model import relocation
 from qlop.model.desired.state import Desired
 from qlop.model.features.dumps import DumpWork
-from qlop.model.finding import Finding
 from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.history.past import Past
 from qlop.model.history.selection import Records
 from qlop.model.ids import VmId
+from qlop.model.messages.finding import Finding
+from qlop.model.plan import relocation
 from qlop.model.plan.plan import PlanInput
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 from qlop.observer.cluster.crash_watch import CrashWatch
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.health.network import NetworkProber

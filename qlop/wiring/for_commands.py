@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager, nullcontext
 
 from qlop.controller.manifests.cached import CachedManifests
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.event import Event
+from qlop.model.status.event import Event
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock

@@ -6,9 +6,9 @@ from collections.abc import Callable, Collection
 from qlop.audit_trail.writer import Trail
 from qlop.controller.keep.keeper import Keeper
 from qlop.controller.keep.requests import Requests
-from qlop.model.command_error import CommandError
 from qlop.model.desired.offer import Consent
 from qlop.model.ids import VmId
+from qlop.model.messages.command_error import CommandError
 from qlop.wiring.components import Components
 
 LOOK_S = 90.0

@@ -12,7 +12,7 @@ from qlop.controller.manifests import refresh
 from qlop.controller.manifests.reader_process import COMMAND_DEADLINE_S, ManifestProcess
 from qlop.controller.manifests.reader_source import Source
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.git import GitSettings
 from qlop.settings.settings import Settings

@@ -7,10 +7,10 @@ from qlop.controller.cycle import CycleResult
 from qlop.controller.git.pull_requests import REPORTED_FOR, PullRequestComments, recent_reports
 from qlop.controller.prediction.preview import UnreadError
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.finding import Severity
 from qlop.model.history.selection import (
     Selection,
 )
+from qlop.model.messages.finding import Severity
 from qlop.model.plan.preview import Preview, Review
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.ports import ErrorKind, PortError

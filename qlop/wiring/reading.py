@@ -23,7 +23,6 @@ from qlop.journal import sqlite
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
 from qlop.journal.orderbook import SqliteOrderBook, stored_renames
-from qlop.model.event import Event
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.selection import (
     EVERYTHING,
@@ -33,6 +32,7 @@ from qlop.model.history.selection import (
 )
 from qlop.model.ids import VmId
 from qlop.model.plan.questions import Questions
+from qlop.model.status.event import Event
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.health.network import NetworkProber
 from qlop.observer.observer import Observer

@@ -10,9 +10,9 @@ from qlop.controller.status.watch_status import NO_MANIFESTS, WatchStatus
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
 from qlop.journal.orderbook import SqliteOrderBook
-from qlop.model.event import Event
-from qlop.model.orders import Accept, Order, Revoke
-from qlop.model.status import ONLY_WATCHES
+from qlop.model.orders.orders import Accept, Order, Revoke
+from qlop.model.status.event import Event
+from qlop.model.status.status import ONLY_WATCHES
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock

@@ -7,7 +7,7 @@ from typing import get_args
 import pytest
 
 from qlop.manifest.schema.base import ManifestModel
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 
 
 @contextmanager

@@ -117,13 +117,15 @@ def test_low_level_call_has_one_user(name, file):
 
 
 def test_pauses_grow_in_one_place():
-    assert_only(files_with("growing pause"), {"model/pauses.py"}, "use model/pauses.py")
+    assert_only(
+        files_with("growing pause"), {"model/times/pauses.py"}, "use model/times/pauses.py"
+    )
 
 
 FOR_PROGRAMS = {
     "controller/early_warnings/policies.py",
-    "model/local_time.py",
-    "model/retention.py",
+    "model/times/local_time.py",
+    "model/archives/retention.py",
     "journal/run_output.py",
     "features/load_tests/run/k6_script.py",
     "cli/setup/files.py",
@@ -134,7 +136,9 @@ FOR_PROGRAMS = {
 
 
 def test_messages_have_no_time_format_of_their_own():
-    assert_only(files_with("time format"), FOR_PROGRAMS, "use utc_text of model/local_time.py")
+    assert_only(
+        files_with("time format"), FOR_PROGRAMS, "use utc_text of model/times/local_time.py"
+    )
 
 
 def test_zone_of_the_machine_is_used_only_where_the_site_is_unknown():

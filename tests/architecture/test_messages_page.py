@@ -5,8 +5,8 @@ from datetime import timedelta
 
 from qlop.model.features.backups import BackupState
 from qlop.model.features.survive import SurviveState
-from qlop.model.needs import TABLE, Need
 from qlop.model.plan.preview import refuses
+from qlop.model.status.needs import TABLE, Need
 from qlop.model.verdict import Held, Hold
 from tests.guides.blocks import DOCS
 

@@ -17,9 +17,9 @@ from qlop.manifest.load import load
 from qlop.manifest.schema import documents
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.service import ServiceSpec
+from qlop.model.cluster.privileges import GRANTS, STANDARD, Feature
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import DesiredGuest, DesiredService
-from qlop.model.privileges import GRANTS, STANDARD, Feature
 from qlop.planner import required_privileges
 from qlop.pve.calls.action_calls import call_for
 from qlop.render.explain import explanation_lines
@@ -220,7 +220,9 @@ def test_every_action_has_its_privileges():
         if not is_granted(routes[f"{call.method.value} {call.route}"].get("check"))
     }
 
-    assert_only(found, CHECKED_IN_THE_CODE_OF_PVE, "add its privilege to model/privileges.py")
+    assert_only(
+        found, CHECKED_IN_THE_CODE_OF_PVE, "add its privilege to model/cluster/privileges.py"
+    )
 
 
 def test_every_group_of_privileges_is_asked_for(sites):

@@ -9,7 +9,7 @@ import pytest
 from pvesim import cluster_spec
 from pvesim.cluster import Cluster
 from qlop.controller.prediction.preview import UnreadError, check_read
-from qlop.model.archives import PruneRequest
+from qlop.model.archives.archives import PruneRequest
 from qlop.model.features.balancer import BalancerQuestion
 from qlop.model.features.firewall import FirewallQuestion
 from qlop.model.guest.guest import FileLocation, GuestKind, GuestPlace, Power

@@ -25,12 +25,12 @@ FILES_OR_FOLDERS = """
 """
 OF_THE_CORE = {
     # Backups prove that a guest existed, and bring it back, whoever has made them.
-    "model/backup_job",
+    "model/archives/backup_job",
     "rules/data/backup_jobs",
     "rules/data/disk_backups",
     "rules/data/judged_backup",
     "rules/existence/own_backups",
-    "model/backup_failure",
+    "model/archives/backup_failure",
     "observer/plan_questions/opened_backups",
     "rules/removal/backup_check",
     "observer/plan_questions/backup_contents",

@@ -12,7 +12,7 @@ import pytest
 
 from qlop.model.action.action import Action
 from qlop.model.history.records import JournalRecord
-from qlop.model.orders import Order
+from qlop.model.orders.orders import Order
 from tests.architecture.forgotten import assert_only
 from tests.architecture.syntax import paths, source_of
 
@@ -25,8 +25,8 @@ FITS_EVERY_NEW_ONE = {
     "guest_running_qlop._left_to_a_person": "a general remedy",
     "orders._mode": "the change policy applies to the changes of any action",
     "history.entries": "it shows the record, and mypy asks for its text",
-    "renames._renamed": "tests/model/test_renames.py finds each name",
-    "renamed_records._renamed": "tests/model/test_renames.py finds each name",
+    "renames._renamed": "tests/model/orders/test_renames.py finds each name",
+    "renamed_records._renamed": "tests/model/orders/test_renames.py finds each name",
     "healing.judged_cases": "a report on some records",
     "restore_report.report": "a report on some records",
     "run_adoption.marked": "it follows one action",

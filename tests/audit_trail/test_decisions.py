@@ -7,9 +7,9 @@ import pytest
 
 from qlop.audit_trail.decisions import applies
 from qlop.model.action.verb import Verb
-from qlop.model.orders import DeleteCopy, MakeCopy, Order, ReplicaOrder
+from qlop.model.orders.orders import DeleteCopy, MakeCopy, Order, ReplicaOrder
 from tests.executor.planned import planned
-from tests.model.test_renames import sample
+from tests.model.orders.test_renames import sample
 
 OF_GUESTS = {*ReplicaOrder.__subclasses__()} - {MakeCopy, DeleteCopy}
 

@@ -8,7 +8,7 @@ from structlog.testing import capture_logs
 
 from qlop.audit_trail.writer import Trail
 from qlop.cli.doctor import reporting
-from qlop.model.check_result import Outcome
+from qlop.model.messages.check_result import Outcome
 
 pytestmark = pytest.mark.real
 

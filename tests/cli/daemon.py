@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from qlop.model.view import Control
+from qlop.model.status.view import Control
 from qlop.web import refresh_requests, server
 from qlop.web.listening import Listener, LocalSocket, listening
 from qlop.wiring import features, manifest_sources

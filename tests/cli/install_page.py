@@ -3,8 +3,8 @@
 import re
 from pathlib import Path
 
-from qlop.model import privileges
-from qlop.model.privileges import Feature, Grant
+from qlop.model.cluster import privileges
+from qlop.model.cluster.privileges import Feature, Grant
 from qlop.render import pveum
 
 PAGE = Path(__file__).parents[2] / "docs" / "install.md"

@@ -16,7 +16,7 @@ from qlop.model.history.records import (
 )
 from qlop.model.ids import ActionId, GuestName, VmId
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.status import SubjectStatus
+from qlop.model.status.status import SubjectStatus
 from qlop.model.verdict import Act, Converged, Held
 from qlop.observer.observer import ObserverCache
 from qlop.settings.connections import ApiSettings

@@ -8,7 +8,7 @@ import pytest
 
 from qlop.cli.recovery.single_files import locate
 from qlop.cli.recovery.single_files.request import Request
-from qlop.model.command_error import CommandError
+from qlop.model.messages.command_error import CommandError
 from qlop.pve.parsers.parse_file_restore import Entry, EntryKind
 
 SYSTEM = "/drive-scsi0.img.fidx/part/1"

@@ -7,7 +7,7 @@ import termios
 import pytest
 
 from qlop.cli import terminal
-from qlop.model import privileges
+from qlop.model.cluster import privileges
 from qlop.render import pveum
 from qlop.text.wrap import fitted
 

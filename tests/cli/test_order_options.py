@@ -19,9 +19,9 @@ from qlop.cli.order_options import OrderOptions
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.action.action_id import approval_key
-from qlop.model.active_orders import Orders
 from qlop.model.ids import ServiceName
-from qlop.model.orders import (
+from qlop.model.orders.active_orders import Orders
+from qlop.model.orders.orders import (
     EVERYTHING,
     NO_END,
     Acknowledge,
@@ -34,8 +34,8 @@ from qlop.model.orders import (
     ScopeKind,
     Suspend,
 )
-from qlop.model.status import Status
-from qlop.model.windows import Opening
+from qlop.model.status.status import Status
+from qlop.model.times.windows import Opening
 from qlop.web import local_socket
 from tests.cli.daemon import served
 from tests.render import worlds

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 from qlop.cli.recovery.dumps import verified_dumps
-from qlop.model.command_error import CommandError
 from qlop.model.features.dumps import LocalFolder
+from qlop.model.messages.command_error import CommandError
 from tests import builders as b
 from tests.features.dumps.run.test_runner import ACCESS, DUMP
 

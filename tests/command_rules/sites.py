@@ -5,7 +5,7 @@ from datetime import timedelta
 
 from qlop.model.history.records import History
 from qlop.model.observed.last_known import KnownDisks, KnownGuest, VanishedGuest
-from qlop.model.orders import Head, Scope, ScopeKind, Suspend
+from qlop.model.orders.orders import Head, Scope, ScopeKind, Suspend
 from qlop.model.reading import Unknown
 from tests import builders as b
 from tests.render import worlds

@@ -3,7 +3,7 @@
 import pytest
 
 from qlop.command_rules import accepting
-from qlop.model.command_error import CommandError
+from qlop.model.messages.command_error import CommandError
 from tests.command_rules.sites import head
 
 

@@ -8,9 +8,9 @@ from qlop.cli.order_options import parse_state
 from qlop.command_rules import (
     approving,
 )
-from qlop.model.command_error import CommandError
 from qlop.model.guest.impact import Impact
-from qlop.model.orders import Approve
+from qlop.model.messages.command_error import CommandError
+from qlop.model.orders.orders import Approve
 from qlop.text.json_value import json_value
 from tests import builders as b
 from tests.command_rules.sites import head

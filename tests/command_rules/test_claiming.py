@@ -7,9 +7,9 @@ import pytest
 from qlop.command_rules import (
     claiming,
 )
-from qlop.model.command_error import CommandError
 from qlop.model.guest.guest import GuestKind
-from qlop.model.orders import NO_END, NotOurs, Release
+from qlop.model.messages.command_error import CommandError
+from qlop.model.orders.orders import NO_END, NotOurs, Release
 from tests import builders as b
 from tests.command_rules.sites import LOST, MAIL, UNREAD, WEB, head, site
 

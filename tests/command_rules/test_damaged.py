@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from qlop.command_rules.damaged import Damaged
-from qlop.model.archives import Verification
+from qlop.model.archives.archives import Verification
 from qlop.model.reading import Known
 from tests import builders as b
 from tests.command_rules.sites import site

@@ -7,12 +7,12 @@ import pytest
 from qlop.command_rules import (
     leaving,
 )
-from qlop.model.command_error import CommandError
 from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.guest.guest import Power
-from qlop.model.orders import NO_END, Freeze
+from qlop.model.messages.command_error import CommandError
+from qlop.model.messages.remedy import Command
+from qlop.model.orders.orders import NO_END, Freeze
 from qlop.model.reading import Known
-from qlop.model.remedy import Command
 from qlop.text.line import plain
 from tests import builders as b
 from tests.command_rules.sites import CALM, MAIL, UNREAD, head, site, suspension

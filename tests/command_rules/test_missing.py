@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from qlop.command_rules import missing, missing_list
-from qlop.model.command_error import CommandError
+from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.state import BackupSearch
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.model.reading import Known, Unknown

@@ -7,7 +7,7 @@ import pytest
 from qlop.command_rules import (
     renaming,
 )
-from qlop.model.command_error import CommandError
+from qlop.model.messages.command_error import CommandError
 from tests import builders as b
 from tests.command_rules.sites import LOST, head, site, suspension
 

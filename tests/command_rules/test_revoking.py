@@ -8,8 +8,8 @@ from qlop.cli.order_options import parse_state
 from qlop.command_rules import (
     revoking,
 )
-from qlop.model.command_error import CommandError
-from qlop.model.orders import Accept, Drain, Freeze
+from qlop.model.messages.command_error import CommandError
+from qlop.model.orders.orders import Accept, Drain, Freeze
 from tests.command_rules.sites import head, suspension
 
 STATE = parse_state({})

@@ -13,9 +13,9 @@ from pvesim.cluster_spec import DEFAULT_TOKEN, GuestSpec, hospital
 from qlop.controller.background import in_background
 from qlop.controller.cycle import CycleResult
 from qlop.journal.memory import MemoryJournal
-from qlop.model.event import Event, EventKind
 from qlop.model.ids import VmId
-from qlop.model.orders import Adopt, Head
+from qlop.model.orders.orders import Adopt, Head
+from qlop.model.status.event import Event, EventKind
 from qlop.observer.cluster.crash_watch import CrashWatch
 from qlop.ports import Json, PveCall
 from tests.local_manifests import Manifests

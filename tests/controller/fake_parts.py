@@ -13,15 +13,15 @@ from qlop.executor.executor import Executor
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.site_policy import Limits
 from qlop.model.desired.state import Desired
-from qlop.model.event import Event
 from qlop.model.evidence import Fact
-from qlop.model.finding import Finding
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import JournalRecord, Outcome
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, CycleId, Upid, VmId
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan
+from qlop.model.status.event import Event
 from qlop.pve.reads.limits import WantedReads
 from tests import builders as b
 from tests.local_manifests import Manifests

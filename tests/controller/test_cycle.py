@@ -8,17 +8,17 @@ import pytest
 from qlop.controller.prediction.preview import problem_of
 from qlop.model.action import expect
 from qlop.model.action.verb import Verb
-from qlop.model.active_orders import Orders
 from qlop.model.desired.state import Snapshots
-from qlop.model.event import EventKind
-from qlop.model.finding import Finding, Severity
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import Dispatched, Finished, JournalRecord, Outcome
 from qlop.model.ids import ActionId, OrderId, ServiceName, Upid, VmId
+from qlop.model.messages.finding import Finding, Severity
 from qlop.model.observed.state import Observed, ObservedTask
-from qlop.model.orders import Claim
+from qlop.model.orders.active_orders import Orders
+from qlop.model.orders.orders import Claim
 from qlop.model.plan.questions import FIRST, Questions
 from qlop.model.reading import Known, Unknown
+from qlop.model.status.event import EventKind
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.pve.reads.limits import WantedReads
 from qlop.sources.tree_process import hanging

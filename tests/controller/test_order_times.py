@@ -3,10 +3,10 @@
 from datetime import timedelta
 
 from qlop.controller.order_watch import with_true_ends
-from qlop.model.active_orders import Orders
 from qlop.model.history.uptime import Heartbeat, Run
 from qlop.model.ids import ActionId, OrderId
-from qlop.model.orders import Approve, Freeze
+from qlop.model.orders.active_orders import Orders
+from qlop.model.orders.orders import Approve, Freeze
 from tests import builders as b
 
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)

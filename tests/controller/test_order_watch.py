@@ -6,11 +6,11 @@ from datetime import timedelta
 
 from qlop.controller.order_watch import POLL, OrderWatch
 from qlop.controller.status import status_events
-from qlop.model.active_orders import fold
-from qlop.model.event import EventKind
 from qlop.model.guest.guest import Power
 from qlop.model.ids import OrderId
-from qlop.model.orders import EVERYTHING, BreakGlass, Freeze
+from qlop.model.orders.active_orders import fold
+from qlop.model.orders.orders import EVERYTHING, BreakGlass, Freeze
+from qlop.model.status.event import EventKind
 from qlop.model.verdict import Held, Hold
 from qlop.telemetry.clock import SystemClock
 from tests import builders as b

@@ -10,8 +10,8 @@ from qlop.controller.status import status
 from qlop.controller.uptime_file import UptimeFile
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import TcpCheck
-from qlop.model.service_uptime import DAYS_KEPT
-from qlop.model.status import BEFORE_FIRST_CYCLE
+from qlop.model.status.service_uptime import DAYS_KEPT
+from qlop.model.status.status import BEFORE_FIRST_CYCLE
 from qlop.planner import planner
 from tests import builders as b
 from tests.planner.change_policies import CORES, having

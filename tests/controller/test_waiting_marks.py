@@ -3,7 +3,7 @@
 import asyncio
 
 from qlop.audit_trail.decisions import DecisionTrail
-from qlop.model.orders import Freeze
+from qlop.model.orders.orders import Freeze
 from tests.controller.adopted_site import AdoptedSite
 
 

@@ -22,7 +22,7 @@ from pvesim.cluster import Cluster
 from pvesim.messages import SimRequest
 from qlop.cli.settings import settings_file
 from qlop.controller.early_warnings import endpoints
-from qlop.model.remedy import commands_in
+from qlop.model.messages.remedy import commands_in
 from qlop.pve.http import tls
 from tests.controller.early_warnings import site
 from tests.e2e.commands import qlop

@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 
 from qlop.journal.sqlite import SqliteJournal
+from qlop.model.cluster.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
 from qlop.model.history.records import Dispatched, Intended
-from qlop.model.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
 from tests.e2e.served import managed_vm, run_daemon, serve_site, service, spec, wait, wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # starts three daemons

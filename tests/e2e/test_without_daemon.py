@@ -161,7 +161,7 @@ def test_invalid_manifests_are_an_error_without_a_daemon(site, tmp_path, words):
         ("status", "aiohttp"),
         ("explain web", "aiohttp"),
         ("history", "aiohttp qlop.planner"),
-        ("healing", "aiohttp qlop.model.status"),
+        ("healing", "aiohttp qlop.model.status.status"),
     ],
 )
 def test_route_brings_no_slow_import(site, words, slow):

@@ -10,10 +10,10 @@ from qlop.executor.sender import Channels
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
 from qlop.model.desired.site_policy import Limits
-from qlop.model.event import Event
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import ActionId, CycleId
 from qlop.model.plan.plan import PlannedAction
+from qlop.model.status.event import Event
 from qlop.ports import Journal, PathProber, PveApi
 from tests.executor.fake_cluster import VirtualClock
 from tests.executor.planned import plan_of

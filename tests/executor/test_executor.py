@@ -10,9 +10,9 @@ from typing_extensions import override
 from qlop.journal.memory import MemoryJournal
 from qlop.model.action.verb import Verb
 from qlop.model.desired.site_policy import Limits
-from qlop.model.event import EventKind
 from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import CycleId, GuestName, Upid
+from qlop.model.status.event import EventKind
 from qlop.ports import ErrorKind, PortError, PveCall
 from tests.executor.executor_harness import SUCCEEDED, Harness, result_of
 from tests.executor.fake_cluster import is_mutation, now_s, refusing

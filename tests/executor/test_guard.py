@@ -8,7 +8,7 @@ import pytest
 from qlop.model.action import expect
 from qlop.model.action.action import EditObject
 from qlop.model.action.verb import Verb
-from qlop.model.cluster_object import ObservedObject
+from qlop.model.cluster.cluster_object import ObservedObject
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import OURS, Outcome
 from qlop.model.ids import NodeName, StorageId, VmId

@@ -8,7 +8,7 @@ from pvesim.accidents import commands
 from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import OrderId, ServiceName, VmId
-from qlop.model.orders import Restart
+from qlop.model.orders.orders import Restart
 from qlop.model.verdict import Hold
 from qlop.ports import Method, PveApi, PveCall
 from tests.faults.watched_cluster import CONTAINER_TEMPLATE, VMID, WatchedCluster

@@ -9,7 +9,7 @@ from datetime import timedelta
 from pvesim.cluster_spec import DEFAULT_TOKEN
 from qlop.controller.cycle import CycleResult
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
-from qlop.model.orders import Order
+from qlop.model.orders.orders import Order
 from qlop.model.reading import Known
 from qlop.model.verdict import Act, Held, Hold
 from qlop.ports import Journal, Prober, PveApi

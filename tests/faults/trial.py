@@ -16,7 +16,7 @@ from qlop.model.guest import lineage
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import OrderId
-from qlop.model.orders import Approve
+from qlop.model.orders.orders import Approve
 from qlop.model.verdict import Held, Hold
 from qlop.ports import Method, PveCall
 from tests import virtual_time

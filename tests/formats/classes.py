@@ -10,8 +10,8 @@ from typing import Annotated, Literal, get_args, get_origin, get_type_hints
 
 from pydantic import BaseModel
 
-from qlop.model.name_table import row_of
-from qlop.model.stored_names import VALUES
+from qlop.model.formats.name_table import row_of
+from qlop.model.formats.stored_names import VALUES
 from qlop.text.json_keys import JSON_KEYS
 from tests.architecture import syntax
 

@@ -15,18 +15,18 @@ from qlop.features.oversight.run.memory import Memory
 from qlop.features.survive.plan.failovers import LastSeen
 from qlop.journal import order_json, record_json
 from qlop.manifest.schema.documents import KINDS
-from qlop.model.archives import Archive
+from qlop.model.archives.archives import Archive
 from qlop.model.features.dumps import DumpTask, StoredDump
-from qlop.model.finding import Finding
-from qlop.model.fleet_report import ClusterReport
 from qlop.model.history.records import JournalRecord
-from qlop.model.orders import Order
-from qlop.model.service_uptime import ServiceUptime
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.orders import Order
+from qlop.model.status.fleet_report import ClusterReport
+from qlop.model.status.service_uptime import ServiceUptime
 from qlop.moving_in.server_record import ServerRecord
 from qlop.moving_in.vm_plan import VmRecord
 from qlop.notify.outbox import Outbox
 from tests.formats.classes import PINNED, check_pinned, names_of, reached, types_in
-from tests.model.test_renames import sample
+from tests.model.orders.test_renames import sample
 
 FILES = {
     "damaged-backup": Archive, "dump": StoredDump, "dump-task": DumpTask, "failover": LastSeen,

@@ -12,11 +12,11 @@ import pytest
 
 from qlop.model.action.action import Action
 from qlop.model.action.action_id import action_id, approval_key
+from qlop.model.formats.name_table import row_of
+from qlop.model.formats.stored_names import ACTIONS, TUPLES, VALUES
+from qlop.model.formats.stored_text import SIMPLE, stored_text, stored_tuple
 from qlop.model.guest.health import Check
-from qlop.model.name_table import row_of
-from qlop.model.orders import Order
-from qlop.model.stored_names import ACTIONS, TUPLES, VALUES
-from qlop.model.stored_text import SIMPLE, stored_text, stored_tuple
+from qlop.model.orders.orders import Order
 from qlop.model.subject import SubjectKind
 from qlop.moving_in.server_record import ServerRecord
 from qlop.moving_in.vm_plan import VmRecord

@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from qlop.model.active_orders import Orders, fold
-from qlop.model.orders import Order
+from qlop.model.orders.active_orders import Orders, fold
+from qlop.model.orders.orders import Order
 from qlop.ports import ErrorKind, PortError
 
 

@@ -7,7 +7,7 @@ from qlop.model.features.restore_tests import CopyChecked, RestoreTested, TestRe
 from qlop.model.guest.purpose import Purpose
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName, OrderId, ServiceName, VmId
-from qlop.model.orders import DeleteCopy, MakeCopy, Order, Restore, RunLoadTest, UndoRestore
+from qlop.model.orders.orders import DeleteCopy, MakeCopy, Order, Restore, RunLoadTest, UndoRestore
 from tests.journal.records import at
 
 WEB = ServiceName("web")

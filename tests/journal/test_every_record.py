@@ -9,9 +9,9 @@ import pytest
 from qlop.journal import record_json
 from qlop.journal.compact import forgettable
 from qlop.model.history.records import JournalRecord, Outcome
-from qlop.model.lifetime import Lifetime
+from qlop.model.times.lifetime import Lifetime
 from tests.journal.records import START, at, dispatched, finished, intended, object_intended
-from tests.model.test_renames import sample
+from tests.model.orders.test_renames import sample
 
 each_kind = pytest.mark.parametrize("kind", get_args(JournalRecord))
 
@@ -47,7 +47,7 @@ def repeated(kind, minute):
 
 @each_kind
 def test_old_records_are_deleted_unless_they_are_kept_for_ever(kind):
-    assert hasattr(kind, "lifetime"), "give it a `lifetime` from model/lifetime.py"
+    assert hasattr(kind, "lifetime"), "give it a `lifetime` from model/times/lifetime.py"
     records = [one for minute in range(4) for one in repeated(kind, minute)]
 
     def deletes(keep_after):

@@ -7,9 +7,18 @@ import pytest
 
 from qlop.journal import order_json
 from qlop.journal.json_values import RecordError
-from qlop.model.active_orders import Orders, fold, in_force
 from qlop.model.ids import ClusterName, OrderId, ServiceName, VmId
-from qlop.model.orders import NO_END, Adopt, Claim, NotOurs, Order, Release, Rename, RenameCluster
+from qlop.model.orders.active_orders import Orders, fold, in_force
+from qlop.model.orders.orders import (
+    NO_END,
+    Adopt,
+    Claim,
+    NotOurs,
+    Order,
+    Release,
+    Rename,
+    RenameCluster,
+)
 from qlop.render.order import order_document, order_text, with_end
 
 AT = datetime(2026, 11, 24, 4, 0, tzinfo=UTC)

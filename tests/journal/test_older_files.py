@@ -12,6 +12,7 @@ import pytest
 
 from qlop.journal import order_json, record_json
 from qlop.model.action.verb import Verb
+from qlop.model.archives.retention import RetentionApproved
 from qlop.model.desired.commit import Commit
 from qlop.model.features.drain import Home
 from qlop.model.features.firewall import AccessProbed
@@ -23,7 +24,7 @@ from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.last_known import Deletion
-from qlop.model.orders import (
+from qlop.model.orders.orders import (
     NO_END,
     BackUp,
     CancelReturn,
@@ -35,7 +36,6 @@ from qlop.model.orders import (
     Restart,
     kind_of,
 )
-from qlop.model.retention import RetentionApproved
 from tests.journal import restores
 from tests.journal.records import (
     at,

@@ -12,9 +12,9 @@ from qlop.journal import order_json
 from qlop.journal.json_values import RecordError
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.journal.sqlite import SqliteJournal
-from qlop.model.active_orders import Orders, fold, in_force
 from qlop.model.ids import ActionId, OrderId, ServiceName, VmId
-from qlop.model.orders import (
+from qlop.model.orders.active_orders import Orders, fold, in_force
+from qlop.model.orders.orders import (
     EVERYTHING,
     Acknowledge,
     Adopt,

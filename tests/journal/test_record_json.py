@@ -8,11 +8,11 @@ import pytest
 from qlop.journal import record_json
 from qlop.journal.json_values import RecordError
 from qlop.model.action.verb import Verb
+from qlop.model.archives.retention import Retention, RetentionApproved, RetentionPolicy
 from qlop.model.desired.commit import Commit
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.records import JournalRecord, Outcome
 from qlop.model.ids import ObjectId, ServiceName
-from qlop.model.retention import Retention, RetentionApproved, RetentionPolicy
 from tests.executor.planned import GUEST_VERBS
 from tests.journal.records import (
     at,

@@ -24,7 +24,7 @@ from qlop.model.history.selection import WITHOUT_BACKUPS, about, following_renam
 from qlop.ports import PortError
 from qlop.render import history
 from tests.journal.records import at, dispatched, finished, intended, object_intended
-from tests.model.test_renames import rename, sample
+from tests.model.orders.test_renames import rename, sample
 
 DAY = 24 * 60
 SERVICES = ("lab", "lis", "lab-1", "web")

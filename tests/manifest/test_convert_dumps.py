@@ -5,10 +5,10 @@ from datetime import timedelta
 import pytest
 
 from qlop.manifest.load import load
+from qlop.model.archives.retention import Retention
 from qlop.model.features.dumps import DatabaseEngine, DesiredDump, LocalFolder, RemoteFolder
-from qlop.model.finding import Finding
-from qlop.model.retention import Retention
-from qlop.model.schedule import parse_schedule
+from qlop.model.messages.finding import Finding
+from qlop.model.times.schedule import parse_schedule
 from tests.manifest.trees import VM, cluster, loaded, only, service, tree
 
 TEST = "age1yxa28nzwwh6axdzveruumxcnhtsps7umewcyy2d3aka49enna5rsqayzza"

@@ -21,7 +21,6 @@ from qlop.model.desired.state import (
     Placement,
     Snapshots,
 )
-from qlop.model.finding import Origin
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.guest.option import canonical, render
 from qlop.model.ids import (
@@ -32,8 +31,9 @@ from qlop.model.ids import (
     StorageId,
     VmId,
 )
+from qlop.model.messages.finding import Origin
+from qlop.model.times.windows import CronWindow, parse_cron
 from qlop.model.units import GIB
-from qlop.model.windows import CronWindow, parse_cron
 from tests.manifest.trees import CONTAINER, VM, cluster, loaded, service, tree
 
 KEY = (

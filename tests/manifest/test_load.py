@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from qlop.manifest.load import Loaded, load
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
-from qlop.model.finding import Finding, Severity
+from qlop.model.messages.finding import Finding, Severity
 from tests.manifest.trees import CLUSTER, CONTAINER, VM, cluster, file, profile, service, tree
 
 FILES = {

@@ -4,7 +4,7 @@ from textwrap import dedent, indent
 
 from qlop.manifest.load import Loaded, load
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
-from qlop.model.finding import Finding, Severity
+from qlop.model.messages.finding import Finding, Severity
 
 CLUSTER = """\
 apiVersion: qlop/v1

@@ -10,7 +10,7 @@ from pvesim.cluster_spec import DEFAULT_TOKEN, GuestSpec, Timing
 from qlop.controller.cycle import CycleResult
 from qlop.journal.memory import MemoryJournal
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 from qlop.telemetry.metrics import Metrics
 from qlop.wiring import features
 from tests.e2e.served import spec

@@ -13,10 +13,10 @@ from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import NodeName, ObjectId, StorageId
-from qlop.model.needs import Need, need_of
-from qlop.model.status import ObjectStatus, Status, Wait
+from qlop.model.status.needs import Need, need_of
+from qlop.model.status.status import ObjectStatus, Status, Wait
+from qlop.model.status.waits import key_of
 from qlop.model.verdict import Held, Hold
-from qlop.model.waits import key_of
 from qlop.ports import Method, PveCall
 from qlop.telemetry.metrics import Metrics
 from qlop.wiring import features

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from pydantic import SecretStr
 
-from qlop.model.view import View
+from qlop.model.status.view import View
 from qlop.settings.reporting import UptimeKumaSettings
 from qlop.web.uptime_kuma import UptimeKuma
 from tests.e2e.served import serve_site, spec

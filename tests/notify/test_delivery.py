@@ -14,13 +14,13 @@ import pytest
 from typing_extensions import override
 
 from qlop.model.ids import GuestName
-from qlop.model.topic import Topic
+from qlop.model.status.topic import Topic
 from qlop.notify import destination, worker
 from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender, compose
 from qlop.notify.outbox import Notice, Told
 from qlop.notify.parts import Refused
-from tests.model.test_outage import STOPPED
+from tests.model.status.test_outage import STOPPED
 from tests.notify.test_notifier import BACK, BAD, DOWN, GOOD, MAIL, People, having
 from tests.render.worlds import DB, NOW
 

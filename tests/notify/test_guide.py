@@ -9,7 +9,7 @@ from urllib.parse import quote
 import apprise
 import pytest
 
-from qlop.model.masking import spellings
+from qlop.model.secrets.masking import spellings
 from qlop.notify import outbox, worker
 from tests.e2e import served
 from tests.e2e.served import free_port, managed_vm, run_daemon, serve_site, service, wait_until

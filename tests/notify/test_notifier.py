@@ -11,25 +11,25 @@ from qlop.controller.background import in_background
 from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.dumps import DumpStatus
 from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
-from qlop.model.finding import Severity, titled_warning
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.by_hand import HandChange, HandState, Watched
 from qlop.model.ids import GuestName, OrderId
-from qlop.model.orders import EVERYTHING, BreakGlass
+from qlop.model.messages.finding import Severity, titled_warning
+from qlop.model.orders.orders import EVERYTHING, BreakGlass
 from qlop.model.plan.plan import TrippedFuse
-from qlop.model.status import BEFORE_FIRST_CYCLE, Status, SubjectStatus
-from qlop.model.topic import Topic
+from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status, SubjectStatus
+from qlop.model.status.topic import Topic
+from qlop.model.status.waits import WaitClock
 from qlop.model.verdict import Held, Hold
-from qlop.model.waits import WaitClock
 from qlop.notify import outbox
 from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender, compose
 from qlop.notify.notifier import Notifier
 from qlop.notify.outbox import Told
 from qlop.settings.reporting import NotifySettings
-from tests.model.test_needs import timed
-from tests.model.test_outage import RUNNING, STOPPED
+from tests.model.status.test_needs import timed
+from tests.model.status.test_outage import RUNNING, STOPPED
 from tests.render.worlds import DB, NOW, REBOOT
 
 MAIL, CHAT = "mailto://a", "tgram://b"

@@ -8,10 +8,10 @@ import pytest
 from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
 from qlop.model.features.survive import SurviveState, SurviveStatus
+from qlop.model.messages.remedy import commands_in
 from qlop.model.observed.usage import Load, StorageUsage, Usage
-from qlop.model.orders import NO_END, Accept
-from qlop.model.remedy import commands_in
-from qlop.model.status import NodeStatus, ObjectStatus
+from qlop.model.orders.orders import NO_END, Accept
+from qlop.model.status.status import NodeStatus, ObjectStatus
 from qlop.model.verdict import Held, Hold
 from qlop.render.problems import accepted
 from tests.laws.recovery.clinic import Clinic, vm

@@ -5,19 +5,19 @@ from datetime import timedelta
 
 from qlop.controller.status import status
 from qlop.controller.status.comparison import comparison
+from qlop.model.archives.retention import Retention
 from qlop.model.evidence import Fact, Facts
 from qlop.model.features.backups import BackupPolicy, BackupState, BackupStatus
 from qlop.model.features.balancer import Balancer, Route
 from qlop.model.features.firewall import Access, AccessMode, AccessStatus, Allowed
 from qlop.model.features.survive import Survival, SurviveState, SurviveStatus
-from qlop.model.finding import Origin
 from qlop.model.history.commits import CommitActive
 from qlop.model.history.folds.fold import fold
+from qlop.model.messages.finding import Origin
 from qlop.model.observed.usage import Load, Usage
-from qlop.model.retention import Retention
-from qlop.model.schedule import parse_schedule
-from qlop.model.service_uptime import ServiceState, ServiceUptime
-from qlop.model.status import ObjectStatus
+from qlop.model.status.service_uptime import ServiceState, ServiceUptime
+from qlop.model.status.status import ObjectStatus
+from qlop.model.times.schedule import parse_schedule
 from qlop.model.verdict import Converged
 from qlop.planner import planner
 from tests import builders as b

@@ -10,9 +10,9 @@ from pathlib import Path
 from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.observed.usage import Load, Usage
+from qlop.model.status.view import Control, View
 from qlop.model.units import GIB
 from qlop.model.verdict import Converged, Held, Hold
-from qlop.model.view import Control, View
 from qlop.settings.values import Address
 from qlop.web import server
 from qlop.web.listening import Port, listening

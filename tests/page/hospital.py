@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
 
-from qlop.model.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
+from qlop.model.cluster.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
 from tests.e2e.served import (
     PREAMBLE,
     Daemon,

@@ -6,9 +6,9 @@ import pytest
 from playwright.sync_api import expect
 
 from qlop.model.desired.state import DesiredDisk, DesiredNic
-from qlop.model.event import EventKind
 from qlop.model.guest.guest import Power
 from qlop.model.reading import Unknown
+from qlop.model.status.event import EventKind
 from qlop.model.units import GIB
 from qlop.web.authorization import Right
 from qlop.web.tokens import line_of

@@ -7,12 +7,12 @@ import pytest
 from playwright.sync_api import expect
 
 from qlop.model.features.backups import BackupState, BackupStatus
-from qlop.model.finding import titled_warning
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.deed import Deed
+from qlop.model.messages.finding import titled_warning
 from qlop.model.observed.usage import StorageUsage, Usage
-from qlop.model.orders import Accept
+from qlop.model.orders.orders import Accept
 from qlop.model.reading import Known
 from qlop.model.verdict import Converged, Held, Hold
 from tests import builders as b

@@ -7,13 +7,13 @@ import pytest
 
 from qlop.model.desired.state import ExistingSource, Placement
 from qlop.model.features.backups import BackupState, BackupStatus
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.commits import CommitActive
 from qlop.model.history.folds.fold import fold
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.migration import MigrationCheck
 from qlop.model.observed.usage import Load, Usage
-from qlop.model.orders import Approve, Drain, Revoke
+from qlop.model.orders.orders import Approve, Drain, Revoke
 from qlop.model.reading import Known
 from qlop.render.page.guests import Filter, orders_for
 from qlop.render.page.overview import overview

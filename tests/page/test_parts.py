@@ -11,7 +11,7 @@ from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
 from qlop.model.guest.guest import Power
 from qlop.model.history.deed import Deed
-from qlop.model.orders import Revoke, Scope, ScopeKind, Suspend
+from qlop.model.orders.orders import Revoke, Scope, ScopeKind, Suspend
 from qlop.model.verdict import Held, Hold
 from qlop.render.page.guests import Filter
 from qlop.render.page.overview import overview

@@ -13,7 +13,7 @@ import pytest
 from playwright.sync_api import Browser, expect
 
 from qlop.model.desired.commit import Commit
-from qlop.model.fleet_report import ClusterReport, FleetStatus, Reports
+from qlop.model.status.fleet_report import ClusterReport, FleetStatus, Reports
 from qlop.web.authorization import Right
 from qlop.web.tokens import line_of
 from tests.page import clinic

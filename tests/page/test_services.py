@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.orders import Rename
+from qlop.model.orders.orders import Rename
 from qlop.model.verdict import Held, Hold
 from qlop.render.page import approvals, guests, services
 from qlop.render.status.situation import GuestState, situation_of

@@ -8,9 +8,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from qlop.model import outage
-from qlop.model.event import EventKind
-from qlop.model.local_time import with_local_times
+from qlop.model.status import outage
+from qlop.model.status.event import EventKind
+from qlop.model.times.local_time import with_local_times
 from qlop.model.verdict import Hold
 from qlop.render.event import event_document
 from qlop.render.plan import IMPACT_WORDS, NEED_WORDS

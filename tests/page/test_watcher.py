@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Browser, expect
 
-from qlop.model.view import View
+from qlop.model.status.view import View
 from tests.features.oversight.test_facts import GUESTS
 from tests.features.oversight.watch_desk import watch_desk
 from tests.features.risks.office import spec_of

@@ -14,10 +14,10 @@ from qlop.features.dumps.run.mariadb import mariadb_scripts
 from qlop.features.dumps.run.postgresql import postgresql_scripts
 from qlop.features.load_tests.run import k6_script
 from qlop.guest_programs import vpn, waf
-from qlop.model import local_time
+from qlop.model.cluster.privileges import LEASE_HELD
 from qlop.model.features.load_tests import Measurement
 from qlop.model.ids import VmId
-from qlop.model.privileges import LEASE_HELD
+from qlop.model.times import local_time
 from qlop.moving_in import databases, machine, rsync, server_checks
 from qlop.moving_in.failure import CopyError
 from qlop.ports import CommandResult, PortError

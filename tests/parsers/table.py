@@ -18,8 +18,10 @@ from qlop.features.software.run import run_records
 from qlop.journal import order_json, record_json
 from qlop.journal.json_values import RecordError
 from qlop.manifest.load import load
-from qlop.model import calendar_event, local_time, masking, retention, schedule, units, windows
-from qlop.model.cluster_object import ObservedObject
+from qlop.model import units
+from qlop.model.archives import retention
+from qlop.model.cluster.cluster_object import ObservedObject
+from qlop.model.cluster.privileges import LEASE_MAP
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree
 from qlop.model.features import balancer, files
 from qlop.model.features.balancer import RouteRequest
@@ -27,8 +29,9 @@ from qlop.model.guest import owner_mark
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import Failure
 from qlop.model.ids import NodeName, ServiceName, StorageId, VmId
-from qlop.model.privileges import LEASE_MAP
+from qlop.model.secrets import masking
 from qlop.model.subject import Subject, SubjectKind, parse_subject
+from qlop.model.times import calendar_event, local_time, schedule, windows
 from qlop.ports import CommandResult, Json, PortError
 from qlop.pve.calls import lease_calls
 from qlop.pve.calls.balancer import parse_balancer

@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from qlop.guest_programs import report
+from qlop.model.archives.retention import Retention
 from qlop.model.reading import Known, Unknown
-from qlop.model.retention import Retention
 from qlop.moving_in import file_rules
 from qlop.moving_in.failure import CopyError
 from tests.parsers.table import ODD, PARSERS

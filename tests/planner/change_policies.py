@@ -9,9 +9,9 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import JournalRecord
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Order
+from qlop.model.orders.orders import Order
 from qlop.model.plan.plan import Plan
-from qlop.model.windows import CalendarWindow
+from qlop.model.times.windows import CalendarWindow
 from tests import builders as b
 from tests.planner import planning
 

@@ -15,7 +15,7 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import History, JournalRecord
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
-from qlop.model.orders import NO_END, Approve, Order
+from qlop.model.orders.orders import NO_END, Approve, Order
 from qlop.model.plan.plan import Plan, PlanInput, Precondition
 from qlop.model.reading import Known
 from qlop.model.verdict import Act, Converged, Held, Hold, Verdict

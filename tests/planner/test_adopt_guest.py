@@ -24,7 +24,7 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, NodeName, OrderId, ServiceName, Upid, VmId
 from qlop.model.observed.state import ObservedGuest, ObservedTask
-from qlop.model.orders import Adopt, Order, Release
+from qlop.model.orders.orders import Adopt, Order, Release
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, Precondition
 from qlop.model.reading import Unknown
 from qlop.model.verdict import Converged, Hold

@@ -8,7 +8,7 @@ import pytest
 
 from qlop.model.action.action import DestroyGuest, ShutdownGuest, StartGuest
 from qlop.model.action.verb import Verb
-from qlop.model.archives import Verification
+from qlop.model.archives.archives import Verification
 from qlop.model.desired.site_policy import BackupNeed, Policy, Prune, Pruning
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
@@ -16,7 +16,7 @@ from qlop.model.guest.owner_mark import parse_mark
 from qlop.model.history.records import JournalRecord, TombstoneCleared
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
-from qlop.model.orders import Order
+from qlop.model.orders.orders import Order
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.verdict import Hold

@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 
 from qlop.manifest.load import load
-from qlop.model import privileges
+from qlop.model.cluster import privileges
+from qlop.model.cluster.privileges import Feature, Grant
 from qlop.model.desired.state import Desired, ExistingSource
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import AgentCheck, Check, TcpCheck
-from qlop.model.privileges import Feature, Grant
 from qlop.planner import required_privileges
 from qlop.sources import files
 from tests import builders as b

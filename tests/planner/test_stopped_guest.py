@@ -9,7 +9,7 @@ from qlop.model.action.action_id import action_id, approval_key
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import Failure, History, Repetition
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.orders import NO_END, Approve
+from qlop.model.orders.orders import NO_END, Approve
 from tests import builders as b
 from tests.planner import planning, three_replicas
 

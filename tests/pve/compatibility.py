@@ -27,7 +27,7 @@ from qlop.model.action.action import (
     StartGuest,
     StopCopy,
 )
-from qlop.model.archives import PruneRequest
+from qlop.model.archives.archives import PruneRequest
 from qlop.model.features.firewall import group_rule
 from qlop.model.guest.guest import GuestKind, GuestPlace, Power
 from qlop.model.guest.option_table import RULES

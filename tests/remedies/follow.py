@@ -19,7 +19,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import GuestName, NodeName, OrderId
-from qlop.model.orders import CancelReturn, Head, Recreate, Revoke, approval_id
+from qlop.model.orders.orders import CancelReturn, Head, Recreate, Revoke, approval_id
 from qlop.model.verdict import held_in
 from tests import builders
 from tests.remedies.offers import ASSEMBLED, offers

@@ -12,8 +12,8 @@ from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
 from qlop.model.guest.guest import Power
 from qlop.model.history.deed import Deed
-from qlop.model.local_time import parse_since
-from qlop.model.orders import NO_END, Accept, Freeze, Scope, ScopeKind, Suspend
+from qlop.model.orders.orders import NO_END, Accept, Freeze, Scope, ScopeKind, Suspend
+from qlop.model.times.local_time import parse_since
 from qlop.model.verdict import Held, Hold
 from qlop.render.status.briefing.safe import safety_of
 from qlop.text.line import Tone

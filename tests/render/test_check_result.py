@@ -1,6 +1,6 @@
 """The results of ``qlop doctor`` look like those of ``pve8to9``."""
 
-from qlop.model.check_result import CheckedArea, failure, passed, skipped, warning
+from qlop.model.messages.check_result import CheckedArea, failure, passed, skipped, warning
 from qlop.render.check_result import area_lines, results_document, summary_lines
 from qlop.text.line import plain
 

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from qlop.model.event import Event, EventKind
 from qlop.model.ids import CycleId
+from qlop.model.status.event import Event, EventKind
 from qlop.render.event import event_document, event_line
 from qlop.text.line import plain
 from tests import builders as b

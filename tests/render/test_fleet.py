@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.fleet_report import ClusterReport, FleetStatus, Reports
+from qlop.model.status.fleet_report import ClusterReport, FleetStatus, Reports
 from qlop.render.status import fleet
 from qlop.text.line import plain
 from tests.builders import NOW

@@ -6,13 +6,13 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.archives import Archives
+from qlop.model.archives.archives import Archives
 from qlop.model.features.backups import BackupPolicy, BackupState, BackupStatus
 from qlop.model.features.restore_tests import DesiredRestoreTest, RestoreTested, TestResult
 from qlop.model.history.records import History
 from qlop.model.ids import ServiceName, StorageId
 from qlop.model.reading import Known, Unknown
-from qlop.model.schedule import parse_schedule
+from qlop.model.times.schedule import parse_schedule
 from qlop.render.handbook import book
 from qlop.render.handbook.facts import Facts
 from tests import builders

@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.action.verb import Verb
-from qlop.model.orders import Freeze, Revoke
+from qlop.model.orders.orders import Freeze, Revoke
 from qlop.render import history
 from qlop.text.line import plain
 from tests.journal.records import intended

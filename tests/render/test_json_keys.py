@@ -15,9 +15,9 @@ from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.load_tests import LoadTested
 from qlop.model.guest.health import Health
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Order
+from qlop.model.orders.orders import Order
 from qlop.model.plan.preview import AdoptionPreview
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 from qlop.text.json_value import fields_by_key, json_value
 from tests import builders as b
 from tests.render import golden

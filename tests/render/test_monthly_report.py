@@ -11,12 +11,12 @@ from pydantic import TypeAdapter
 from qlop.cli.handbook import read_month
 from qlop.cli.terminal import CommandError
 from qlop.controller import uptime_file
-from qlop.model.archives import Archives
+from qlop.model.archives.archives import Archives
 from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.history.records import History
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
-from qlop.model.service_uptime import ServiceState, ServiceUptime
+from qlop.model.status.service_uptime import ServiceState, ServiceUptime
 from qlop.render.handbook import book, monthly, period
 from qlop.render.handbook.facts import Facts
 from tests import builders

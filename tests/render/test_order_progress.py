@@ -8,15 +8,15 @@ import pytest
 
 from qlop.model.action import expect
 from qlop.model.action.verb import Verb
-from qlop.model.active_orders import fold
 from qlop.model.features.restore_tests import CopyChecked, CopyRun, RestoreTested, TestResult
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import AgentCheck, Condition, Health
 from qlop.model.guest.purpose import Purpose
 from qlop.model.history.records import Failure, Finished, History, Inflight, JournalRecord, Outcome
 from qlop.model.ids import ActionId, GuestName, OrderId, ServiceName, VmId
-from qlop.model.orders import BackUp, DeleteCopy, Head, MakeCopy, Restart, Restore
-from qlop.model.status import BEFORE_FIRST_CYCLE, SubjectStatus
+from qlop.model.orders.active_orders import fold
+from qlop.model.orders.orders import BackUp, DeleteCopy, Head, MakeCopy, Restart, Restore
+from qlop.model.status.status import BEFORE_FIRST_CYCLE, SubjectStatus
 from qlop.model.verdict import Act, Converged, Held, Hold
 from qlop.render.order_progress import Followed, OrderProgress, Stage, end_word, progress
 from tests import builders as b

@@ -5,8 +5,8 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.ids import GuestName
+from qlop.model.messages.finding import Finding, Origin, Severity
 from qlop.model.plan.preview import Preview
 from qlop.model.verdict import Held, Hold
 from qlop.render.preview import preview_document, preview_lines

@@ -1,7 +1,7 @@
 """The commands for PVE work in every version, and can be run again."""
 
-from qlop.model import privileges
-from qlop.model.privileges import Feature
+from qlop.model.cluster import privileges
+from qlop.model.cluster.privileges import Feature
 from qlop.render import pveum
 
 AGENT = privileges.grants_of([Feature.AGENT])

@@ -10,7 +10,7 @@ from qlop.model.features.drain import NodeFailure
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.ids import GuestName, ObjectId
-from qlop.model.status import ObjectStatus
+from qlop.model.status.status import ObjectStatus
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.render.page.guests import Filter
 from qlop.render.page.overview import overview

@@ -10,22 +10,22 @@ import pytest
 from qlop.model.action import expect
 from qlop.model.action.action import AddObject, DestroyGuest
 from qlop.model.action.action_id import action_id
-from qlop.model.cluster_object import DesiredObject
+from qlop.model.cluster.cluster_object import DesiredObject
 from qlop.model.desired.change_policy import ChangePolicy
 from qlop.model.desired.state import Placement
-from qlop.model.event import EventKind
 from qlop.model.features.healing import HealingMode
-from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import OURS, UNMANAGED, Outcome
 from qlop.model.ids import GuestName, PoolId, VmId
+from qlop.model.messages.finding import Finding, Origin, Severity
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Revoke
+from qlop.model.orders.orders import Revoke
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.reading import Absent, Known, Unknown
+from qlop.model.status.event import EventKind
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Act, Converged, Held, Hold, SubjectVerdict
 from qlop.render import event, explain, explanation, finding, history, plan

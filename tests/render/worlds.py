@@ -25,7 +25,6 @@ from qlop.model.desired.state import (
     Placement,
     Snapshots,
 )
-from qlop.model.event import Event, EventKind
 from qlop.model.features.dumps import (
     DatabaseEngine,
     DumpStatus,
@@ -34,7 +33,6 @@ from qlop.model.features.dumps import (
     StoredDump,
     StoredFile,
 )
-from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
@@ -60,12 +58,14 @@ from qlop.model.ids import (
     Upid,
     VmId,
 )
+from qlop.model.messages.finding import Finding, Origin, Severity
 from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
-from qlop.model.orders import Approve, BreakGlass, Freeze, Order, Scope, ScopeKind
+from qlop.model.orders.orders import Approve, BreakGlass, Freeze, Order, Scope, ScopeKind
 from qlop.model.plan.plan import Change, Plan, PlanInput, PlannedAction, TrippedFuse
 from qlop.model.reading import Absent, Known, Unknown
-from qlop.model.status import NodeStatus, Status, SubjectStatus
+from qlop.model.status.event import Event, EventKind
+from qlop.model.status.status import NodeStatus, Status, SubjectStatus
 from qlop.model.verdict import Act, Converged, Held, Hold, SubjectVerdict
 from tests import builders as b
 

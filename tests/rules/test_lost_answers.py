@@ -7,7 +7,7 @@ import pytest
 
 from qlop.controller.features import settle_object
 from qlop.model.action.verb import Verb
-from qlop.model.cluster_object import ObservedObject, ObservedObjects
+from qlop.model.cluster.cluster_object import ObservedObject, ObservedObjects
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.history.records import Inflight, Intended, Outcome

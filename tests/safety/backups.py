@@ -3,13 +3,13 @@
 from dataclasses import replace
 from datetime import timedelta
 
-from qlop.model.archives import Archive, Archives, by_guest, notes_template
-from qlop.model.backup_job import job_of
-from qlop.model.cluster_object import ObservedObject, ObservedObjects, mark_text
+from qlop.model.archives.archives import Archive, Archives, by_guest, notes_template
+from qlop.model.archives.backup_job import job_of
+from qlop.model.archives.retention import Retention, RetentionApproved, RetentionPolicy
+from qlop.model.cluster.cluster_object import ObservedObject, ObservedObjects, mark_text
 from qlop.model.features.backups import BackupPolicy
 from qlop.model.guest.guest import GuestKind
 from qlop.model.reading import Known
-from qlop.model.retention import Retention, RetentionApproved, RetentionPolicy
 from qlop.model.subject import SubjectKind
 from tests import builders as b
 from tests.safety.one_action import recorded, seen

@@ -16,10 +16,10 @@ from qlop.model.guest.owner_mark import mark_text
 from qlop.model.history.records import History, Reservation
 from qlop.model.history.trial import Trial, TrialJudged, TrialResult
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
-from qlop.model.orders import NO_END, ReplicaOrder
+from qlop.model.orders.orders import NO_END, ReplicaOrder
 from qlop.model.plan.plan import Plan, PlannedAction, Precondition
 from qlop.model.reading import Known, Unknown
-from qlop.model.windows import CalendarWindow
+from qlop.model.times.windows import CalendarWindow
 from qlop.safety.audit import audit
 from tests import builders as b
 

@@ -6,7 +6,7 @@ import pytest
 
 from qlop.model.action.action_id import action_id
 from qlop.model.guest.impact import Impact
-from qlop.model.orders import Approve
+from qlop.model.orders.orders import Approve
 from qlop.model.plan.plan import Plan, PlannedAction, PlannedObject
 from tests import builders as b
 from tests.planner import planning

@@ -17,14 +17,14 @@ from qlop.model.action.action import (
     StartGuest,
 )
 from qlop.model.action.verb import Verb
-from qlop.model.archives import Verification
+from qlop.model.archives.archives import Verification
 from qlop.model.desired.site_policy import BackupNeed, Policy, Prune, Pruning
 from qlop.model.desired.state import Desired
-from qlop.model.finding import Finding, Severity
 from qlop.model.guest.guest import GuestKind, MigrationMode, OptionValue, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import ActionId, ClusterName, GuestName, Revision, ServiceName, VmId
+from qlop.model.messages.finding import Finding, Severity
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
 from qlop.model.plan.plan import Plan, PlannedAction, Precondition
 from qlop.model.reading import Known, Unknown

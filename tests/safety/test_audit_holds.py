@@ -3,7 +3,7 @@
 from qlop.model.action.action import ShutdownGuest, StartGuest
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import GuestsSeen
-from qlop.model.orders import Freeze
+from qlop.model.orders.orders import Freeze
 from qlop.model.verdict import Act, Converged, Held, SubjectVerdict
 from qlop.safety.audit import checked
 from tests import builders as b

@@ -3,7 +3,7 @@
 from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, CreateGuest, StartGuest
 from qlop.model.history.records import Inflight
-from qlop.model.orders import Adopt
+from qlop.model.orders.orders import Adopt
 from tests import builders as b
 from tests.safety.cases import A, B, C, Case, assert_refusals, mark, marked, order, step, vm
 

@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 from qlop.model.action.action import ConfigureGuest, DestroyGuest, ShutdownGuest, StartGuest
-from qlop.model.archives import Verification
+from qlop.model.archives.archives import Verification
 from qlop.model.desired.manifest_files import ManifestReads
 from qlop.model.desired.site_policy import Prune, Pruning
 from qlop.model.desired.state import DesiredDisk
@@ -11,7 +11,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.history.uptime import Heartbeat, Run
 from qlop.model.observed.state import BackupContent
-from qlop.model.orders import Undelete
+from qlop.model.orders.orders import Undelete
 from qlop.model.reading import Known
 from tests import builders as b
 from tests.safety.cases import OFF, UNREAD, A, B, Case, assert_refusals, order, step, vm, want

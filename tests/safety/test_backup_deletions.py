@@ -6,13 +6,13 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.action.action import DeleteBackup, DeleteSnapshot
+from qlop.model.archives.retention import Retention
 from qlop.model.desired.state import Snapshots
 from qlop.model.guest.guest import GuestKind
 from qlop.model.observed.state import ObservedSnapshot
-from qlop.model.orders import Rename, RenameCluster
+from qlop.model.orders.orders import Rename, RenameCluster
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Known, Unknown
-from qlop.model.retention import Retention
 from qlop.safety.audit import audit
 from tests import builders as b
 from tests.safety.backups import BACKUP, archive, keeping, policy, stored

@@ -3,9 +3,9 @@
 from dataclasses import replace
 from datetime import timedelta
 
-from qlop.model.cluster_object import ObservedObjects
+from qlop.model.cluster.cluster_object import ObservedObjects
 from qlop.model.guest.guest import GuestKind
-from qlop.model.orders import Approve
+from qlop.model.orders.orders import Approve
 from qlop.model.reading import Known, Unknown
 from tests import builders as b
 from tests.safety.backups import archive, job, keeping, listed, note, policy, stored

@@ -7,7 +7,7 @@ from qlop.model.features.balancer import CONFIG_FILE, Key, Setting, Slot
 from qlop.model.features.files import ObservedFile
 from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.guest.impact import Impact
-from qlop.model.orders import EVERYTHING, BreakGlass
+from qlop.model.orders.orders import EVERYTHING, BreakGlass
 from qlop.model.reading import Known
 from qlop.planner import planner
 from tests import builders as b

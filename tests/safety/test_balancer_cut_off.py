@@ -17,7 +17,7 @@ from qlop.model.features.balancer import (
 from qlop.model.features.files import DesiredFile, ObservedFile
 from qlop.model.features.gateways import SERVICE_FILE
 from qlop.model.guest.health import AgentCheck, TcpCheck
-from qlop.model.orders import Rename
+from qlop.model.orders.orders import Rename
 from qlop.model.reading import Absent, Known, Unknown
 from tests.features.balancer.test_plans import (
     DRAINED,

@@ -12,7 +12,7 @@ from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import RunOnTrial, TrialRole
 from qlop.model.observed.state import ObservedSnapshot
-from qlop.model.orders import EVERYTHING, NO_END, Approve, BreakGlass
+from qlop.model.orders.orders import EVERYTHING, NO_END, Approve, BreakGlass
 from qlop.model.reading import Known
 from tests import builders as b
 from tests.safety.cases import (

@@ -5,7 +5,7 @@ from dataclasses import replace
 from qlop.model.action.action import CreateGuest, StartGuest
 from qlop.model.desired.state import WhenMissing
 from qlop.model.observed.vmid_uses import VmidUses
-from qlop.model.orders import ConfirmMissing, Recreate
+from qlop.model.orders.orders import ConfirmMissing, Recreate
 from qlop.model.reading import NOT_READ
 from tests import builders as b
 from tests.safety.cases import (

@@ -3,12 +3,12 @@
 from dataclasses import replace
 
 from qlop.model.action.action import ConfigureGuest, CreateGuest, DeleteBackup
-from qlop.model.archives import Archive, Archives
+from qlop.model.archives.archives import Archive, Archives
 from qlop.model.desired.state import DesiredDisk, WhenMissing
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import TrialRole
 from qlop.model.observed.last_known import KnownDisks
-from qlop.model.orders import Approve, Claim, Recreate
+from qlop.model.orders.orders import Approve, Claim, Recreate
 from qlop.model.plan.plan import Change
 from qlop.model.reading import Known
 from qlop.safety.disk_data import check_disk_data

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from qlop.model.action.action import CreateGuest, EditObject, MigrateGuest, StartGuest
 from qlop.model.action.verb import Verb
-from qlop.model.cluster_object import DISABLE, ENABLE, HA_MODE
+from qlop.model.cluster.cluster_object import DISABLE, ENABLE, HA_MODE
 from qlop.model.desired.site_policy import Policy
 from qlop.model.features.drain import DrainHistory, Home
 from qlop.model.guest.guest import GuestKind, MigrationMode, Power

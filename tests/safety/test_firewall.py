@@ -7,7 +7,7 @@ import pytest
 from qlop.features.firewall.plan.security_group import content_of
 from qlop.model.action.action import EditObject, RegenerateCloudInit, RemoveObject, StartGuest
 from qlop.model.action.verb import Verb
-from qlop.model.cluster_object import ObservedObject
+from qlop.model.cluster.cluster_object import ObservedObject
 from qlop.model.features.firewall import (
     AccessChange,
     FirewallQuestion,
@@ -18,7 +18,7 @@ from qlop.model.features.firewall import (
 from qlop.model.guest.guest import GuestPlace
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Inflight, Reservation
-from qlop.model.orders import Rename, RenameCluster, Scope, ScopeKind, Suspend
+from qlop.model.orders.orders import Rename, RenameCluster, Scope, ScopeKind, Suspend
 from qlop.model.reading import Known, Unknown
 from qlop.model.subject import access_of
 from tests import builders as b

@@ -9,7 +9,7 @@ from qlop.model.action.action import (
     ShutdownGuest,
     StartGuest,
 )
-from qlop.model.cluster_object import ObservedObject, ObservedObjects, mark_text
+from qlop.model.cluster.cluster_object import ObservedObject, ObservedObjects, mark_text
 from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.observed.ha_objects import resource_of
 from qlop.model.observed.replication import ReplicationJob

@@ -14,7 +14,7 @@ from qlop.model.features.healing import (
     StepTaken,
 )
 from qlop.model.guest.health import CheckState, Condition, Health
-from qlop.model.orders import Restart
+from qlop.model.orders.orders import Restart
 from tests import builders as b
 from tests.safety.one_action import (
     WEB,

@@ -5,7 +5,7 @@ from dataclasses import replace
 from qlop.model.action.action import ConfigureGuest, CreateGuest, StartGuest
 from qlop.model.desired.state import DesiredNic
 from qlop.model.guest.guest import GuestKind
-from qlop.model.orders import Claim, NotOurs, Rename, RenameCluster
+from qlop.model.orders.orders import Claim, NotOurs, Rename, RenameCluster
 from tests import builders as b
 from tests.safety.cases import (
     OFF,

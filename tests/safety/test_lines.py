@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from qlop.model.action.action import ConfigureGuest, CreateGuest, ResumeGuest, StartGuest
 from qlop.model.guest.lineage import parse_lineage
-from qlop.model.orders import Claim, Recreate, Restore
+from qlop.model.orders.orders import Claim, Recreate, Restore
 from tests.safety.cases import (
     EARLIER,
     OFF,

@@ -3,9 +3,14 @@
 from dataclasses import replace
 
 from qlop.model.action.action import AddObject, EditObject, RemoveObject
-from qlop.model.cluster_object import DesiredObject, ObservedObject, ObservedObjects, mark_text
+from qlop.model.cluster.cluster_object import (
+    DesiredObject,
+    ObservedObject,
+    ObservedObjects,
+    mark_text,
+)
 from qlop.model.desired.manifest_files import ManifestReads
-from qlop.model.orders import Rename, RenameCluster
+from qlop.model.orders.orders import Rename, RenameCluster
 from qlop.model.reading import Unknown
 from qlop.model.subject import Subject, SubjectKind
 from tests import builders as b

@@ -27,7 +27,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Repetition
 from qlop.model.history.trial import RunOnTrial, TrialRole
 from qlop.model.observed.state import ObservedSnapshot
-from qlop.model.orders import (
+from qlop.model.orders.orders import (
     EVERYTHING,
     Approve,
     BreakGlass,
@@ -39,7 +39,7 @@ from qlop.model.orders import (
 )
 from qlop.model.plan.plan import Change
 from qlop.model.reading import Absent, Known
-from qlop.model.windows import Blackout
+from qlop.model.times.windows import Blackout
 from tests import builders as b
 from tests.safety.cases import (
     CLOSED,

@@ -8,6 +8,7 @@ from qlop.model.action.action import (
     ShutdownGuest,
     StartGuest,
 )
+from qlop.model.archives.retention import Retention, RetentionApproved, RetentionPolicy
 from qlop.model.desired.site_policy import Disruption, Fuse, FuseLimit
 from qlop.model.features.firewall import (
     Access,
@@ -21,13 +22,12 @@ from qlop.model.features.firewall import (
 )
 from qlop.model.guest.guest import GuestKind, GuestPlace
 from qlop.model.guest.impact import Impact
-from qlop.model.orders import (
+from qlop.model.orders.orders import (
     Acknowledge,
     Approve,
 )
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.reading import Known
-from qlop.model.retention import Retention, RetentionApproved, RetentionPolicy
 from qlop.model.subject import access_of
 from tests import builders as b
 from tests.safety.cases import (

@@ -7,8 +7,7 @@ import pytest
 
 from qlop.features.firewall.plan.security_group import content_of
 from qlop.model.action.action import CreateGuest, EditObject, RemoveObject, StartGuest, WriteFile
-from qlop.model.active_orders import orders_of
-from qlop.model.cluster_object import COMMENT, ObservedObject, mark_text
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, mark_text
 from qlop.model.desired.state import DesiredNic, WhenMissing
 from qlop.model.features.balancer import (
     CONFIG_FILE,
@@ -30,7 +29,8 @@ from qlop.model.features.firewall import (
     group_rule,
 )
 from qlop.model.guest.guest import FileLocation, GuestKind, GuestPlace
-from qlop.model.orders import Recreate, Rename, RenameCluster
+from qlop.model.orders.active_orders import orders_of
+from qlop.model.orders.orders import Recreate, Rename, RenameCluster
 from qlop.model.plan.plan import Plan, PlannedObject
 from qlop.model.reading import Known
 from qlop.model.subject import access_of

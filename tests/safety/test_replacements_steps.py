@@ -18,7 +18,7 @@ from qlop.model.desired.change_policy import ReplacementOrder, Update
 from qlop.model.desired.state import DesiredDisk
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
-from qlop.model.orders import NotOurs
+from qlop.model.orders.orders import NotOurs
 from qlop.model.plan.plan import OtherGuest
 from tests import builders as b
 from tests.safety.cases import (

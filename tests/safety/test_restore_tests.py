@@ -9,10 +9,10 @@ from qlop.model.features.load_tests import LoadTests, Measurement
 from qlop.model.features.restore_tests import TestNetwork
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.history.records import InterruptedCreation
-from qlop.model.orders import Rename
+from qlop.model.orders.orders import Rename
 from qlop.model.plan.plan import Precondition
 from qlop.model.reading import Unknown
-from qlop.model.windows import CalendarWindow
+from qlop.model.times.windows import CalendarWindow
 from tests import builders as b
 from tests.features.load_tests.declared import BEGUN, TEST
 from tests.safety.one_action import (

@@ -16,7 +16,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import InterruptedCreation
 from qlop.model.observed.vmid_uses import VmidUses
-from qlop.model.orders import Restore, UndoRestore
+from qlop.model.orders.orders import Restore, UndoRestore
 from tests import builders as b
 from tests.safety.cases import (
     EARLIER,

@@ -6,7 +6,7 @@ import pytest
 
 from qlop.model.action.action import AddObject, EditObject, RemoveObject
 from qlop.model.action.action_id import action_id
-from qlop.model.cluster_object import ObservedObject, ObservedObjects, is_ours, mark_text
+from qlop.model.cluster.cluster_object import ObservedObject, ObservedObjects, is_ours, mark_text
 from qlop.model.guest.guest import Power
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.plan.plan import PlannedObject

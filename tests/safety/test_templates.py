@@ -19,7 +19,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.owner_mark import signed_description
 from qlop.model.history.records import Failure, Inflight
-from qlop.model.orders import RenameCluster
+from qlop.model.orders.orders import RenameCluster
 from qlop.model.reading import Unknown
 from tests import builders as b
 from tests.safety.one_action import (

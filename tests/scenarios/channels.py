@@ -8,7 +8,7 @@ from datetime import timedelta
 from types import SimpleNamespace
 
 from qlop.model.guest.health import Condition
-from qlop.model.problem import DOWN
+from qlop.model.status.problem import DOWN
 from qlop.notify.outbox import Outbox
 from qlop.notify.tracker import Tracker
 from qlop.render.page import overview, parts

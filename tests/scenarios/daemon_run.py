@@ -18,8 +18,8 @@ from qlop.daemon import STANDBY_POLL
 from qlop.executor.executor import BUG
 from qlop.features.load_tests.run.runner import Measure
 from qlop.model.action.action_id import action_name
+from qlop.model.archives.retention import RetentionApproved
 from qlop.model.desired.state import Desired
-from qlop.model.event import Event, EventKind
 from qlop.model.history.records import (
     ActionRecord,
     CommitRecord,
@@ -33,8 +33,8 @@ from qlop.model.history.records import (
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId
 from qlop.model.observed.own_machine import OwnMachine
-from qlop.model.orders import Order
-from qlop.model.retention import RetentionApproved
+from qlop.model.orders.orders import Order
+from qlop.model.status.event import Event, EventKind
 from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.ports import ErrorKind, Json, PortError, Prober, PveApi, PveCall, RemoteShell
 from qlop.render.history import notice_text

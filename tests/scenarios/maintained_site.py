@@ -11,10 +11,10 @@ from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.drain.run.read_ceph import CephState, read_ceph
 from qlop.features.drain.show.drain import step_lines
 from qlop.model.action.action_id import approval_key
-from qlop.model.active_orders import orders_of
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
-from qlop.model.orders import Order
+from qlop.model.orders.active_orders import orders_of
+from qlop.model.orders.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.observer.observer import Observer

@@ -13,7 +13,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import ClusterName, GuestName, NodeName, OrderId, ServiceName, VmId
-from qlop.model.orders import (
+from qlop.model.orders.orders import (
     EVERYTHING,
     NO_END,
     Acknowledge,

@@ -6,10 +6,10 @@ from dataclasses import replace
 
 from pvesim.cluster_spec import AclSpec, ClusterSpec, UserSpec
 from qlop.manifest.load import load
-from qlop.model import privileges
+from qlop.model.cluster import privileges
+from qlop.model.cluster.privileges import Feature
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.state import Desired
-from qlop.model.privileges import Feature
 from qlop.planner import required_privileges
 from qlop.render.pveum import CALLER
 

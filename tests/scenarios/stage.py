@@ -26,8 +26,8 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName
 from qlop.model.observed.own_machine import OwnMachine
-from qlop.model.orders import Adopt, Claim, Drain, Rename, RenameCluster
-from qlop.model.status import SubjectStatus
+from qlop.model.orders.orders import Adopt, Claim, Drain, Rename, RenameCluster
+from qlop.model.status.status import SubjectStatus
 from qlop.model.verdict import Held, held_in
 from qlop.ports import Method, PortError, PveCall
 from tests import virtual_time

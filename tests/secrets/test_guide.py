@@ -12,7 +12,7 @@ from typing_extensions import override
 
 from pvesim.messages import SimRequest, SimResponse
 from pvesim.qemu.config import stored_password
-from qlop.model.masking import spellings
+from qlop.model.secrets.masking import spellings
 from qlop.system import age
 from tests.e2e import served
 from tests.e2e.served import Daemon, Site, run_daemon, serve_site, service, spec, wait_until

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from qlop.cli.settings import settings_file
-from qlop.model.secret import SecretKind, SecretRef
+from qlop.model.secrets.secret import SecretKind, SecretRef
 from qlop.ports import PortError
 from qlop.secrets.rotation import Rotation
 from qlop.secrets.store import SecretStore

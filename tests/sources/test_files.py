@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree
-from qlop.model.finding import Severity
+from qlop.model.messages.finding import Severity
 from qlop.sources import files
 
 

@@ -26,9 +26,9 @@ from qlop.model.desired.state import (
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.ids import GuestName, NodeName, ServiceName, StorageId, VmId
-from qlop.model.schedule import parse_schedule
+from qlop.model.times.schedule import parse_schedule
+from qlop.model.times.windows import CalendarWindow
 from qlop.model.units import GIB, MIB
-from qlop.model.windows import CalendarWindow
 from tests import builders as b
 from tests.strategies.choices import choose, subsets
 

@@ -6,7 +6,7 @@ from datetime import timedelta
 
 from hypothesis import strategies as st
 
-from qlop.model.archives import Verification
+from qlop.model.archives.archives import Verification
 from qlop.model.desired.state import (
     Desired,
     DesiredGuest,
@@ -19,7 +19,7 @@ from qlop.model.observed.state import (
     ObservedGuest,
     ObservedTask,
 )
-from qlop.model.orders import Order
+from qlop.model.orders.orders import Order
 from qlop.model.reading import Known, Reading, Unknown
 from tests import builders as b
 from tests.executor.planned import GUEST_VERBS

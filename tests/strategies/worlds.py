@@ -7,7 +7,6 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from qlop.model.active_orders import fold as fold_orders
 from qlop.model.desired.state import (
     Desired,
     DesiredGuest,
@@ -20,7 +19,8 @@ from qlop.model.observed.state import (
     Observed,
     ObservedGuest,
 )
-from qlop.model.orders import Order
+from qlop.model.orders.active_orders import fold as fold_orders
+from qlop.model.orders.orders import Order
 from qlop.model.plan.plan import PlanInput
 from qlop.model.units import GIB
 from tests import builders as b

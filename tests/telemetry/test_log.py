@@ -11,7 +11,7 @@ import structlog
 from pydantic import SecretStr
 from typing_extensions import override
 
-from qlop.model.masking import Masker, is_secret_name
+from qlop.model.secrets.masking import Masker, is_secret_name
 from qlop.settings.reporting import LogFormat, LogLevel
 from qlop.telemetry import log
 

@@ -8,13 +8,13 @@ from datetime import UTC, datetime
 import pytest
 
 from qlop.model.action.verb import Verb
-from qlop.model.event import EventKind
-from qlop.model.finding import Finding, Severity
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.records import Inflight, Outcome
 from qlop.model.ids import ActionId, CycleId, GuestName, NodeName, Revision, ServiceName, VmId
-from qlop.model.status import NodeStatus, Status, SubjectStatus
+from qlop.model.messages.finding import Finding, Severity
+from qlop.model.status.event import EventKind
+from qlop.model.status.status import NodeStatus, Status, SubjectStatus
 from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.telemetry.metrics import CycleOutcome, Metrics
 from qlop.wiring import features

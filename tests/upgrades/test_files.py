@@ -16,7 +16,7 @@ from qlop.journal.sqlite import SqliteJournal
 from qlop.manifest.load import load
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.history.trial import TrialJudged
-from qlop.model.orders import kind_of
+from qlop.model.orders.orders import kind_of
 from tests.e2e.served import SECRET
 from tests.upgrades import WRITTEN_BY
 

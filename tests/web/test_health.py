@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.view import View
+from qlop.model.status.view import View
 from qlop.web import health
 from tests.render import worlds
 from tests.web.views import VIEW

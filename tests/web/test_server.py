@@ -10,8 +10,8 @@ import aiohttp
 import pytest
 from pydantic import SecretStr
 
-from qlop.model.orders import Order
-from qlop.model.view import View
+from qlop.model.orders.orders import Order
+from qlop.model.status.view import View
 from qlop.ports import ErrorKind, PortError
 from qlop.render.status import status
 from qlop.settings.values import Address

@@ -13,10 +13,10 @@ from qlop.model.features.dumps import DumpRequest, DumpTask
 from qlop.model.ids import GuestName, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
-from qlop.model.orders import Head, Order
+from qlop.model.orders.orders import Head, Order
 from qlop.model.plan.preview import Preview, Review
 from qlop.model.reading import Known, Unknown
-from qlop.model.view import OfferedRestore, View
+from qlop.model.status.view import OfferedRestore, View
 from qlop.ports import PortError
 from tests.render import worlds
 

@@ -27,9 +27,9 @@ from qlop.cli.demo.demo_story import REASON
 from qlop.cli.terminal import CommandError
 from qlop.controller.manifests import reader_process
 from qlop.journal import order_json
+from qlop.model.cluster.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
 from qlop.model.ids import VmId
-from qlop.model.orders import BackUp
-from qlop.model.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
+from qlop.model.orders.orders import BackUp
 from qlop.settings.values import DEFAULT_LISTEN_PORT, Address
 from qlop.system import paths, workers
 from qlop.text.line import line

@@ -11,13 +11,13 @@ from datetime import datetime
 
 from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import Verb
-from qlop.model.event import EventKind
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.ids import ActionId
-from qlop.model.local_time import utc_clock_text
-from qlop.model.needs import Need
-from qlop.model.outage import Cause
+from qlop.model.status.event import EventKind
+from qlop.model.status.needs import Need
+from qlop.model.status.outage import Cause
 from qlop.model.subject import SubjectKind, parse_subject
+from qlop.model.times.local_time import utc_clock_text
 from qlop.model.verdict import Hold
 from qlop.text.json_value import Document, documents_in
 from qlop.text.line import Line, Span, Tone, in_zone, line

@@ -23,8 +23,15 @@ from qlop.cli.doctor import (
 from qlop.cli.doctor.connection import Connection
 from qlop.controller.lease import lease_setup
 from qlop.controller.manifests.active import ActiveManifests
-from qlop.model.check_result import CheckedArea, CheckResult, failure, passed, skipped, warning
-from qlop.model.finding import Finding
+from qlop.model.messages.check_result import (
+    CheckedArea,
+    CheckResult,
+    failure,
+    passed,
+    skipped,
+    warning,
+)
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import Observed
 from qlop.model.reading import Unknown
 from qlop.ports import PortError

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from qlop.model.check_result import CheckResult, failure, passed, skipped, warning
 from qlop.model.desired.state import Desired
-from qlop.model.finding import Finding, Severity
+from qlop.model.messages.check_result import CheckResult, failure, passed, skipped, warning
+from qlop.model.messages.finding import Finding, Severity
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import Observed
 from qlop.model.reading import Known

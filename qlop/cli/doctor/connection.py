@@ -8,8 +8,8 @@ from datetime import UTC, datetime
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.early_warnings import endpoints
 from qlop.controller.early_warnings.endpoints import Answer
-from qlop.model.check_result import CheckResult, failure, passed, warning
-from qlop.model.local_time import utc_text
+from qlop.model.messages.check_result import CheckResult, failure, passed, warning
+from qlop.model.times.local_time import utc_text
 from qlop.pve import versions
 from qlop.settings.connections import ApiSettings
 from qlop.settings.values import DEFAULT_API_PORT, Address

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 
-from qlop.model.check_result import CheckResult, failure, passed, warning
+from qlop.model.messages.check_result import CheckResult, failure, passed, warning
 from qlop.model.observed.state import Observed
 from qlop.ports import ErrorKind, PortError
 from qlop.remote.login import CONNECT_TIMEOUT_S

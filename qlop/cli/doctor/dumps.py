@@ -10,12 +10,12 @@ from qlop.features.dumps.run.mariadb.server import has_full_level
 from qlop.features.dumps.run.restore import check_test_privileges, major_version
 from qlop.features.dumps.run.take import Request, readable_databases
 from qlop.features.dumps.run.worker import database_server
-from qlop.model.check_result import CheckResult, failure, passed, skipped, warning
 from qlop.model.desired.state import Desired
 from qlop.model.features.dumps import DatabaseEngine, DesiredDump
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName
+from qlop.model.messages.check_result import CheckResult, failure, passed, skipped, warning
 from qlop.model.observed.state import Observed
 from qlop.ports import PortError, PveApi
 from qlop.rules.ownership import ownership

@@ -6,8 +6,8 @@ from datetime import UTC, datetime, timedelta
 from qlop.controller.early_warnings import policies
 from qlop.controller.early_warnings.next_start import NextStartCheck
 from qlop.features.risks.plan.report import without_manifests
-from qlop.model.check_result import CheckResult, skipped, warning
 from qlop.model.desired.state import Desired
+from qlop.model.messages.check_result import CheckResult, skipped, warning
 from qlop.model.observed.state import Observed
 from qlop.model.reading import Unknown
 from qlop.pve.http.client import ProxmoxerApi

@@ -2,7 +2,6 @@
 
 import asyncio
 
-from qlop.model.check_result import CheckResult, failure, passed, skipped, warning
 from qlop.model.desired.state import Desired, DesiredService
 from qlop.model.features.healing import StepKind
 from qlop.model.guest import agent_limits
@@ -11,6 +10,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import AgentCheck, CommandCheck
 from qlop.model.history.records import History
 from qlop.model.ids import VmId
+from qlop.model.messages.check_result import CheckResult, failure, passed, skipped, warning
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.units import counted

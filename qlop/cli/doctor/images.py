@@ -5,11 +5,11 @@ from collections.abc import Iterator
 
 from qlop.cli import read_cluster
 from qlop.cli.doctor import token
-from qlop.model.check_result import CheckResult, Outcome, failure, passed, skipped
+from qlop.model.cluster.privileges import Feature
 from qlop.model.desired.state import Desired, FileSource
 from qlop.model.guest.source_file import DEFAULT_STORAGE, OCI, Content
+from qlop.model.messages.check_result import CheckResult, Outcome, failure, passed, skipped
 from qlop.model.observed.state import Observed
-from qlop.model.privileges import Feature
 from qlop.model.reading import Unknown
 from qlop.pve.calls import read_calls
 from qlop.pve.http.client import ProxmoxerApi

@@ -4,9 +4,9 @@ import os
 import tempfile
 from pathlib import Path
 
-from qlop.model.check_result import CheckResult, passed, skipped, warning
 from qlop.model.desired.manifest_edit import WriteError
 from qlop.model.desired.state import Desired
+from qlop.model.messages.check_result import CheckResult, passed, skipped, warning
 from qlop.settings.settings import Settings
 from qlop.sources import writers
 from qlop.sources.write import receiver

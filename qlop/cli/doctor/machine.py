@@ -10,8 +10,8 @@ from pathlib import Path
 from qlop.cli import daemon_client
 from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.controller.early_warnings import own_disk
-from qlop.model.check_result import CheckResult, failure, passed, skipped, warning
 from qlop.model.desired.state import Desired
+from qlop.model.messages.check_result import CheckResult, failure, passed, skipped, warning
 from qlop.model.units import counted, rounded_size
 from qlop.ports import PortError
 from qlop.pve.parsers import vmlist

@@ -9,9 +9,9 @@ from pathlib import Path
 from qlop.cli.doctor.token import Rights
 from qlop.controller.lease import fence, lease_setup
 from qlop.controller.lease.quorate_api import ENDPOINTS_MIN
-from qlop.model import privileges
-from qlop.model.check_result import CheckResult, failure, passed, warning
-from qlop.model.privileges import Feature
+from qlop.model.cluster import privileges
+from qlop.model.cluster.privileges import Feature
+from qlop.model.messages.check_result import CheckResult, failure, passed, warning
 from qlop.ports import PortError, PveApi
 from qlop.pve.calls import lease_calls
 from qlop.pve.http.client import ProxmoxerApi

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from qlop.audit_trail import writer
-from qlop.model.check_result import CheckResult, failure, passed, skipped, warning
+from qlop.model.messages.check_result import CheckResult, failure, passed, skipped, warning
 from qlop.notify import destination
 from qlop.settings.settings import Settings
 

@@ -6,10 +6,10 @@ from zoneinfo import ZoneInfo
 
 from qlop.cli.terminal import CommandError
 from qlop.controller import uptime_file
+from qlop.model.orders.renames import former_names
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
-from qlop.model.renames import former_names
-from qlop.model.service_uptime import ServiceUptime
+from qlop.model.status.service_uptime import ServiceUptime
 from qlop.render.handbook import period
 from qlop.render.handbook.facts import Month
 from qlop.render.handbook.period import Period

@@ -1,7 +1,7 @@
 """Lead from the commands of other tools, and from typing errors, to those of qlop."""
 
 from qlop.cli.help.command_table import COMMANDS, GROUPS, OLD_COMMANDS
-from qlop.model.text import misspelled
+from qlop.model.messages.text import misspelled
 
 _SNAPSHOT = "docs/daily.md#go-back-to-a-snapshot"
 _ADVICE = {

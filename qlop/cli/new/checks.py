@@ -8,7 +8,7 @@ from qlop.cli.terminal import CommandError
 from qlop.manifest.export.write_manifests import entries_of
 from qlop.manifest.load import Loaded
 from qlop.model.desired.state import Desired, DesiredGuest
-from qlop.model.finding import Severity
+from qlop.model.messages.finding import Severity
 from qlop.model.observed.state import Observed
 from qlop.model.reading import Known
 from qlop.planner import live_check

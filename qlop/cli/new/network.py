@@ -14,8 +14,8 @@ from qlop.cli.new.wishes import Wishes
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.terminal import CommandError
 from qlop.manifest.yaml.positions import Yaml
+from qlop.model.messages.text import first_names
 from qlop.model.observed.state import Observed
-from qlop.model.text import first_names
 
 DHCP, FREE = "dhcp", "free"
 

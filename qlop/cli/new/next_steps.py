@@ -7,10 +7,10 @@ from pathlib import Path
 
 from qlop.cli import daemon_client, options, terminal
 from qlop.cli.doctor import images
+from qlop.model.cluster.privileges import Feature
 from qlop.model.desired.state import CloneSource, Desired, DesiredGuest, FileSource
 from qlop.model.guest.guest import GuestKind
 from qlop.model.observed.state import Observed
-from qlop.model.privileges import Feature
 from qlop.render.check_result import result_lines
 from qlop.settings.settings import Settings
 from qlop.text.line import Span, Tone, line

@@ -14,7 +14,7 @@ from qlop.manifest.export import write_manifests
 from qlop.manifest.load import load
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.patch import Patch, Wishes
-from qlop.model.text import first_names
+from qlop.model.messages.text import first_names
 from qlop.settings.settings import Settings
 from qlop.sources import git_command, tree_process
 from qlop.sources.git_command import GitError

@@ -11,9 +11,9 @@ from qlop.cli.setup.dialog import Dialog
 from qlop.cli.terminal import CommandError
 from qlop.command_rules import leaving
 from qlop.model.history.records import UNMANAGED
-from qlop.model.orders import Head
-from qlop.model.remedy import Command, command
-from qlop.model.text import first_names
+from qlop.model.messages.remedy import Command, command
+from qlop.model.messages.text import first_names
+from qlop.model.orders.orders import Head
 from qlop.model.units import counted
 from qlop.settings.settings import Settings
 from qlop.text.line import Line, line

@@ -9,7 +9,7 @@ from qlop.cli.ownership.daemon_edits import DaemonEdits
 from qlop.cli.ownership.import_changes import patch_lines
 from qlop.cli.terminal import CommandError
 from qlop.model.ids import VmId
-from qlop.model.remedy import Remedy, command
+from qlop.model.messages.remedy import Remedy, command
 
 
 def write(socket: Path, guests: Mapping[VmId, str], reason: str, *, dry_run: bool) -> None:

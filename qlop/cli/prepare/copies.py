@@ -19,12 +19,12 @@ from qlop.controller import restore_orders
 from qlop.manifest.export.text import short_text
 from qlop.manifest.export.write_manifests import entries_of
 from qlop.manifest.yaml.paths import value_at
+from qlop.model.cluster.privileges import Feature
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.features.restore_tests import TestNetwork
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import GuestName, NodeName, StorageId, VmId
 from qlop.model.observed.state import Observed
-from qlop.model.privileges import Feature
 from qlop.model.reading import Known, Unknown
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.existence.own_backups import OwnBackups

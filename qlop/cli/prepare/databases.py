@@ -29,6 +29,7 @@ from qlop.cli.terminal import CommandError
 from qlop.features.dumps.run import keys
 from qlop.features.dumps.run.failure import NEW_KEY, DumpError
 from qlop.manifest.export.text import block_lines, short_text
+from qlop.model.cluster.privileges import Feature
 from qlop.model.features.dumps import (
     TEST_GUEST_SUFFIX,
     DesiredDump,
@@ -36,7 +37,6 @@ from qlop.model.features.dumps import (
     TakeRequest,
     VerifyRequest,
 )
-from qlop.model.privileges import Feature
 from qlop.remote import key_pair
 from qlop.settings.settings import Settings
 from qlop.system import age

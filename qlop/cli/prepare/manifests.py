@@ -18,7 +18,7 @@ from qlop.manifest.export.write_manifests import entries_of
 from qlop.manifest.load import load
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.state import Desired
-from qlop.model.finding import Severity
+from qlop.model.messages.finding import Severity
 from qlop.render.finding import findings_lines
 from qlop.sources import tree_process
 

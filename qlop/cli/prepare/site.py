@@ -23,11 +23,11 @@ from qlop.cli.setup.dialog import Dialog
 from qlop.cli.terminal import CommandError
 from qlop.features.dumps.run import reachable_guest
 from qlop.manifest.export.write_manifests import entries_of
+from qlop.model.cluster.privileges import Feature
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
-from qlop.model.privileges import Feature
 from qlop.model.reading import Known
 from qlop.text.json_value import Plain, documents_in
 from qlop.text.line import Span, Tone

@@ -14,9 +14,9 @@ from qlop.controller.cycle import CycleResult
 from qlop.controller.restore_orders import Ignored
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.plan.questions import NONE
+from qlop.model.times.local_time import utc_text
 from qlop.settings.settings import Settings
 from qlop.text.duration import age_text
 from qlop.text.line import Span, Tone, line

@@ -10,7 +10,7 @@ from qlop.cli.recovery import node_signs
 from qlop.cli.terminal import CommandError
 from qlop.controller.site_restore import other_guests
 from qlop.controller.site_restore.node_plan import NodePlan
-from qlop.model.relocation import BLOCK_LASTS
+from qlop.model.plan.relocation import BLOCK_LASTS
 from qlop.render import dead_node, move_block
 from qlop.settings.settings import Settings
 from qlop.text.json_value import Plain

@@ -18,14 +18,22 @@ from qlop.cli.progress import step_bar
 from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.site_restore.unprotected import unprotected
-from qlop.model import backup_job
 from qlop.model.action.action import BackUpGuest, ProtectBackup
 from qlop.model.action.verb import Verb, verb_of
+from qlop.model.archives import backup_job
 from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import GuestName, ObjectId, OrderId
-from qlop.model.needs import Need
-from qlop.model.orders import BackUp, DeleteCopy, MakeCopy, Recreate, Restore, Revoke, UndoRestore
+from qlop.model.orders.orders import (
+    BackUp,
+    DeleteCopy,
+    MakeCopy,
+    Recreate,
+    Restore,
+    Revoke,
+    UndoRestore,
+)
 from qlop.model.plan.plan import Plan, PlannedAction
+from qlop.model.status.needs import Need
 from qlop.render import order_progress, site_progress, site_restore
 from qlop.render.finding import findings_lines
 from qlop.render.order import order_document

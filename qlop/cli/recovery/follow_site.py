@@ -20,7 +20,7 @@ from qlop.controller.site_restore.site_plan import SitePlan
 from qlop.controller.site_restore.unprotected import Unprotected, unprotected
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName
-from qlop.model.orders import NO_END, Head
+from qlop.model.orders.orders import NO_END, Head
 from qlop.model.plan.plan import Plan
 from qlop.render import site_progress, site_restore
 from qlop.render.order_progress import Stage

@@ -75,7 +75,7 @@ def _values(file: Path, content: bytes) -> object:
         return yaml.safe_load(content)
     except Exception:  # noqa: BLE001 - for a tag with a wrong value, PyYAML raises any error
         from qlop.cli.settings import settings_yaml
-        from qlop.model.finding import Finding
+        from qlop.model.messages.finding import Finding
 
         source = settings_yaml.read(file)
         return None if isinstance(source, Finding) else settings_yaml.parse(source).values

@@ -21,8 +21,8 @@ from qlop.manifest.yaml.document import Document, invisible_cause, with_normal_s
 from qlop.manifest.yaml.paths import put, value_at
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_files import SourceFile
-from qlop.model.finding import Finding
-from qlop.model.text import misspelled
+from qlop.model.messages.finding import Finding
+from qlop.model.messages.text import misspelled
 from qlop.secrets import secret_file
 from qlop.secrets.secret_file import RotatingSecret
 from qlop.settings.connections import (

@@ -13,7 +13,7 @@ from qlop.manifest.yaml.build_tree import MAX_NODES
 from qlop.manifest.yaml.document import Document, parse_file
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_files import SourceFile, encoding_of
-from qlop.model.finding import Finding, Severity
+from qlop.model.messages.finding import Finding, Severity
 
 BYTES_MAX = 256 * 1024
 """A larger file is not a settings file."""

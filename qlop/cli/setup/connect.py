@@ -16,8 +16,8 @@ from qlop.cli.setup import files, join_cluster
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.join_cluster import Cluster, TokenRefusedError
 from qlop.cli.terminal import CommandError
-from qlop.model.local_time import utc_text
-from qlop.model.privileges import READ_ONLY, Grant
+from qlop.model.cluster.privileges import READ_ONLY, Grant
+from qlop.model.times.local_time import utc_text
 from qlop.ports import PortError
 from qlop.pve.http import certificate, no_answer
 from qlop.pve.http.certificate import ServerCertificate

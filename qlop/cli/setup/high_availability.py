@@ -1,7 +1,7 @@
 """List the steps after which qlop survives its node: under PVE HA, or with a hot standby."""
 
-from qlop.model import privileges
-from qlop.model.privileges import Feature
+from qlop.model.cluster import privileges
+from qlop.model.cluster.privileges import Feature
 from qlop.render import pveum
 
 

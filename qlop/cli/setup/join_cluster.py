@@ -14,8 +14,8 @@ from pathlib import Path
 
 from qlop.cli.terminal import CommandError
 from qlop.controller.early_warnings.endpoints import REFUSED
+from qlop.model.cluster.privileges import only_reads
 from qlop.model.ids import NodeName
-from qlop.model.privileges import only_reads
 from qlop.model.reading import Known, Unknown
 from qlop.ports import PortError
 from qlop.pve.calls import read_calls

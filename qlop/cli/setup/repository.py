@@ -8,7 +8,7 @@ from qlop.cli import options, terminal
 from qlop.cli.setup import keeping, receiver_unit, sections, unit
 from qlop.cli.terminal import CommandError
 from qlop.model.desired.manifest_files import SourceTree, digest_of_tree
-from qlop.model.finding import Severity
+from qlop.model.messages.finding import Severity
 from qlop.sources import git_command, git_tree, tree_process
 from qlop.sources.git_command import GitError
 

@@ -11,9 +11,9 @@ from pydantic import TypeAdapter
 from qlop.controller.early_warnings import endpoints, own_disk, policies
 from qlop.controller.early_warnings.endpoints import Answer
 from qlop.model.desired.state import Desired
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 from qlop.model.reading import Unknown
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 from qlop.ports import Clock, PveApi
 from qlop.settings.connections import ApiSettings
 from qlop.settings.settings import Settings

@@ -7,11 +7,11 @@ from datetime import datetime, timedelta
 
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.early_warnings.policies import new_date, setup_again
-from qlop.model.finding import Finding, titled_warning
-from qlop.model.local_time import utc_text
+from qlop.model.messages.finding import Finding, titled_warning
+from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.datacenter import TokenPolicy
 from qlop.model.reading import Unknown
-from qlop.model.remedy import Remedy, command
+from qlop.model.times.local_time import utc_text
 from qlop.ports import ErrorKind, PortError
 from qlop.pve.calls import read_calls
 from qlop.pve.http import certificate

@@ -3,16 +3,16 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from qlop.model.finding import Finding, titled_warning
 from qlop.model.guest.guest import Power
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import NodeName, VmId
+from qlop.model.messages.finding import Finding, titled_warning
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.messages.text import names_text
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
-from qlop.model.remedy import Remedy, command
-from qlop.model.status import Status
-from qlop.model.text import names_text
+from qlop.model.status.status import Status
 from qlop.model.verdict import Hold
 from qlop.rules.builder.capacity import Capacity
 from qlop.rules.config import can_start, drives

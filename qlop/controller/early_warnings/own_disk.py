@@ -8,7 +8,7 @@ from pathlib import Path
 import structlog
 
 from qlop.controller.background import in_background
-from qlop.model.finding import Finding, titled_warning
+from qlop.model.messages.finding import Finding, titled_warning
 from qlop.model.units import GIB, MIB, rounded_size
 from qlop.notify import destination
 from qlop.notify.destination import Destination

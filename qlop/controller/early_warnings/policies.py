@@ -5,12 +5,12 @@ from datetime import UTC, datetime
 
 from qlop.controller.lease import fence
 from qlop.model.desired.state import Desired
-from qlop.model.finding import Finding, titled_warning
-from qlop.model.local_time import utc_text
+from qlop.model.messages.finding import Finding, titled_warning
+from qlop.model.messages.remedy import Command, Remedy, command
+from qlop.model.messages.text import names_text
 from qlop.model.observed.datacenter import TokenPolicy, VmidPolicy
 from qlop.model.reading import Unknown
-from qlop.model.remedy import Command, Remedy, command
-from qlop.model.text import names_text
+from qlop.model.times.local_time import utc_text
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_policies

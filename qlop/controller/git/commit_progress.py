@@ -9,7 +9,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.records import CommitRecord, History
 from qlop.model.ids import ServiceName
-from qlop.model.status import Status, SubjectStatus
+from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.verdict import KEEPING, Held
 
 

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.model.desired.commit import SHORT_ID_LENGTH, Commit
-from qlop.model.finding import Finding, Severity
+from qlop.model.messages.finding import Finding, Severity
 from qlop.ports import Clock
 from qlop.sources.git_command import GitError
 from qlop.sources.git_mirror import GitMirror

@@ -8,10 +8,10 @@ from typing import Final
 
 import structlog
 
-from qlop.model.finding import Finding, Severity
 from qlop.model.history.commits import CommitActive
 from qlop.model.history.records import JournalRecord
-from qlop.model.status import Status
+from qlop.model.messages.finding import Finding, Severity
+from qlop.model.status.status import Status
 from qlop.ports import PortError
 from qlop.render.commit_report import CommitReport, report, report_markdown
 from qlop.sources.forge import Comment, Forge, ForgeError, PullRequest

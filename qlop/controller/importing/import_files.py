@@ -12,11 +12,11 @@ from qlop.manifest.export import write_manifests
 from qlop.manifest.export.write_manifests import Manifest, Skipped
 from qlop.manifest.load import load
 from qlop.manifest.yaml.paths import value_at
-from qlop.model.active_orders import Orders
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, GuestName
 from qlop.model.observed.state import Observed
+from qlop.model.orders.active_orders import Orders
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.preview import AdoptionPreview
 from qlop.planner import adopt_guest

@@ -6,12 +6,12 @@ from dataclasses import dataclass
 from qlop.manifest.export import write_manifests
 from qlop.manifest.export.write_manifests import Skipped
 from qlop.manifest.load import Loaded
-from qlop.model.active_orders import Orders
 from qlop.model.guest.guest import CREATION_LOCKS, GuestKind
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName, NodeName, PoolId, VmId
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.observed.task_words import task_text
+from qlop.model.orders.active_orders import Orders
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -4,12 +4,12 @@ from collections.abc import Sequence
 
 from qlop.controller.keep.edited_guest import deleted_guest
 from qlop.controller.keep.live_guest import LiveGuest, live_guest
-from qlop.model.command_error import CommandError
-from qlop.model.guest_names import AmbiguousNameError, Named, resolve
 from qlop.model.history.by_hand import HandState
 from qlop.model.ids import GuestName, ServiceName, VmId
+from qlop.model.messages.command_error import CommandError
+from qlop.model.messages.remedy import Remedy, command
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.remedy import Remedy, command
+from qlop.model.status.guest_names import AmbiguousNameError, Named, resolve
 from qlop.model.verdict import held_in
 from qlop.rules.adoption import lost_mark
 from qlop.rules.builder.plan_builder import PlanBuilder

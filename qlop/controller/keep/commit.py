@@ -9,9 +9,9 @@ from qlop.model.desired.patch import Patch
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import HandChange
-from qlop.model.local_time import utc_text
+from qlop.model.messages.text import short
 from qlop.model.plan.plan import NOTES, Plan, Planned
-from qlop.model.text import short
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Converged, Hold, held_in
 
 UNKNOWN_AUTHOR = "somebody in PVE"

@@ -12,8 +12,8 @@ from qlop.manifest.yaml.document import parse_file
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.patch import Patch
 from qlop.model.desired.state import Desired, DesiredService
-from qlop.model.finding import Severity
-from qlop.model.text import first_names
+from qlop.model.messages.finding import Severity
+from qlop.model.messages.text import first_names
 
 _DOCUMENT_START = re.compile(r"^(?=---\s)", re.MULTILINE)
 _JOB = "If PVE still has the backup job of this service, delete it under Datacenter > Backup."

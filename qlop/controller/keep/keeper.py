@@ -16,12 +16,12 @@ from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.offer import as_seen
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.desired.state import Desired
-from qlop.model.finding import Finding
 from qlop.model.history.by_hand import HandChange, HandState
 from qlop.model.ids import GuestName
+from qlop.model.messages.finding import Finding
+from qlop.model.messages.text import first_names, sentence
 from qlop.model.plan.keeping import Obstacle, Writing
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.text import first_names, sentence
 from qlop.ports import ManifestWriter
 from qlop.rules.by_hand import keeping, origin
 from qlop.rules.by_hand.values import Fields

@@ -16,7 +16,7 @@ from qlop.model.observed.config_versions import as_running, as_written
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import NOTES, Plan, PlanInput
 from qlop.model.reading import Known
-from qlop.model.secret import PASSWORD_OPTION
+from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.config import config_diff, drives
 from qlop.rules.ownership.marks import config_of, mark_of

@@ -10,11 +10,11 @@ from qlop.manifest.load import load
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.patch import Patch
 from qlop.model.ids import VmId
-from qlop.model.masking import Masker, may_hold_login
+from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
-from qlop.model.remedy import Remedy, command
+from qlop.model.secrets.masking import Masker, may_hold_login
 
 
 def manifest_for(tree: SourceTree, source: PlanInput, vmid: VmId, *, folder: str = "") -> Patch:

@@ -24,14 +24,14 @@ from qlop.model.desired.change_policy import POWER, ChangeMode
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.desired.state import Desired, DesiredGuest
-from qlop.model.finding import Severity
 from qlop.model.guest import variables
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.by_hand import HandState
-from qlop.model.masking import Masker
+from qlop.model.messages.finding import Severity
 from qlop.model.plan.plan import NOTES, Change
-from qlop.model.secret import PASSWORD_OPTION
+from qlop.model.secrets.masking import Masker
+from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.rules.config import config_diff, drives
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.reverts import fields

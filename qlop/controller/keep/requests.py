@@ -6,12 +6,12 @@ from dataclasses import dataclass, replace
 from qlop.controller.keep import choice
 from qlop.controller.keep.edited_guest import DeletedGuest, NewGuest, deleted_guest
 from qlop.controller.keep.keeper import Keeper, unwritten
-from qlop.model.command_error import CommandError
 from qlop.model.desired.manifest_edit import ManifestEdit, WriteError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.offer import OUTDATED, Consent, Offer, as_seen
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.ids import GuestName, VmId
+from qlop.model.messages.command_error import CommandError
 from qlop.model.plan.plan import Plan, PlanInput
 
 

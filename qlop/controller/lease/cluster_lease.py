@@ -18,8 +18,8 @@ from enum import Enum
 
 from qlop.controller.background import in_background
 from qlop.controller.lease.fence import Fence
-from qlop.model.finding import Finding
-from qlop.model.privileges import LEASE_FREE, LEASE_HELD
+from qlop.model.cluster.privileges import LEASE_FREE, LEASE_HELD
+from qlop.model.messages.finding import Finding
 from qlop.model.reading import Absent, Known, Reading, Unknown
 from qlop.ports import ErrorKind, LeaseStore, PortError
 

@@ -11,7 +11,7 @@ from collections import deque
 from contextlib import suppress
 from http import HTTPStatus
 
-from qlop.model.privileges import LEASE_FREE, LEASE_HELD
+from qlop.model.cluster.privileges import LEASE_FREE, LEASE_HELD
 from qlop.ports import ErrorKind, Json, LeaseEntry, PortError
 from qlop.settings.high_availability import EtcdSettings
 from qlop.system import http_client

@@ -18,11 +18,11 @@ from typing import Final
 from qlop.controller.lease.cluster_lease import RETRY_S, ClusterLease, LeaseState
 from qlop.controller.lease.peer_link import Receipt, Update
 from qlop.journal import orderbook, replica, sqlite
-from qlop.model.finding import Finding
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import OrderId
-from qlop.model.orders import Freeze
-from qlop.model.status import STANDBY_NOT_READY
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.orders import Freeze
+from qlop.model.status.status import STANDBY_NOT_READY
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
 from qlop.sources.git_command import GitError

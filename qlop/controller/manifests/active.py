@@ -8,8 +8,8 @@ from qlop.model.desired.commit import Commit
 from qlop.model.desired.manifest_files import SINGLE_READ, ManifestReads
 from qlop.model.desired.site_policy import Pruning
 from qlop.model.desired.state import Desired
-from qlop.model.finding import Finding
 from qlop.model.ids import ServiceName
+from qlop.model.messages.finding import Finding
 from qlop.ports import Clock
 
 

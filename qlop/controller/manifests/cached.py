@@ -15,7 +15,7 @@ from qlop.controller.manifests.active import ActiveManifests, LastGoodManifests
 from qlop.controller.manifests.reader_process import COMMAND_DEADLINE_S, ManifestProcess
 from qlop.controller.manifests.reader_source import Source
 from qlop.model.desired.manifest_files import SourceTree, digest_of_tree
-from qlop.model.finding import Severity
+from qlop.model.messages.finding import Severity
 from qlop.sources import tree_process, user_cache
 
 SLOTS = 16

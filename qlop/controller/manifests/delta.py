@@ -6,8 +6,8 @@ from itertools import islice
 
 from qlop.model.desired.commit import Commit
 from qlop.model.desired.state import Desired, DesiredGuest, DesiredService
-from qlop.model.finding import Finding
 from qlop.model.ids import ServiceName
+from qlop.model.messages.finding import Finding
 
 BATCH = 100
 """Services in one message. It is read in a few milliseconds, so other tasks run in between."""

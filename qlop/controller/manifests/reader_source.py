@@ -6,7 +6,7 @@ Both processes use this module. So only the reading one has to import the schema
 from pathlib import Path
 
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 from qlop.sources.git_tree import GitSource
 
 Source = Path | GitSource | SourceTree

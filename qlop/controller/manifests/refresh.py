@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Final
 
 from qlop.controller.manifests.active import ActiveManifests
 from qlop.controller.manifests.reader_process import ManifestProcess
-from qlop.model.finding import Finding, Severity
-from qlop.model.status import Status
+from qlop.model.messages.finding import Finding, Severity
+from qlop.model.status.status import Status
 
 if TYPE_CHECKING:
     from qlop.controller.git.git_watch import GitWatch

@@ -10,10 +10,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from qlop.model import backup_job
 from qlop.model.action.action import RemoveObject, WriteFile
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
+from qlop.model.archives import backup_job
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.source_file import SECOND_ENDING

@@ -8,9 +8,9 @@ from statistics import median_low
 from qlop.model.action.action import CloneGuest
 from qlop.model.action.verb import Verb
 from qlop.model.desired.site_policy import Limits
-from qlop.model.finding import Finding, Severity
 from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import ActionId
+from qlop.model.messages.finding import Finding, Severity
 from qlop.model.plan.plan import Planned
 
 CLONE_MIN = timedelta(seconds=10)

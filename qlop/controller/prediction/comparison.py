@@ -7,14 +7,14 @@ from dataclasses import replace
 from qlop.controller.prediction.lookahead import has_future, look_ahead
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired, DesiredGuest
-from qlop.model.finding import Finding
 from qlop.model.guest.impact import Impact
 from qlop.model.history.past import Past
 from qlop.model.ids import ActionId, GuestName, ReplicaId, ServiceName
+from qlop.model.messages.finding import Finding
+from qlop.model.messages.text import names_text
 from qlop.model.plan.plan import Plan, PlanInput, Planned
 from qlop.model.plan.preview import Comparison, Preview, Removal
 from qlop.model.reading import Absent, Known, Reading, Unknown
-from qlop.model.text import names_text
 from qlop.model.verdict import held_in
 from qlop.planner import planner
 from qlop.rules.builder.plan_builder import PlanBuilder

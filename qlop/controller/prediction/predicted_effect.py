@@ -16,8 +16,8 @@ from qlop.features.templates.plan.predicted_boot import with_boot
 from qlop.model.action import action as act
 from qlop.model.action import expect
 from qlop.model.action.action import GuestAction
-from qlop.model.archives import Archive
-from qlop.model.cluster_object import ObservedObject
+from qlop.model.archives.archives import Archive
+from qlop.model.cluster.cluster_object import ObservedObject
 from qlop.model.features.files import observed_file, with_mark
 from qlop.model.guest import source_file
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, disk_text, nic_text

@@ -16,15 +16,15 @@ from qlop.controller.order_watch import OrderWatch
 from qlop.controller.prediction import clone_wait
 from qlop.controller.prediction.comparison import compared
 from qlop.controller.prediction.lookahead import Lookahead, has_future, look_ahead
-from qlop.model.active_orders import Orders
-from qlop.model.finding import Severity
 from qlop.model.history.downtime import usual_downtimes
 from qlop.model.history.past import Past
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.selection import WITHOUT_BACKUPS
 from qlop.model.ids import VmId
+from qlop.model.messages.finding import Severity
 from qlop.model.observed.state import Observed
 from qlop.model.observed.vmid_uses import VmidUses
+from qlop.model.orders.active_orders import Orders
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.preview import Preview, Review
 from qlop.model.plan.questions import NONE, Questions

@@ -11,10 +11,10 @@ from ipaddress import ip_address
 from typing import Final
 
 from qlop.controller.site_restore.open_ports import Answers, Target, accepted, ports_of
+from qlop.model.addresses.guest_addresses import desired_addresses, observed_addresses
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Answer, Reply
-from qlop.model.guest_addresses import desired_addresses, observed_addresses
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput

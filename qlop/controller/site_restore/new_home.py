@@ -13,8 +13,8 @@ from qlop.model.observed.last_known import KnownHardware
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.vmid_uses import VolumePlace
 from qlop.model.plan.questions import Questions
+from qlop.model.plan.relocation import MIGRATIONS, relocation_of
 from qlop.model.reading import Known
-from qlop.model.relocation import MIGRATIONS, relocation_of
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.config import can_start

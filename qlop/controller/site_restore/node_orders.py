@@ -6,9 +6,9 @@ from typing import Final, TypeVar
 
 from qlop.controller.site_restore import other_guests
 from qlop.controller.site_restore.node_plan import NodePlan, Stranded
-from qlop.model import relocation
 from qlop.model.guest.means import Means
-from qlop.model.orders import NO_END, Head, NodeOff, Order, Relocate, Restore, Revoke
+from qlop.model.orders.orders import NO_END, Head, NodeOff, Order, Relocate, Restore, Revoke
+from qlop.model.plan import relocation
 from qlop.model.plan.site_restore import Comeback, Way, with_dumps
 
 _MEANS: Final = {

@@ -18,15 +18,15 @@ from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource,
 from qlop.model.guest.guest import Power
 from qlop.model.guest.means import Means
 from qlop.model.ids import GuestName, NodeName, ReplicaId, StorageId
-from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest, KnownHardware, VanishedGuest
 from qlop.model.observed.state import BackupContent, ObservedGuest
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
 from qlop.model.plan.config_move import ConfigMove
 from qlop.model.plan.questions import Questions
+from qlop.model.plan.relocation import relocation_of
 from qlop.model.plan.site_restore import Comeback, Way
 from qlop.model.reading import Known
-from qlop.model.relocation import relocation_of
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.capacity import promised_bytes
 from qlop.rules.changes import power

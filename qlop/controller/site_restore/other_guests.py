@@ -8,13 +8,13 @@ from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import NodeName, ServiceName, VmId
+from qlop.model.messages.remedy import Command, command
 from qlop.model.observed.last_known import KnownGuest, KnownHardware
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.config_move import ConfigMove
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Way
 from qlop.model.reading import Known
-from qlop.model.remedy import Command, command
 from qlop.rules.changes import power
 from qlop.rules.config import can_start
 from qlop.rules.dead_node import means

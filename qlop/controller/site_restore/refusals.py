@@ -7,12 +7,12 @@ from typing import Final
 from qlop.controller.site_restore import open_ports
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.site_plan import SitePlan
-from qlop.model.command_error import CommandError
-from qlop.model.local_time import utc_text
+from qlop.model.messages.command_error import CommandError
 from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.relocation import relocations
 from qlop.model.plan.site_restore import Way
 from qlop.model.reading import Known
-from qlop.model.relocation import relocations
+from qlop.model.times.local_time import utc_text
 from qlop.ports import Prober
 from qlop.rules.existence import deleted_guests
 

@@ -14,7 +14,7 @@ from qlop.model.guest.source_file import CD_NAME
 from qlop.model.ids import StorageId
 from qlop.model.plan.plan import Plan, Planned, PlannedAction
 from qlop.model.plan.site_restore import Way
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 from qlop.model.subject import SubjectKind
 from qlop.model.verdict import Converged
 from qlop.render.order_progress import ROUTINE

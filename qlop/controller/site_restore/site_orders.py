@@ -8,7 +8,7 @@ from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.site_plan import SitePlan
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.history.records import History
-from qlop.model.orders import (
+from qlop.model.orders.orders import (
     NO_END,
     ConfirmMissing,
     Head,

@@ -12,14 +12,14 @@ from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import CloneSource, DesiredGuest, ExistingSource
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import GuestName, NodeName, OrderId, ReplicaId, StorageId
-from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.observed.state import BackupContent, ObservedBackup
-from qlop.model.orders import NO_END, Recreate, Restore, Suspend
+from qlop.model.orders.orders import NO_END, Recreate, Restore, Suspend
 from qlop.model.plan import site_restore
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Comeback, Way
 from qlop.model.reading import Known, Unknown
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.config import node_check

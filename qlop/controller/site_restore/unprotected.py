@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
-from qlop.model.finding import BACKUPS_LEFT_BEHIND
+from qlop.model.messages.finding import BACKUPS_LEFT_BEHIND
 from qlop.model.subject import IN_GUEST_KINDS, SubjectKind, parse_subject
 from qlop.model.verdict import held_in
 

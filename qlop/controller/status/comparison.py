@@ -22,9 +22,9 @@ from qlop.model.guest.owner_mark import OWN_TAG, OwnerMark
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
-from qlop.model.status import SubjectStatus
+from qlop.model.status.status import SubjectStatus
+from qlop.model.status.view import View
 from qlop.model.units import format_size
-from qlop.model.view import View
 from qlop.render.explain_manifest import (
     as_declared,
     built_from_text,

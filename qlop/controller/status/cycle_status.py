@@ -8,7 +8,7 @@ from qlop.controller.status.status import with_progress
 from qlop.model.ids import CycleId, SubjectId
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
-from qlop.model.status import NodeStatus, Status, SubjectStatus
+from qlop.model.status.status import NodeStatus, Status, SubjectStatus
 
 
 class StatusBuilder:

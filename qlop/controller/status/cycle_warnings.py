@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from qlop.controller.manifests.active import ActiveManifests
-from qlop.model.finding import Finding
 from qlop.model.history.records import History
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known

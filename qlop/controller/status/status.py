@@ -6,32 +6,38 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import TypeVar, assert_never
 
-from qlop.model import green_words
-from qlop.model import orders as kind
 from qlop.model.action.verb import Verb
-from qlop.model.active_orders import in_force
+from qlop.model.addresses.guest_addresses import present_address
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import Desired, DesiredGuest, Exporter
 from qlop.model.evidence import Fact, Facts, patience
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.purpose import Purpose, purpose_of, service_of_copy
-from qlop.model.guest_addresses import present_address
 from qlop.model.history.action_nodes import silent_node
 from qlop.model.history.records import OBSERVATION_TIME_MAX, History
 from qlop.model.ids import CycleId, GuestName, NodeName, ReplicaId, ServiceName, SubjectId
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.orders import Order, Restore, UndoRestore
+from qlop.model.orders import orders as kind
+from qlop.model.orders.active_orders import in_force
+from qlop.model.orders.orders import Order, Restore, UndoRestore
+from qlop.model.orders.renames import former_names
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, PlannedObject
 from qlop.model.reading import Known
-from qlop.model.renames import former_names
-from qlop.model.status import BEFORE_FIRST_CYCLE, NodeStatus, ObjectStatus, Status, SubjectStatus
+from qlop.model.status import green_words
+from qlop.model.status.status import (
+    BEFORE_FIRST_CYCLE,
+    NodeStatus,
+    ObjectStatus,
+    Status,
+    SubjectStatus,
+)
+from qlop.model.times.windows import Opening, next_opening
 from qlop.model.verdict import KEEPING, Act, Held, SubjectVerdict
-from qlop.model.windows import Opening, next_opening
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.planner import adopt_guest
 from qlop.rules.builder.approvals import is_used

@@ -10,17 +10,17 @@ from qlop.controller.cluster_clock import CODE
 from qlop.model.action.action_id import action_name, approval_key
 from qlop.model.action.traits import Aim, verbs_for
 from qlop.model.action.verb import Verb
-from qlop.model.event import Event, EventKind
-from qlop.model.finding import Severity
 from qlop.model.guest.health import NO_GUEST_ANSWERS
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import GuestName
-from qlop.model.orders import BreakGlass, approval_id
+from qlop.model.messages.finding import Severity
+from qlop.model.orders.orders import BreakGlass, approval_id
 from qlop.model.plan import change_text
-from qlop.model.status import ObjectStatus, Status, SubjectStatus, event_in
+from qlop.model.status.event import Event, EventKind
+from qlop.model.status.status import ObjectStatus, Status, SubjectStatus, event_in
+from qlop.model.status.waits import key_of, need_in, newly_late
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Act, Converged, Held, Hold, Verdict, held_in
-from qlop.model.waits import key_of, need_in, newly_late
 from qlop.render.commit import commit_text
 from qlop.render.order import order_text, subject_of
 from qlop.text.duration import age_text

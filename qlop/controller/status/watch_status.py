@@ -7,7 +7,7 @@ from qlop.controller.status.cycle_status import StatusBuilder
 from qlop.model.ids import CycleId
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 
 NO_MANIFESTS = ActiveManifests(desired=None, findings=(), is_current=True)
 

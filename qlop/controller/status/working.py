@@ -10,7 +10,7 @@ from qlop.model.guest.health import Check, Condition
 from qlop.model.history.records import OBSERVATION_TIME_MAX
 from qlop.model.ids import GuestName, VmId
 from qlop.model.plan.plan import PlanInput
-from qlop.model.status import SubjectStatus
+from qlop.model.status.status import SubjectStatus
 from qlop.observer.health.check_state import valid_for
 
 Guests = tuple[SubjectStatus, ...]

@@ -7,7 +7,7 @@ from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.guest.hardware import MountPoint
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 
 
 def check_container(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:

@@ -8,9 +8,9 @@ from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.guest.hardware import Disk, MountPoint
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path, path_text
-from qlop.model.finding import Finding
 from qlop.model.guest import manifest_keys, node_device
 from qlop.model.guest.guest import Properties
+from qlop.model.messages.finding import Finding
 
 _SLOTS = {"hostpci": 16, "usb": 14, "virtiofs": 10, "dev": 256}
 

@@ -16,7 +16,7 @@ from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.schema.values.placeholder import fill
 from qlop.manifest.yaml.positions import Path
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 
 _USE_LIST = "write a list with one value for each guest"
 _KEYS = (("address", "ip", "gateway", "gw"), ("address6", "ip6", "gateway6", "gw6"))

@@ -8,8 +8,8 @@ from qlop.manifest.schema.guest.health_and_updates import Check
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model.desired.change_policy import RollbackMode
-from qlop.model.finding import Finding
 from qlop.model.guest.health import RunningCheck
+from qlop.model.messages.finding import Finding
 from qlop.model.units import format_span
 
 

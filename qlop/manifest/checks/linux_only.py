@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
-from qlop.model.finding import Finding
 from qlop.model.guest.option import is_windows
+from qlop.model.messages.finding import Finding
 
 
 def check_linux_only(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:

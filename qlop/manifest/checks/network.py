@@ -8,7 +8,7 @@ from qlop.manifest.schema.guest.hardware import Network
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.yaml.positions import Path
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 from qlop.model.units import counted
 
 _VM_MTU_MIN = 576

@@ -6,8 +6,8 @@ from qlop.manifest.convert import devices
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path, path_text
-from qlop.model.finding import Finding
 from qlop.model.guest.node_device import is_raw
+from qlop.model.messages.finding import Finding
 
 
 def check_replacement(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:

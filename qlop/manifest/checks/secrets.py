@@ -8,10 +8,10 @@ from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.secrets import Header, SecretUse, Variable
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
-from qlop.model.finding import Finding
 from qlop.model.guest import variables
-from qlop.model.masking import is_secret_name
-from qlop.model.secret import file_of
+from qlop.model.messages.finding import Finding
+from qlop.model.secrets.masking import is_secret_name
+from qlop.model.secrets.secret import file_of
 from qlop.system import age
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values.pve_limits import SSH_KEY_PATTERN
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 
 
 def check_ssh_keys(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:

@@ -9,7 +9,7 @@ from qlop.manifest.schema.guest.user_data import TOO_LARGE, is_path, problems
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 
 _AT: Path = ("cloudInit", "userData")
 

@@ -10,11 +10,11 @@ from qlop.manifest.schema.guest.hardware import CloudInit, Disk
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.yaml.positions import Path
-from qlop.model.finding import Finding
 from qlop.model.guest import hotplug, manifest_keys
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import excluding, is_windows
 from qlop.model.guest.option_table import CPU_FLAGS
+from qlop.model.messages.finding import Finding
 from qlop.model.units import MIB, format_size
 
 

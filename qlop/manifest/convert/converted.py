@@ -8,8 +8,8 @@ from qlop.manifest.schema.features.balancer import Publish
 from qlop.manifest.yaml.positions import Path
 from qlop.model.desired import state
 from qlop.model.desired.state import DesiredGuest, DesiredService
-from qlop.model.finding import Finding
 from qlop.model.ids import GuestName
+from qlop.model.messages.finding import Finding
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

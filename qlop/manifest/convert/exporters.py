@@ -8,7 +8,7 @@ from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import placeholder
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import DesiredGuest, Exporter
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 
 
 def with_exporters(guest: DesiredGuest, spec: ServiceSpec) -> DesiredGuest:

@@ -16,7 +16,7 @@ from qlop.model.desired.change_policy import ReplacementOrder, Rollback, Rollbac
 from qlop.model.features.healing import HealingMode, HealingRule, HealingStep, StepKind
 from qlop.model.guest import health
 from qlop.model.guest.health import Check
-from qlop.model.windows import Window
+from qlop.model.times.windows import Window
 
 _NOT_IN_FINGERPRINT = {
     "allow_from",

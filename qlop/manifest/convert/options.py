@@ -13,7 +13,7 @@ from qlop.model.guest import manifest_keys
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.option import canonical
 from qlop.model.ids import GuestName
-from qlop.model.secret import PASSWORD_OPTION
+from qlop.model.secrets.secret import PASSWORD_OPTION
 
 
 def shared_options(spec: ServiceSpec) -> dict[str, OptionValue]:

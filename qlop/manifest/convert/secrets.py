@@ -6,9 +6,9 @@ from hashlib import sha256
 from qlop.manifest.schema.secrets import FileSecret, Header, Password, SecretUse
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
-from qlop.model import secret
 from qlop.model.guest import variables
-from qlop.model.secret import SecretKind, SecretRef
+from qlop.model.secrets import secret
+from qlop.model.secrets.secret import SecretKind, SecretRef
 
 _VERSION_DIGITS = 10
 

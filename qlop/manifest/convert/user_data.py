@@ -12,7 +12,7 @@ from qlop.manifest.schema.guest.user_data import is_path, is_snippet
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.desired.manifest_files import SourceFile, encoding_of
 from qlop.model.desired.user_data_text import cleaned
-from qlop.model.stored_text import stored_text
+from qlop.model.formats.stored_text import stored_text
 
 
 def declared(spec: ServiceSpec) -> str:

@@ -26,7 +26,7 @@ from qlop.model.guest.manifest_keys import TEXT, Row, Table
 from qlop.model.guest.option import base_of, property_default, rule_for
 from qlop.model.guest.owner_mark import strip_mark
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.secret import PASSWORD_OPTION
+from qlop.model.secrets.secret import PASSWORD_OPTION
 
 _VOLUME: Table = {
     "storage": ("storage", TEXT),

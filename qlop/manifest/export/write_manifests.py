@@ -20,10 +20,10 @@ from qlop.manifest.schema.values.pve_limits import LABEL_LENGTH_MAX, LABEL_PATTE
 from qlop.manifest.yaml.paths import value_at, without
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.finding import Finding, Severity
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.source_file import DEFAULT_STORAGE
 from qlop.model.ids import ClusterName, GuestName, VmId
+from qlop.model.messages.finding import Finding, Severity
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known
 

@@ -8,6 +8,7 @@ from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.documents import ClusterSpec, zone_of
 from qlop.manifest.schema.guest.lifecycle import Snapshots
 from qlop.manifest.schema.service import ServiceSpec
+from qlop.model.archives.retention import Retention
 from qlop.model.desired import state
 from qlop.model.features.backups import (
     DAYS_MAX,
@@ -17,10 +18,9 @@ from qlop.model.features.backups import (
     BackupPolicy,
     shared_storage_warning,
 )
-from qlop.model.finding import Finding
 from qlop.model.ids import StorageId
-from qlop.model.retention import Retention
-from qlop.model.schedule import longest_pause, parse_schedule, pve_calendar_event
+from qlop.model.messages.finding import Finding
+from qlop.model.times.schedule import longest_pause, parse_schedule, pve_calendar_event
 from qlop.model.units import format_span
 
 # Convert the backups and the scheduled snapshots of a service.

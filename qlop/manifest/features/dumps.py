@@ -14,10 +14,10 @@ from qlop.manifest.schema.schedules import Keep
 from qlop.manifest.schema.validate import Entry, error
 from qlop.model.features import dumps as database_dump
 from qlop.model.features.dumps import DatabaseEngine, DesiredDump, LocalFolder, RemoteFolder
-from qlop.model.finding import Finding
 from qlop.model.guest.health import QueryCheck
 from qlop.model.ids import GuestName
-from qlop.model.schedule import parse_schedule
+from qlop.model.messages.finding import Finding
+from qlop.model.times.schedule import parse_schedule
 
 DEFAULT_MAX_DATA_LOSS: Final = timedelta(hours=24)
 _SSH_PORT: Final = 22

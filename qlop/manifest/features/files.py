@@ -9,8 +9,8 @@ from qlop.manifest.schema.features.files import GuestFile
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model.features.files import CONTENT_BYTES_MAX, NEW_FILE, DesiredFile
-from qlop.model.finding import Finding
-from qlop.model.secret import NAME_PATTERN
+from qlop.model.messages.finding import Finding
+from qlop.model.secrets.secret import NAME_PATTERN
 
 # Convert the configuration files of a service.
 

@@ -22,10 +22,10 @@ from qlop.model.features.firewall import (
     Network,
     canonical,
 )
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import HttpCheck, TcpCheck
 from qlop.model.ids import GuestName, ServiceName
+from qlop.model.messages.finding import Finding
 
 # Convert ``allowFrom`` of one service. The addresses are added when all services are known.
 

@@ -8,7 +8,7 @@ from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.guest.health_and_updates import Check, Heal
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 
 
 def check_healing(

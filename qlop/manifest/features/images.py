@@ -9,8 +9,8 @@ from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.guest.source import CLOUD_IMAGES, Download
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
-from qlop.model.finding import Finding
 from qlop.model.guest.source_file import OCI, Content
+from qlop.model.messages.finding import Finding
 
 _ARCHIVE = re.compile(
     r"(?i)[^?#]*\.(zip|7z|rar|ova|box|t[gx]z|tbz2?|tar)(\.(gz|xz|zst|bz2))?([?#]|$)"

@@ -12,9 +12,9 @@ from qlop.model.desired.contact_address import gateway
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.features.files import CONTENT_BYTES_MAX
 from qlop.model.features.load_tests import DesiredLoadTest
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import GuestName
+from qlop.model.messages.finding import Finding
 
 # Convert the load test of a service, with all defaults.
 

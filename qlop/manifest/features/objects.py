@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.validate import Entry, error
 from qlop.manifest.yaml.positions import Path
-from qlop.model.cluster_object import COMMENT, DesiredObject
-from qlop.model.finding import Finding
+from qlop.model.cluster.cluster_object import COMMENT, DesiredObject
+from qlop.model.messages.finding import Finding
 from qlop.model.subject import Subject, SubjectKind
 
 

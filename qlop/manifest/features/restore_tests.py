@@ -8,10 +8,10 @@ from qlop.manifest.schema import suggestions
 from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec, RestoreTest
 from qlop.manifest.schema.validate import Entry, error
 from qlop.model.features.restore_tests import DesiredRestoreTest, TestNetwork
-from qlop.model.finding import Finding
 from qlop.model.guest.purpose import Recovery
 from qlop.model.ids import ServiceName, StorageId, VmId
-from qlop.model.schedule import parse_schedule
+from qlop.model.messages.finding import Finding
+from qlop.model.times.schedule import parse_schedule
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

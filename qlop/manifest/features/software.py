@@ -23,9 +23,9 @@ from qlop.model.desired.manifest_files import (
     has_yaml_ending,
 )
 from qlop.model.features.software import DesiredProvision, DriftMode, OsUpdates
-from qlop.model.finding import Finding
-from qlop.model.masking import is_secret_name
-from qlop.model.windows import Window
+from qlop.model.messages.finding import Finding
+from qlop.model.secrets.masking import is_secret_name
+from qlop.model.times.windows import Window
 
 # Convert ``provision`` and ``osUpdates`` to the model, with defaults.
 

@@ -9,9 +9,9 @@ from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features import survive
 from qlop.model.features.survive import Ha, Replication, Survival
-from qlop.model.finding import Finding
 from qlop.model.guest import node_device
 from qlop.model.ids import NodeName
+from qlop.model.messages.finding import Finding
 from qlop.model.units import format_span
 
 # Convert ``survive``, ``ha`` and ``replication``. The first one switches on both others.

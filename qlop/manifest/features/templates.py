@@ -24,12 +24,12 @@ from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.change_policy import ChangeMode, strictest
 from qlop.model.desired.manifest_files import SourceFile
 from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredTemplate
-from qlop.model.finding import Finding, Severity
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.source_file import CLOUD_CPU, CLOUD_HARDWARE, Content
 from qlop.model.ids import PoolId
-from qlop.model.schedule import parse_schedule
+from qlop.model.messages.finding import Finding, Severity
+from qlop.model.times.schedule import parse_schedule
 
 # Convert the Template documents, and the short names that services use without one.
 

@@ -21,8 +21,8 @@ from qlop.model.desired.contact_address import static_address
 from qlop.model.features import gateways
 from qlop.model.features.files import NEW_FILE, DesiredFile
 from qlop.model.features.gateways import Peer, Vpn
-from qlop.model.finding import Finding
-from qlop.model.stored_text import stored_text
+from qlop.model.formats.stored_text import stored_text
+from qlop.model.messages.finding import Finding
 
 # Check a Vpn document, and convert it to the service of its gateway.
 

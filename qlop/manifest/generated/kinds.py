@@ -10,7 +10,7 @@ from qlop.manifest.generated.service_files import Site, with_findings
 from qlop.manifest.inherit import merge
 from qlop.manifest.schema.validate import Entry
 from qlop.manifest.yaml.positions import Yaml
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

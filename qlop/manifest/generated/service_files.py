@@ -9,8 +9,8 @@ from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.validate import Entry
 from qlop.model.features.files import CONTENT_BYTES_MAX, DesiredFile
-from qlop.model.finding import Finding
-from qlop.model.stored_text import stored_text, stored_tuple
+from qlop.model.formats.stored_text import stored_text, stored_tuple
+from qlop.model.messages.finding import Finding
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)

@@ -10,7 +10,7 @@ from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.validate import Entry, error
 from qlop.manifest.yaml.document import Document
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
-from qlop.model.finding import Finding, Origin, Severity
+from qlop.model.messages.finding import Finding, Origin, Severity
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)

@@ -8,7 +8,7 @@ from pydantic import Field
 
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.values import field_types
-from qlop.model import windows
+from qlop.model.times import windows
 from qlop.model.units import format_span
 
 DEFAULT_ZONE = "UTC"

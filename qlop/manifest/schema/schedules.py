@@ -6,8 +6,8 @@ from pydantic import Field
 
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.values import field_types, value_formats
-from qlop.model.retention import Retention
-from qlop.model.schedule import parse_schedule
+from qlop.model.archives.retention import Retention
+from qlop.model.times.schedule import parse_schedule
 
 
 def _schedule(value: object) -> str:

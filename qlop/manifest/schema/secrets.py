@@ -8,7 +8,7 @@ from typing_extensions import override
 
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.values import field_types, value_formats
-from qlop.model.secret import NAME_PATTERN
+from qlop.model.secrets.secret import NAME_PATTERN
 
 SecretName = Annotated[str, field_types.Matching(NAME_PATTERN, "name of a secret")]
 HeaderName = Annotated[str, field_types.Matching(r"[A-Za-z][A-Za-z0-9_-]*", "name of a header")]

@@ -6,7 +6,7 @@ from typing import get_args
 
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.yaml.positions import Path
-from qlop.model.text import misspelled
+from qlop.model.messages.text import misspelled
 
 _CUTOFF = 0.6
 """Minimum similarity of two words (``difflib``). ``core`` and ``cores`` have 0.89."""

@@ -16,7 +16,7 @@ from qlop.manifest.yaml.document import Document
 from qlop.manifest.yaml.paths import value_at
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
 from qlop.manifest.yaml.scalars import BooleanWord, other_meaning
-from qlop.model.finding import Finding, Origin
+from qlop.model.messages.finding import Finding, Origin
 
 # Let the schema decide what ``yes`` and ``"2"`` mean.
 #

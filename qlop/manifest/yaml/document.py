@@ -15,7 +15,7 @@ from yaml import events
 from qlop.manifest.yaml.build_tree import DocumentRefusedError, Problem, TreeBuilder
 from qlop.manifest.yaml.positions import Marks, Path, Yaml, find_marks, origin_of, pack, path_text
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, digest_of, encoding_of
-from qlop.model.finding import Finding, Origin, Severity
+from qlop.model.messages.finding import Finding, Origin, Severity
 from qlop.model.units import format_size
 
 MAX_DOCUMENTS = 2_000

@@ -8,7 +8,7 @@ finding.
 from array import array
 from typing import TypeAlias
 
-from qlop.model.finding import Origin
+from qlop.model.messages.finding import Origin
 
 Yaml = bool | int | float | str | list["Yaml"] | dict[str, "Yaml"] | None
 """Any value of a document. All keys are text."""

@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 from qlop.model.action.action import Action, Creation
 from qlop.model.action.verb import Verb, verb_of
+from qlop.model.formats.stored_text import stored_fields, stored_text
 from qlop.model.guest.lineage import TIME
 from qlop.model.ids import ActionId
-from qlop.model.stored_text import stored_fields, stored_text
 from qlop.model.subject import SubjectKind, parse_subject
 
 _BY_WORD = {verb.value: verb for verb in Verb}

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 from hashlib import sha256
 
 from qlop.model.desired.commit import Commit
-from qlop.model.finding import Finding
 from qlop.model.ids import ReplicaId
+from qlop.model.messages.finding import Finding
 
 PROVISION_FOLDER = "provision/"
 """The folder of playbooks, scripts and their files, among the manifests."""

@@ -6,7 +6,7 @@ from datetime import timedelta
 from enum import Enum
 
 from qlop.model.ids import ServiceName
-from qlop.model.windows import Blackout, Window
+from qlop.model.times.windows import Blackout, Window
 
 
 class Prune(Enum):

@@ -5,9 +5,10 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from enum import Enum
 
-from qlop.model import archives, backup_job
-from qlop.model.backup_job import LOCK_WAIT_MINUTES
-from qlop.model.cluster_object import DesiredObject
+from qlop.model.archives import archives, backup_job
+from qlop.model.archives.backup_job import LOCK_WAIT_MINUTES
+from qlop.model.archives.retention import Retention
+from qlop.model.cluster.cluster_object import DesiredObject
 from qlop.model.desired.change_policy import ChangePolicy, Rollback, Update
 from qlop.model.desired.site_policy import Policy
 from qlop.model.features.backups import BackupPolicy
@@ -21,7 +22,6 @@ from qlop.model.features.load_tests import DesiredLoadTest
 from qlop.model.features.restore_tests import DesiredRestoreTest, TestNetwork
 from qlop.model.features.software import DesiredProvision, OsUpdates
 from qlop.model.features.survive import Survival
-from qlop.model.finding import Origin
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind, OptionValue, Power, Properties
 from qlop.model.guest.health import Check
@@ -37,10 +37,10 @@ from qlop.model.ids import (
     StorageId,
     VmId,
 )
-from qlop.model.retention import Retention
-from qlop.model.schedule import Schedule, pve_calendar_event
-from qlop.model.secret import SecretRef
-from qlop.model.windows import Window
+from qlop.model.messages.finding import Origin
+from qlop.model.secrets.secret import SecretRef
+from qlop.model.times.schedule import Schedule, pve_calendar_event
+from qlop.model.times.windows import Window
 
 # Describe where Prometheus finds the metrics of a service's guests.
 

@@ -5,12 +5,12 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import Enum
 
-from qlop.model.archives import Archive, key_text
+from qlop.model.archives.archives import Archive, key_text
+from qlop.model.archives.retention import Retention, RetentionPolicy
 from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.guest.guest import Disk
 from qlop.model.ids import GuestName, StorageId, VmId
-from qlop.model.retention import Retention, RetentionPolicy
-from qlop.model.schedule import Schedule
+from qlop.model.times.schedule import Schedule
 
 # Describe how the guests of a service are backed up.
 

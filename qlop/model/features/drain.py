@@ -7,7 +7,7 @@ from enum import Enum
 
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.ids import GuestName, NodeName, ObjectId, ServiceName, VmId
-from qlop.model.lifetime import Lifetime
+from qlop.model.times.lifetime import Lifetime
 from qlop.model.verdict import Hold
 
 # Remember the node to which each guest returns after a drain, and how fast migrations are.

@@ -6,11 +6,11 @@ from datetime import datetime, timedelta
 from enum import Enum
 from typing import Protocol
 
+from qlop.model.archives.retention import Retention, RetentionPolicy
 from qlop.model.evidence import ReadTimes
-from qlop.model.finding import Origin
 from qlop.model.ids import GuestName
-from qlop.model.retention import Retention, RetentionPolicy
-from qlop.model.schedule import Schedule
+from qlop.model.messages.finding import Origin
+from qlop.model.times.schedule import Schedule
 
 # Describe which databases are dumped, when, and where the dumps are kept.
 

@@ -13,11 +13,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from hashlib import sha256
 
-from qlop.model import secret
 from qlop.model.features import balancer, gateways
 from qlop.model.features.gateways import PeerList
 from qlop.model.ids import GuestName
-from qlop.model.secret import SecretRef
+from qlop.model.secrets import secret
+from qlop.model.secrets.secret import SecretRef
 from qlop.model.subject import Subject, SubjectKind
 
 CONTENT_BYTES_MAX = 32 * 1024

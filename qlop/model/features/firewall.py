@@ -9,12 +9,12 @@ from functools import lru_cache
 from hashlib import sha256
 from ipaddress import ip_network
 
-from qlop.model.cluster_object import COMMENT, ObservedObject
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject
 from qlop.model.guest.guest import GuestPlace
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import GuestName, ServiceName, VmId
-from qlop.model.lifetime import Lifetime
 from qlop.model.reading import Known, Unknown
+from qlop.model.times.lifetime import Lifetime
 
 # Describe the named networks of a site, and who may reach a service.
 

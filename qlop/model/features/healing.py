@@ -5,8 +5,8 @@ from datetime import datetime, timedelta
 from enum import Enum
 
 from qlop.model.ids import GuestName, ReplicaId, ServiceName
-from qlop.model.lifetime import Lifetime
-from qlop.model.windows import Window
+from qlop.model.times.lifetime import Lifetime
+from qlop.model.times.windows import Window
 
 # Describe how qlop heals a guest whose health check has failed.
 

@@ -7,7 +7,7 @@ from enum import Enum
 
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
-from qlop.model.lifetime import Lifetime
+from qlop.model.times.lifetime import Lifetime
 from qlop.model.verdict import Held
 
 # Describe the load test of a service.

@@ -5,11 +5,11 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import Enum
 
-from qlop.model.finding import Origin
 from qlop.model.guest.purpose import Recovery
 from qlop.model.ids import GuestName, NodeName, ServiceName, StorageId, VmId
-from qlop.model.lifetime import Lifetime
-from qlop.model.schedule import Schedule
+from qlop.model.messages.finding import Origin
+from qlop.model.times.lifetime import Lifetime
+from qlop.model.times.schedule import Schedule
 
 # Describe the closed network for copies of guests, and regular restore tests.
 

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from enum import Enum
 
 from qlop.model.ids import NodeName, StorageId, VmId
-from qlop.model.remedy import Command
+from qlop.model.messages.remedy import Command
 
 RECENT = timedelta(days=8)
 """A backup is recent for this time, unless a job of its guest has a schedule that qlop can read."""

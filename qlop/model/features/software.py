@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from enum import Enum
 
-from qlop.model.secret import SecretRef
-from qlop.model.windows import Window
+from qlop.model.secrets.secret import SecretRef
+from qlop.model.times.windows import Window
 
 UPDATE_TIMEOUT = timedelta(hours=2)
 """The limit is high, because an interrupted installation leaves broken packages."""

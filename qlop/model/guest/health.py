@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from enum import Enum
 from typing import assert_never
 
-from qlop.model.secret import SecretRef
+from qlop.model.secrets.secret import SecretRef
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

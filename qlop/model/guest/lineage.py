@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from qlop.model.ids import VmId
-from qlop.model.local_time import within_calendar
+from qlop.model.times.local_time import within_calendar
 
 TURNS_MAX = 16
 """How many turns a lineage keeps: the first, whose VMID may be in the manifest, and the newest."""

@@ -17,7 +17,7 @@ from urllib.parse import quote, unquote
 from qlop.model.guest.lineage import PATTERN, Lineage, lineage_text, parse_lineage
 from qlop.model.guest.value_record import record_in, record_line, strip_record
 from qlop.model.ids import ClusterName, ServiceName, VmId
-from qlop.model.local_time import within_calendar
+from qlop.model.times.local_time import within_calendar
 
 OWN_TAG = "qlop"
 """The tag of managed guests, for people who look at PVE's interface. qlop does not rely on it."""

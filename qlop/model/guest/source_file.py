@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from enum import Enum
 from hashlib import sha256
 
+from qlop.model.formats.stored_text import stored_text
 from qlop.model.ids import ClusterName, NodeName, StorageId
-from qlop.model.stored_text import stored_text
 from qlop.model.subject import Subject, SubjectKind
 
 DEFAULT_STORAGE = StorageId("local")

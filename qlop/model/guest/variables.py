@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping
 from hashlib import sha256
 from typing import Final
 
-from qlop.model.secret import SecretRef, in_option
+from qlop.model.secrets.secret import SecretRef, in_option
 
 OPTION: Final = "env"
 EMPTY: Final = "{}"

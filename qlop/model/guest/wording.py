@@ -15,9 +15,9 @@ from qlop.model.guest.manifest_keys import LIST, Row, Table, Value
 from qlop.model.guest.node_device import owner_of
 from qlop.model.guest.option import base_of, parse_properties, rule_for
 from qlop.model.guest.option_table import DISK_BASES, Form, OptionRule
-from qlop.model.masking import Masker
-from qlop.model.secret import PASSWORD_OPTION
-from qlop.model.text import short, short_pair
+from qlop.model.messages.text import short, short_pair
+from qlop.model.secrets.masking import Masker
+from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.model.units import format_size, parse_pve_size
 
 NONE = "none"

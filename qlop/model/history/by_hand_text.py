@@ -12,8 +12,8 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import base_of
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.history.by_hand import NOT_KNOWN, SIZE, HandChange, HandState, Watched
-from qlop.model.local_time import utc_text
-from qlop.model.text import short
+from qlop.model.messages.text import short
+from qlop.model.times.local_time import utc_text
 
 _NOTES = "description"
 _SAME_TIME = timedelta(minutes=1)

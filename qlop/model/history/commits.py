@@ -9,7 +9,7 @@ from datetime import datetime
 
 from qlop.model.desired.commit import Commit
 from qlop.model.ids import ServiceName
-from qlop.model.lifetime import Lifetime
+from qlop.model.times.lifetime import Lifetime
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

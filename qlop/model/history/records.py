@@ -13,6 +13,7 @@ from typing_extensions import TypeVar
 
 from qlop.model.action import expect
 from qlop.model.action.verb import Verb
+from qlop.model.archives.retention import RetentionApproved
 from qlop.model.features.drain import DrainHistory, Home
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.healing import HealingCase, Recovered, StepDue
@@ -40,10 +41,9 @@ from qlop.model.ids import (
     Upid,
     VmId,
 )
-from qlop.model.lifetime import Lifetime
 from qlop.model.observed.last_known import Deletion, KnownGuest, KnownSource, VanishedGuest
 from qlop.model.observed.offline_node import OfflineNode
-from qlop.model.retention import RetentionApproved
+from qlop.model.times.lifetime import Lifetime
 
 # Remember clone and create tasks that did not finish.
 #

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from qlop.model.action import expect
+from qlop.model.archives.retention import RetentionApproved
 from qlop.model.features.drain import Home
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.healing import Recovered, StepDue
@@ -27,9 +28,8 @@ from qlop.model.history.records import (
 from qlop.model.history.trial import TrialJudged
 from qlop.model.ids import ObjectId
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.orders import Rename
-from qlop.model.renames import Renamings, new_guest, new_replica, new_service
-from qlop.model.retention import RetentionApproved
+from qlop.model.orders.orders import Rename
+from qlop.model.orders.renames import Renamings, new_guest, new_replica, new_service
 
 
 def renamed_records(

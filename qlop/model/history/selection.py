@@ -10,8 +10,8 @@ from typing import Final, Protocol
 
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.renamed_records import renamed_records
-from qlop.model.orders import Rename
-from qlop.model.renames import Renamings
+from qlop.model.orders.orders import Rename
+from qlop.model.orders.renames import Renamings
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,7 +14,7 @@ from qlop.model.action.verb import Verb
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, ReplicaId, ServiceName, VmId
-from qlop.model.lifetime import Lifetime
+from qlop.model.times.lifetime import Lifetime
 
 BAD_KEPT = 8
 """Number of bad revisions that are remembered for each service."""

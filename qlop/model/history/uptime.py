@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from qlop.model.history.absence import Absence
-from qlop.model.lifetime import Lifetime
+from qlop.model.times.lifetime import Lifetime
 
 HEARTBEAT_INTERVAL = timedelta(minutes=10)
 """How often the running time is recorded."""

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Self
 
-from qlop.model.privileges import privileges_at
+from qlop.model.cluster.privileges import privileges_at
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Collection, Mapping
 
-from qlop.model.cluster_object import ObservedObject, is_ours
+from qlop.model.cluster.cluster_object import ObservedObject, is_ours
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ClusterName, NodeName, ObjectId, VmId
 from qlop.model.observed.state import Observed, ObservedGuest

@@ -4,9 +4,15 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from qlop.model.archives import Archive, Archives, DisabledStorage, PruneRequest, Verification
-from qlop.model.backup_job import DefaultsByPlace
-from qlop.model.cluster_object import ObservedObjects
+from qlop.model.archives.archives import (
+    Archive,
+    Archives,
+    DisabledStorage,
+    PruneRequest,
+    Verification,
+)
+from qlop.model.archives.backup_job import DefaultsByPlace
+from qlop.model.cluster.cluster_object import ObservedObjects
 from qlop.model.evidence import ReadTimes
 from qlop.model.features.balancer import ObservedBalancer
 from qlop.model.features.files import ObservedFile

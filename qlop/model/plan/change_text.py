@@ -8,14 +8,14 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 
 from qlop.model.action import action as act
-from qlop.model.cluster_object import HA_MODE
+from qlop.model.archives.retention import parse_retention
+from qlop.model.cluster.cluster_object import HA_MODE
 from qlop.model.guest import wording
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.wording import NONE, Wording
 from qlop.model.observed.ha_objects import RUN_ON
 from qlop.model.plan.plan import NOTES, Change, PlannedObject, ProposedAction
 from qlop.model.plan.reason import Reason
-from qlop.model.retention import parse_retention
 from qlop.model.subject import SubjectKind
 
 WITH_REBOOT = "will take effect with a reboot"

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
-from qlop.model.remedy import Command, command
+from qlop.model.messages.remedy import Command, command
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,8 +6,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.action.action import GuestAction, ObjectAction
 from qlop.model.action.traits import disruption_of
-from qlop.model.active_orders import Orders
-from qlop.model.cluster_object import ObservedObject
+from qlop.model.cluster.cluster_object import ObservedObject
 from qlop.model.desired.manifest_files import SINGLE_READ, ManifestReads
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import Desired
@@ -15,7 +14,6 @@ from qlop.model.features.drain import NodeDrain
 from qlop.model.features.dumps import StoredDump
 from qlop.model.features.firewall import AccessChange, AccessStatus
 from qlop.model.features.load_tests import LoadTests
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
@@ -34,15 +32,17 @@ from qlop.model.ids import (
     ServiceName,
     VmId,
 )
+from qlop.model.messages.finding import Finding
+from qlop.model.messages.remedy import Command, command
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
+from qlop.model.orders.active_orders import Orders
 from qlop.model.plan import questions
 from qlop.model.plan.keeping import Keeping, Writing
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
-from qlop.model.remedy import Command, command
-from qlop.model.secret import SecretRef
+from qlop.model.secrets.secret import SecretRef
 from qlop.model.verdict import SubjectVerdict
 
 NOTES = "description"

@@ -9,9 +9,9 @@ from typing import assert_never
 from qlop.model.desired.commit import Commit
 from qlop.model.desired.site_policy import Prune
 from qlop.model.features.drain import NodeFailure
-from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, SubjectId, VmId
+from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import Change, Plan, Planned
 from qlop.model.verdict import Held, Hold, SubjectVerdict, held_in
 

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, fields, replace
 from operator import attrgetter
 
-from qlop.model.archives import PruneRequest
+from qlop.model.archives.archives import PruneRequest
 from qlop.model.features.balancer import BalancerQuestion
 from qlop.model.features.firewall import FirewallQuestion
 from qlop.model.guest.guest import FileLocation, GuestPlace

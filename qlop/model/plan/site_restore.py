@@ -6,7 +6,7 @@ from datetime import datetime
 from enum import Enum
 
 from qlop.model.ids import GuestName, NodeName, StorageId, VmId
-from qlop.model.orders import NO_END, Restore
+from qlop.model.orders.orders import NO_END, Restore
 from qlop.model.verdict import Hold
 
 

@@ -17,9 +17,9 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import is_ours
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.pauses import grown
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
+from qlop.model.times.pauses import grown
 from qlop.ports import Clock, PveApi, PveCall
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_resources import parse_stopped

@@ -9,9 +9,9 @@ from typing import TypeVar
 from qlop.model.evidence import AGE_MAX, Fact
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, VmId
+from qlop.model.messages.text import first_names
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.reading import CHANGED, Known, Reading, Unknown
-from qlop.model.text import first_names
 from qlop.model.units import counted
 from qlop.observer.cluster.guest_cache import (
     NOT_ASKED,

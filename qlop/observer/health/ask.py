@@ -21,9 +21,9 @@ from qlop.model.guest.health import (
     RunningCheck,
     TcpCheck,
 )
-from qlop.model.masking import Masker
 from qlop.model.reading import Known, Unknown
-from qlop.model.secret import SecretRef
+from qlop.model.secrets.masking import Masker
+from qlop.model.secrets.secret import SecretRef
 from qlop.observer.health.checked_guest import CheckedGuest, needs_login
 from qlop.observer.health.programs import Programs
 from qlop.ports import ErrorKind, Json, PortError, Prober, PveApi, PveCall

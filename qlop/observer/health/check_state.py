@@ -14,7 +14,7 @@ from qlop.model.guest.health import (
     Reply,
     check_text,
 )
-from qlop.model.pauses import grown
+from qlop.model.times.pauses import grown
 
 STARTING = "no answer since the guest was started or changed"
 FIRST_RETRY = timedelta(milliseconds=500)

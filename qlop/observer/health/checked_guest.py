@@ -5,6 +5,11 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from functools import cache
 
+from qlop.model.addresses.guest_addresses import (
+    observed_addresses,
+    present_address,
+    present_gateway,
+)
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.build_mark import Stage, template_of
@@ -26,11 +31,10 @@ from qlop.model.guest.health import (
 )
 from qlop.model.guest.owner_mark import is_ours
 from qlop.model.guest.purpose import Purpose, original_service, purpose_of
-from qlop.model.guest_addresses import observed_addresses, present_address, present_gateway
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.orders.renames import Renamings, former_names
 from qlop.model.reading import Known
-from qlop.model.renames import Renamings, former_names
 from qlop.observer.health import check_state
 from qlop.observer.health.check_state import CheckProgress
 

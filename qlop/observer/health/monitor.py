@@ -30,7 +30,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import AnyIntended, Intended, Outcome
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.renames import Renamings
+from qlop.model.orders.renames import Renamings
 from qlop.observer.health import ask, check_state
 from qlop.observer.health.checked_guest import CheckedGuest, checked_guests
 from qlop.observer.health.programs import Programs

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from datetime import datetime, timedelta
 from functools import partial
 
-from qlop.model.archives import kind_of
+from qlop.model.archives.archives import kind_of
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.state import BackupContent, GuestConfig
 from qlop.model.reading import Known, Reading, Unknown

@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 
-from qlop.model.archives import cluster_in, guest_name_in, kind_of
+from qlop.model.archives.archives import cluster_in, guest_name_in, kind_of
 from qlop.model.ids import ClusterName
 from qlop.model.observed.state import BackupSearch, GuestConfig, Observed, ObservedGuest
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses

@@ -8,8 +8,8 @@ from typing import Generic, TypeVar
 
 from qlop.model.guest.guest_run import RunPlace
 from qlop.model.ids import VmId
-from qlop.model.pauses import grown
 from qlop.model.reading import Known, Unknown
+from qlop.model.times.pauses import grown
 from qlop.ports import PortError
 from qlop.pve.reads.guest_files import DEADLINE_S, PERIOD, RETRY
 

@@ -7,9 +7,9 @@ import asyncio
 from collections.abc import Collection, Iterator
 from datetime import datetime, timedelta
 
-from qlop.model import backup_job
-from qlop.model.backup_job import DefaultsByPlace
-from qlop.model.cluster_object import ObservedObjects
+from qlop.model.archives import backup_job
+from qlop.model.archives.backup_job import DefaultsByPlace
+from qlop.model.cluster.cluster_object import ObservedObjects
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.reading import Known
 from qlop.ports import PveApi

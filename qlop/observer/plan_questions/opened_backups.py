@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 
-from qlop.model.archives import Archive, Archives
+from qlop.model.archives.archives import Archive, Archives
 from qlop.model.observed.state import BackupContent, GuestConfig, Observed, ObservedGuest
 from qlop.model.reading import Known, Unknown
 from qlop.observer.plan_questions.backup_contents import CONCURRENCY, RETRY, WAIT_S, read_config

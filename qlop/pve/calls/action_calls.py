@@ -5,10 +5,10 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import assert_never
 
-from qlop.model import backup_job
 from qlop.model.action import action as act
 from qlop.model.action.action import Action, GuestAction
 from qlop.model.action.verb import verb_of
+from qlop.model.archives import backup_job
 from qlop.model.guest import guest
 from qlop.model.guest.device import pve_size
 from qlop.model.guest.guest import GuestKind

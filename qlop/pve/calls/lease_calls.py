@@ -2,7 +2,7 @@
 
 from http import HTTPStatus
 
-from qlop.model.privileges import LEASE_MAP
+from qlop.model.cluster.privileges import LEASE_MAP
 from qlop.ports import ErrorKind, Json, LeaseEntry, Method, PortError, PveCall
 from qlop.pve.parsers.payload import FormatError, name_in, row_of, text
 

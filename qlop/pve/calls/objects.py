@@ -5,8 +5,8 @@ A new kind of object needs a route and a function here, and an entry in ``parse_
 
 from collections.abc import Mapping
 
-from qlop.model import backup_job
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
+from qlop.model.archives import backup_job
 from qlop.model.observed.ha_objects import RUN_ON
 from qlop.model.subject import OBJECT_KINDS, SubjectKind
 from qlop.ports import Method, PveCall

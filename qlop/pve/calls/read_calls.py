@@ -4,7 +4,7 @@ import base64
 from collections.abc import Mapping
 from datetime import datetime
 
-from qlop.model.archives import PruneRequest
+from qlop.model.archives.archives import PruneRequest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.state import GUEST_TASKS_MAX

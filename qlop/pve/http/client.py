@@ -24,8 +24,8 @@ from typing import TYPE_CHECKING
 import structlog
 from typing_extensions import override
 
-from qlop.model.pauses import grown
 from qlop.model.reading import Known
+from qlop.model.times.pauses import grown
 from qlop.ports import ErrorKind, Json, Method, PortError, PveApi, PveCall
 from qlop.pve.calls import read_calls
 from qlop.pve.http import tls

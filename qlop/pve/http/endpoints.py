@@ -9,7 +9,7 @@ import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from qlop.model.pauses import grown
+from qlop.model.times.pauses import grown
 
 REST_FIRST_S = 1.0
 """pveproxy needs about a second to restart."""

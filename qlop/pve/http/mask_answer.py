@@ -5,7 +5,7 @@ journal, the log and the status page.
 """
 
 from qlop.model.guest import variables
-from qlop.model.masking import PARTIAL_SECRET_MIN, Masker, is_secret_name, without_queries
+from qlop.model.secrets.masking import PARTIAL_SECRET_MIN, Masker, is_secret_name, without_queries
 from qlop.ports import ErrorKind, Json, Method, PortError, PveCall
 
 _WRITTEN_BACK = ("/config", "/pending")

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from urllib.parse import unquote
 
-from qlop.model.archives import Archive, Verification
+from qlop.model.archives.archives import Archive, Verification
 from qlop.model.guest import variables
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, VmId

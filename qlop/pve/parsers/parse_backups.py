@@ -1,9 +1,9 @@
 """Read a backup job. Its options get one form, because PVE has several for the same meaning."""
 
-from qlop.model import backup_job
-from qlop.model.backup_job import JobDefaults
-from qlop.model.cluster_object import COMMENT, ObservedObject
-from qlop.model.retention import parse_retention
+from qlop.model.archives import backup_job
+from qlop.model.archives.backup_job import JobDefaults
+from qlop.model.archives.retention import parse_retention
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject
 from qlop.ports import Json
 from qlop.pve.parsers.payload import FormatError, Row, flag, name_in, reading_of, row_of, text
 

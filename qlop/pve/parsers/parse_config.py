@@ -16,7 +16,7 @@ from qlop.model.guest.hotplug import SIZE_OPTIONS
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.ids import StorageId
 from qlop.model.observed.state import GuestConfig, ObservedSnapshot
-from qlop.model.secret import PASSWORD_OPTION
+from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.model.units import parse_pve_size
 from qlop.ports import Json
 from qlop.pve.parsers import boot_record

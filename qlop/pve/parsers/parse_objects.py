@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from qlop.model.cluster_object import COMMENT, ObservedObject, privilege_on
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, privilege_on
 from qlop.model.ids import ObjectId
 from qlop.model.subject import OBJECT_KINDS, Subject, SubjectKind
 from qlop.ports import Json

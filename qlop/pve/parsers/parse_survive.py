@@ -2,7 +2,7 @@
 
 import re
 
-from qlop.model.cluster_object import COMMENT, ObservedObject
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject
 from qlop.model.ids import NodeName
 from qlop.model.observed.ha_services import HaServices, Votes
 from qlop.model.subject import Subject, SubjectKind

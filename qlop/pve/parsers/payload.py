@@ -13,8 +13,8 @@ from datetime import UTC, datetime
 from itertools import repeat
 from typing import ParamSpec, TypeVar, cast
 
-from qlop.model.local_time import within_calendar
 from qlop.model.reading import Known, Unknown
+from qlop.model.times.local_time import within_calendar
 from qlop.ports import Json
 
 Row = Mapping[str, Json]

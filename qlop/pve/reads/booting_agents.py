@@ -17,8 +17,8 @@ from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import AnyIntended, History, Intended
 from qlop.model.ids import NodeName, VmId
-from qlop.model.pauses import grown
 from qlop.model.reading import JUST_STARTED
+from qlop.model.times.pauses import grown
 from qlop.ports import Clock, ErrorKind, Json, JustStartedError, PortError, PveApi, PveCall
 from qlop.pve.calls import read_calls
 

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 
-from qlop.model.archives import DisabledStorage
+from qlop.model.archives.archives import DisabledStorage
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi

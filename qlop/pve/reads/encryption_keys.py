@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TypeVar
 
-from qlop.model.archives import NO_FINGERPRINT, Archive, Verification
+from qlop.model.archives.archives import NO_FINGERPRINT, Archive, Verification
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.reading import Known, Unknown

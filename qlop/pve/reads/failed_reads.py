@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Final
 
-from qlop.model.archives import is_prune_refusal
+from qlop.model.archives.archives import is_prune_refusal
 from qlop.model.reading import Unknown
 from qlop.ports import ErrorKind, Json, Method, PortError, PveApi, PveCall
 from qlop.pve.reads.encryption_keys import KEY_ERROR

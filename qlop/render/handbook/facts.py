@@ -11,12 +11,12 @@ from qlop.model.features.risks import RiskKind, RiskReport
 from qlop.model.features.survive import SurviveStatus
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName, ServiceName, StorageId, VmId
-from qlop.model.job_coverage import Coverage, jobs_in
-from qlop.model.local_time import local_day_text, with_local_times
 from qlop.model.observed.account import Account
+from qlop.model.observed.job_coverage import Coverage, jobs_in
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known, Unknown
-from qlop.model.service_uptime import ServiceDay
+from qlop.model.status.service_uptime import ServiceDay
+from qlop.model.times.local_time import local_day_text, with_local_times
 from qlop.render.handbook.period import Period
 
 PATIENT_DATA = "patient-data"

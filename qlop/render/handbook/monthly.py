@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.restore_tests import TestResult
-from qlop.model.text import first_names
+from qlop.model.messages.text import first_names
 from qlop.model.units import counted
 from qlop.render.handbook import cells, recovery
 from qlop.render.handbook.facts import Facts, Month

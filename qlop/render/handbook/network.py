@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import DesiredService
 from qlop.model.guest.guest import GuestKind, Nic, Properties
-from qlop.model.local_time import local_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
+from qlop.model.times.local_time import local_text
 from qlop.render.handbook import cells
 from qlop.render.handbook.facts import Facts
 

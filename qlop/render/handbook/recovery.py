@@ -5,7 +5,8 @@ from dataclasses import asdict
 from datetime import timedelta
 
 from qlop.features.survive.show.outlook import outlook_text
-from qlop.model import backup_job
+from qlop.model.archives import backup_job
+from qlop.model.archives.retention import Retention
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.features.backups import BackupState
 from qlop.model.features.dumps import DesiredDump, LocalFolder
@@ -14,7 +15,6 @@ from qlop.model.features.risks import RiskKind
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import ServiceName
 from qlop.model.reading import Known
-from qlop.model.retention import Retention
 from qlop.model.units import format_span
 from qlop.render.handbook import cells
 from qlop.render.handbook.facts import Facts

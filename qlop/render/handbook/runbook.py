@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from qlop.model.desired.state import DesiredService
 from qlop.model.guest.health import check_text
 from qlop.model.ids import GuestName
-from qlop.model.outage import restore_command
+from qlop.model.status.outage import restore_command
 from qlop.render.change_policy import window_text
 from qlop.render.handbook import cells, dependencies, inventory, network, recovery
 from qlop.render.handbook.facts import Facts

@@ -19,7 +19,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.wording import NONE
 from qlop.model.ids import ServiceName
-from qlop.model.orders import Order, kind_of
+from qlop.model.orders.orders import Order, kind_of
 from qlop.model.plan.change_text import of_step
 from qlop.model.plan.plan import PlanInput, Planned, PlannedAction
 from qlop.render.order import what_text, with_end

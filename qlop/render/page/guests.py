@@ -10,18 +10,18 @@ from typing import TypeVar
 
 from qlop.features.backups.show.backups import HARMLESS
 from qlop.features.survive.show.outlook import outlook_document
+from qlop.model.addresses.guest_addresses import desired_addresses, observed_addresses
 from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.risks import RiskKind
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.guest_addresses import desired_addresses, observed_addresses
-from qlop.model.needs import Need
-from qlop.model.orders import BreakGlass, Freeze, Order, Revoke, Suspend
-from qlop.model.problem import Problem
-from qlop.model.status import SubjectStatus
-from qlop.model.text import short
+from qlop.model.messages.text import short
+from qlop.model.orders.orders import BreakGlass, Freeze, Order, Revoke, Suspend
+from qlop.model.status.needs import Need
+from qlop.model.status.problem import Problem
+from qlop.model.status.status import SubjectStatus
+from qlop.model.status.view import View
+from qlop.model.status.waits import need_in
 from qlop.model.verdict import Converged, Held, held_in
-from qlop.model.view import View
-from qlop.model.waits import need_in
 from qlop.render import history
 from qlop.render.order import subject_of
 from qlop.render.page.approvals import approval_rows, order_rows

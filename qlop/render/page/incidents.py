@@ -3,10 +3,10 @@
 from dataclasses import dataclass, field
 
 from qlop.model.guest.guest import Power
-from qlop.model.outage import Cause, with_guests
-from qlop.model.problem import Problem
 from qlop.model.reading import Known
-from qlop.model.status import SubjectStatus
+from qlop.model.status.outage import Cause, with_guests
+from qlop.model.status.problem import Problem
+from qlop.model.status.status import SubjectStatus
 from qlop.model.verdict import held_in
 from qlop.render.problems import space
 from qlop.render.status.situation import Situation

@@ -9,11 +9,11 @@ from qlop.features.dumps.show.dumps import summary_rows
 from qlop.features.gateways.show import gateways
 from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.guest.guest import Power
+from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.usage import StorageUsage
-from qlop.model.outage import CLUSTER, Cause
-from qlop.model.problem import Doubt
-from qlop.model.remedy import Remedy, command
-from qlop.model.status import NodeStatus
+from qlop.model.status.outage import CLUSTER, Cause
+from qlop.model.status.problem import Doubt
+from qlop.model.status.status import NodeStatus
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.page.approvals import order_rows, tonight
 from qlop.render.page.guests import Filter, RatedGuest, by_urgency, guest_list

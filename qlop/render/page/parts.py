@@ -9,10 +9,10 @@ from typing import Final
 from qlop.features.risks.show import node_loss
 from qlop.features.risks.show.report import COMMAND_LENGTH_MAX
 from qlop.model.features.risks import GuestLoss, Risk
-from qlop.model.orders import Accept
-from qlop.model.outage import CLUSTER, Cause
-from qlop.model.problem import Problem
-from qlop.model.text import short
+from qlop.model.messages.text import short
+from qlop.model.orders.orders import Accept
+from qlop.model.status.outage import CLUSTER, Cause
+from qlop.model.status.problem import Problem
 from qlop.render.page.approvals import approval_rows
 from qlop.render.plan import MESSAGE_LENGTH_MAX
 from qlop.render.status.briefing.briefing import DONE_FOR, Briefing

@@ -7,12 +7,12 @@ from qlop.features.survive.show.outlook import outlook_document, worst_first
 from qlop.model.desired.state import Desired, DesiredService
 from qlop.model.features.balancer import Route
 from qlop.model.ids import ServiceName
-from qlop.model.renames import former_names
-from qlop.model.service_uptime import ServiceState, ServiceUptime, service_states
+from qlop.model.orders.renames import former_names
+from qlop.model.status.service_uptime import ServiceState, ServiceUptime, service_states
+from qlop.model.status.view import View
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.units import format_span
 from qlop.model.verdict import Converged, held_in
-from qlop.model.view import View
 from qlop.render.page.approvals import approval_rows, order_rows
 from qlop.render.page.guests import GUESTS_SHOWN, Filter, applies_to, backup_cell, guest_row
 from qlop.render.status.situation import PROBLEMS, Fields, GuestState, Situation, first_rows

@@ -4,11 +4,11 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from qlop.model.features.risks import RiskKind
-from qlop.model.needs import Need
-from qlop.model.orders import Accept, Order
-from qlop.model.outage import CLUSTER
-from qlop.model.problem import Problem
-from qlop.model.remedy import Remedy, command
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.orders.orders import Accept, Order
+from qlop.model.status.needs import Need
+from qlop.model.status.outage import CLUSTER
+from qlop.model.status.problem import Problem
 from qlop.render.problems import space
 from qlop.text.json_value import Document, json_value
 

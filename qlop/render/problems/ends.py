@@ -12,12 +12,12 @@ from qlop.features.oversight.show import in_daemon as oversight
 from qlop.features.risks.show import in_daemon as risks
 from qlop.model.features.backups import BackupState
 from qlop.model.features.survive import SurviveState
-from qlop.model.needs import rule_of
-from qlop.model.problem import Proof
-from qlop.model.status import ObjectStatus, Status, SubjectStatus
+from qlop.model.status.needs import rule_of
+from qlop.model.status.problem import Proof
+from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
+from qlop.model.status.waits import key_of
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Act, Hold, held_in
-from qlop.model.waits import key_of
 from qlop.render.problems import space
 
 _HIDING: Final = frozenset({

@@ -11,10 +11,10 @@ from qlop.features.gateways.show import in_daemon as gateways
 from qlop.features.oversight.show import in_daemon as oversight
 from qlop.features.risks.show import in_daemon as risks
 from qlop.features.survive.show import in_daemon as survive
-from qlop.model.finding import Severity
-from qlop.model.needs import Need
-from qlop.model.problem import Problem, Problems
-from qlop.model.status import BEFORE_FIRST_CYCLE, Status
+from qlop.model.messages.finding import Severity
+from qlop.model.status.needs import Need
+from qlop.model.status.problem import Problem, Problems
+from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
 from qlop.render.problems import accepted, guests, holds, orders, own_work, requests, space
 
 

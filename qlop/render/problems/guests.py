@@ -7,15 +7,15 @@ from datetime import datetime
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.value_record import checksum
-from qlop.model.needs import Need, need_of
-from qlop.model.outage import HIDES_OTHERS, Cause, outages, unseen_guests
-from qlop.model.problem import DOWN, Delay, Doubt, Problem, Problems, Proof
-from qlop.model.remedy import Remedy, command
-from qlop.model.status import Status, SubjectStatus
-from qlop.model.text import sentence, title_of
-from qlop.model.topic import Topic
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.messages.text import sentence, title_of
+from qlop.model.status.needs import Need, need_of
+from qlop.model.status.outage import HIDES_OTHERS, Cause, outages, unseen_guests
+from qlop.model.status.problem import DOWN, Delay, Doubt, Problem, Problems, Proof
+from qlop.model.status.status import Status, SubjectStatus
+from qlop.model.status.topic import Topic
+from qlop.model.status.waits import Unseen, backup_keys, key_of, need_in
 from qlop.model.verdict import Hold, held_in
-from qlop.model.waits import Unseen, backup_keys, key_of, need_in
 from qlop.render.status_tables import is_unseen
 from qlop.text.duration import age_text
 

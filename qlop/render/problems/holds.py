@@ -5,16 +5,16 @@ from datetime import datetime
 from typing import Final
 
 from qlop.model.guest.purpose import Purpose, copy_in
-from qlop.model.local_time import utc_text
-from qlop.model.needs import Need, need_of
-from qlop.model.outage import Cause
-from qlop.model.problem import DOWN, Problem, Problems, Proof
-from qlop.model.remedy import Remedy, command
-from qlop.model.status import ObjectStatus, Status, SubjectStatus
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.messages.text import title_of
+from qlop.model.status.needs import Need, need_of
+from qlop.model.status.outage import Cause
+from qlop.model.status.problem import DOWN, Problem, Problems, Proof
+from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
+from qlop.model.status.waits import backup_keys, key_of, need_in, since_in
 from qlop.model.subject import SubjectKind
-from qlop.model.text import title_of
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Act, Held, Hold, held_in
-from qlop.model.waits import backup_keys, key_of, need_in, since_in
 from qlop.text.duration import age_text
 
 _ONE_ROW: Final[Mapping[Hold, tuple[str, ...]]] = {

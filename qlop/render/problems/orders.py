@@ -3,13 +3,13 @@
 from collections.abc import Iterable
 from typing import assert_never
 
-from qlop.model.local_time import utc_text
-from qlop.model.needs import Need
-from qlop.model.orders import Approve, BreakGlass, Freeze, ScopeKind, Suspend
-from qlop.model.problem import Delay, Problem
-from qlop.model.remedy import Remedy, command
-from qlop.model.status import Status
-from qlop.model.topic import Topic
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.orders.orders import Approve, BreakGlass, Freeze, ScopeKind, Suspend
+from qlop.model.status.needs import Need
+from qlop.model.status.problem import Delay, Problem
+from qlop.model.status.status import Status
+from qlop.model.status.topic import Topic
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import held_in
 from qlop.render.order import subject_of, what_text
 

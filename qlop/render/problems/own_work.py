@@ -8,7 +8,7 @@ from qlop.features.gateways.show.gateways import FAILING, UNWANTED_PEER
 from qlop.model.features.drain import MAINTENANCE_INTERRUPTED
 from qlop.model.features.load_tests import LOAD_TEST_FAILED
 from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
-from qlop.model.finding import (
+from qlop.model.messages.finding import (
     BACKUPS_LEFT_BEHIND,
     MOVE_BACK,
     NEVER_OFF,
@@ -18,14 +18,14 @@ from qlop.model.finding import (
     Finding,
     Severity,
 )
-from qlop.model.fleet_report import REPORTS_FAILED
-from qlop.model.needs import Need
-from qlop.model.outage import Cause
-from qlop.model.problem import Delay, Problem, Problems, Proof
-from qlop.model.remedy import Remedy, command
-from qlop.model.status import NOTIFICATION_FAILED, STANDBY_NOT_READY, Status
-from qlop.model.text import sentence, title_of
-from qlop.model.topic import Topic
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.messages.text import sentence, title_of
+from qlop.model.status.fleet_report import REPORTS_FAILED
+from qlop.model.status.needs import Need
+from qlop.model.status.outage import Cause
+from qlop.model.status.problem import Delay, Problem, Problems, Proof
+from qlop.model.status.status import NOTIFICATION_FAILED, STANDBY_NOT_READY, Status
+from qlop.model.status.topic import Topic
 
 _FAILURES: Final = {
     STANDBY_NOT_READY: "The standby can't take over.",

@@ -2,9 +2,9 @@
 
 from qlop.features.risks.show.in_daemon import is_complete
 from qlop.model.features.risks import RiskKind
-from qlop.model.orders import Accept
-from qlop.model.problem import Proof
-from qlop.model.status import Status
+from qlop.model.orders.orders import Accept
+from qlop.model.status.problem import Proof
+from qlop.model.status.status import Status
 from qlop.render.problems import space
 from qlop.render.problems.find import problems_of
 

@@ -10,19 +10,19 @@ from qlop.model.guest.value_record import checksum
 from qlop.model.guest.wording import DIFFERS
 from qlop.model.history.by_hand import SERIES_GAP
 from qlop.model.ids import GuestName
-from qlop.model.needs import Need
-from qlop.model.orders import approval_id
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.messages.text import sentence, short
+from qlop.model.orders.orders import approval_id
 from qlop.model.plan.change_text import values_text
 from qlop.model.plan.plan import Planned, PlannedAction
 from qlop.model.plan.reason import Reason
-from qlop.model.problem import Delay, Problem, Problems, Proof
-from qlop.model.remedy import Remedy, command
-from qlop.model.status import Status
-from qlop.model.text import sentence, short
-from qlop.model.topic import Topic
+from qlop.model.status.needs import Need
+from qlop.model.status.problem import Delay, Problem, Problems, Proof
+from qlop.model.status.status import Status
+from qlop.model.status.topic import Topic
+from qlop.model.status.waits import need_in
 from qlop.model.units import format_span
 from qlop.model.verdict import Act, Hold, held_in
-from qlop.model.waits import need_in
 from qlop.render import by_hand
 from qlop.render.action import action_text, summary_and_reason
 from qlop.render.plan import approval_details, held_by, impact_span, other_applied

@@ -5,12 +5,12 @@ from dataclasses import replace
 from typing import Final
 
 from qlop.model.guest.guest import GuestKind
-from qlop.model.needs import Need
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.messages.text import names_text
 from qlop.model.observed.usage import FULL_SHARE, FileSystem, StorageUsage
-from qlop.model.problem import Problem, Problems, Proof
-from qlop.model.remedy import Remedy, command
-from qlop.model.status import Status, SubjectStatus
-from qlop.model.text import names_text
+from qlop.model.status.needs import Need
+from qlop.model.status.problem import Problem, Problems, Proof
+from qlop.model.status.status import Status, SubjectStatus
 
 RISKS: Final = ("little-space", "only-reserve", "no-space")
 """The name of the risk at each level."""

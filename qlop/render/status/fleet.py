@@ -4,8 +4,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from qlop.model.fleet_report import ClusterReport, FleetStatus, Reports
-from qlop.model.text import sentence
+from qlop.model.messages.text import sentence
+from qlop.model.status.fleet_report import ClusterReport, FleetStatus, Reports
 from qlop.model.units import counted
 from qlop.text.line import Line, Span, Tone, line, table
 

@@ -11,15 +11,15 @@ from qlop.model.features.risks import RiskKind
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import GuestName
-from qlop.model.needs import Need
 from qlop.model.observed.usage import Load
-from qlop.model.orders import Restore
-from qlop.model.outage import CLUSTER, Cause, Outage, offline_remedy
+from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import PlanInput
-from qlop.model.problem import Doubt, Problem, Proof
-from qlop.model.status import BEFORE_FIRST_CYCLE, Status, SubjectStatus
+from qlop.model.status.needs import Need
+from qlop.model.status.outage import CLUSTER, Cause, Outage, offline_remedy
+from qlop.model.status.problem import Doubt, Problem, Proof
+from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status, SubjectStatus
+from qlop.model.status.waits import need_in
 from qlop.model.verdict import Act, Hold, held_in
-from qlop.model.waits import need_in
 from qlop.render.problems.find import problems_of
 
 ROWS_MAX = 10

@@ -10,13 +10,13 @@ from qlop.features.risks.show import report as risks
 from qlop.features.survive.show.outlook import outlook_document, outlook_lines
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
-from qlop.model.local_time import local_text
-from qlop.model.needs import Need
+from qlop.model.messages.text import sentence
 from qlop.model.observed.unmanaged import Unmanaged
-from qlop.model.orders import Accept
-from qlop.model.outage import outages
-from qlop.model.status import ObjectStatus, Status, SubjectStatus
-from qlop.model.text import sentence
+from qlop.model.orders.orders import Accept
+from qlop.model.status.needs import Need
+from qlop.model.status.outage import outages
+from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
+from qlop.model.times.local_time import local_text
 from qlop.model.units import counted
 from qlop.model.verdict import SubjectVerdict
 from qlop.render import status_tables as tables

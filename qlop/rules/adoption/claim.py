@@ -14,7 +14,7 @@ from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.value_record import record_in
 from qlop.model.ids import ReplicaId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.orders import Claim
+from qlop.model.orders.orders import Claim
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
 from qlop.rules.adoption import mark_write

@@ -6,9 +6,9 @@ mark. The guest may then differ from its manifest, so only ``qlop claim`` always
 
 from qlop.model.desired.state import DesiredGuest, ExistingSource
 from qlop.model.guest.guest import GuestKind
+from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
-from qlop.model.remedy import Remedy, command
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.existence import last_seen

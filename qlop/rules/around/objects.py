@@ -9,10 +9,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.model import backup_job
 from qlop.model.action.action import AddObject, EditObject
 from qlop.model.action.action_id import action_id, action_name
-from qlop.model.cluster_object import COMMENT, ObservedObject
+from qlop.model.archives import backup_job
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject
 from qlop.model.guest.value_record import checksum
 from qlop.model.ids import ActionId, VmId
 from qlop.model.observed.ha_objects import RUN_ON

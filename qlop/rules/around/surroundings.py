@@ -12,10 +12,10 @@ from enum import Enum
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import VmId
-from qlop.model.orders import approval_id
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.messages.text import sentence
+from qlop.model.orders.orders import approval_id
 from qlop.model.plan.plan import Planned
-from qlop.model.remedy import Remedy, command
-from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder

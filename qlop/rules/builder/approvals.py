@@ -10,13 +10,13 @@ from datetime import datetime
 from qlop.model.action.action import Action
 from qlop.model.action.action_id import action_id, action_name, approval_key, does
 from qlop.model.action.verb import Verb
-from qlop.model.active_orders import Orders
 from qlop.model.history.records import History
-from qlop.model.local_time import utc_text
-from qlop.model.orders import Approve, approval_id
+from qlop.model.messages.text import sentence
+from qlop.model.orders.active_orders import Orders
+from qlop.model.orders.orders import Approve, approval_id
 from qlop.model.plan.plan import Planned
 from qlop.model.subject import SubjectKind
-from qlop.model.text import sentence
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 

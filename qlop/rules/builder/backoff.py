@@ -13,10 +13,10 @@ from qlop.model.desired.site_policy import Policy
 from qlop.model.guest import agent_limits
 from qlop.model.history.records import Failure, History, Repetition
 from qlop.model.ids import ActionId
-from qlop.model.local_time import utc_seconds_text
-from qlop.model.pauses import grown
+from qlop.model.messages.text import sentence
 from qlop.model.subject import SubjectKind
-from qlop.model.text import sentence
+from qlop.model.times.local_time import utc_seconds_text
+from qlop.model.times.pauses import grown
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import missing_privilege
 

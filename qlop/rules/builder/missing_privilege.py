@@ -9,10 +9,10 @@ with a single privilege on a lower path.
 import re
 from datetime import timedelta
 
-from qlop.model import privileges
+from qlop.model.cluster import privileges
+from qlop.model.cluster.privileges import Feature
 from qlop.model.history.records import Failure
-from qlop.model.privileges import Feature
-from qlop.model.text import sentence
+from qlop.model.messages.text import sentence
 from qlop.model.verdict import Held, Hold
 
 PAUSE = timedelta(minutes=5)

@@ -23,7 +23,7 @@ from qlop.model.ids import (
 )
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.unmanaged import Unmanaged
-from qlop.model.orders import NO_END, ScopeKind
+from qlop.model.orders.orders import NO_END, ScopeKind
 from qlop.model.plan.keeping import Keeping
 from qlop.model.plan.plan import (
     Plan,
@@ -34,8 +34,8 @@ from qlop.model.plan.plan import (
 )
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.plan.questions import Questions
+from qlop.model.times.windows import Window, is_open, next_change
 from qlop.model.verdict import Held
-from qlop.model.windows import Window, is_open, next_change
 from qlop.rules.builder.capacity import Capacity
 from qlop.rules.builder.decisions import Decisions
 

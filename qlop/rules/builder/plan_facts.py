@@ -21,11 +21,11 @@ from qlop.model.ids import (
     VmId,
 )
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders.renames import cluster_names
 from qlop.model.plan.plan import (
     PlanInput,
 )
-from qlop.model.relocation import valid_orders
-from qlop.model.renames import cluster_names
+from qlop.model.plan.relocation import valid_orders
 from qlop.rules.ownership import built_templates, ownership
 from qlop.rules.ownership.catalogue import Catalogue
 from qlop.rules.ownership.lookalike import Lookalikes

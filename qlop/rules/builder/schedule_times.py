@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from datetime import date, datetime, time, timedelta
 from zoneinfo import ZoneInfo
 
-from qlop.model.schedule import Schedule
-from qlop.model.windows import instant
+from qlop.model.times.schedule import Schedule
+from qlop.model.times.windows import instant
 
 _DAY = timedelta(days=1)
 _DAYS_SEARCHED = 366 * 40

@@ -20,7 +20,7 @@ from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import GuestName, VmId
 from qlop.model.observed.config_versions import as_running, as_written
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import NOTES, PlannedAction
 from qlop.model.reading import Known
 from qlop.model.units import format_size

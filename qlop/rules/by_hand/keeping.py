@@ -15,15 +15,15 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import SERIES_GAP, HandChange, HandState, Watched
 from qlop.model.ids import ActionId
-from qlop.model.local_time import utc_text
-from qlop.model.masking import may_hold_login
+from qlop.model.messages.remedy import Remedy
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.keeping import Keeping, Obstacle
 from qlop.model.plan.plan import NOTES, PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
-from qlop.model.remedy import Remedy
-from qlop.model.text import sentence
+from qlop.model.secrets.masking import may_hold_login
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import STOPS_CARE, Held, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.by_hand import origin, weakening

@@ -14,16 +14,16 @@ from qlop.model.action.action import RebootGuest, ResumeGuest, StartGuest
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.change_policy import POOL, POWER, ChangeMode
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.formats.stored_text import stored_text
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.value_record import checksum
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import SIZE, HandChange, HandState, Watched
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Approve, approval_id
+from qlop.model.orders.orders import Approve, approval_id
 from qlop.model.plan.plan import NOTES, ProposedAction
-from qlop.model.stored_text import stored_text
-from qlop.model.text import sentence
 from qlop.model.verdict import STOPS_CARE, Held, Hold, held_in
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -14,9 +14,9 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import base_of
 from qlop.model.guest.value_record import checksum
 from qlop.model.history.by_hand import HandChange, HandState, Watched
-from qlop.model.masking import may_hold_login
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import NOTES
+from qlop.model.secrets.masking import may_hold_login
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.by_hand.origin import REOPENED
 from qlop.rules.by_hand.values import HASHED, PRESENT, PUBLIC, stored

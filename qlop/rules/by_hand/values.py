@@ -18,7 +18,7 @@ from qlop.model.guest.value_record import checksum
 from qlop.model.history.by_hand import SIZE
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import NOTES
-from qlop.model.secret import PASSWORD_OPTION
+from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.model.units import format_size
 from qlop.rules.config import allowed_changes, config_actions, config_diff, drives
 from qlop.rules.ownership.marks import mark_of

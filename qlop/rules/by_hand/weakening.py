@@ -3,7 +3,7 @@
 from qlop.model.desired.change_policy import POOL, POWER
 from qlop.model.history.by_hand import SIZE, HandChange
 from qlop.model.ids import PoolId
-from qlop.model.job_coverage import jobs_in
+from qlop.model.observed.job_coverage import jobs_in
 from qlop.model.observed.state import Observed
 from qlop.model.reading import Known
 from qlop.rules.by_hand.values import Fields

@@ -8,11 +8,11 @@ from datetime import timedelta
 
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName
+from qlop.model.messages.text import sentence
 from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
-from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import power, replication_targets

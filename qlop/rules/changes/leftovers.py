@@ -14,12 +14,12 @@ from dataclasses import replace
 from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.messages.text import sentence
 from qlop.model.observed.replication import REPLICATES
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.vmid_uses import StoredVolume, VolumePlace
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
-from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import replication_targets

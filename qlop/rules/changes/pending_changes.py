@@ -9,6 +9,7 @@ from hashlib import sha256
 
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, strictest
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.formats.stored_text import stored_text
 from qlop.model.guest import variables, wording
 from qlop.model.guest.device import boot_order, nic_text
 from qlop.model.guest.guest import GuestKind, Nic
@@ -25,7 +26,6 @@ from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change
 from qlop.model.reading import Known
-from qlop.model.stored_text import stored_text
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.config import config_diff
 from qlop.rules.config.config_actions import value_of

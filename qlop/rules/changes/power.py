@@ -12,9 +12,9 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, NodeName
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
-from qlop.model.outage import offline_remedy
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
+from qlop.model.status.outage import offline_remedy
 from qlop.model.units import GIB
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import thin_disks

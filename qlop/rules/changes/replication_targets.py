@@ -5,17 +5,17 @@ The preconditions of a migration do not show these limits.
 
 from collections.abc import Mapping
 
-from qlop.model.cluster_object import is_ours
+from qlop.model.cluster.cluster_object import is_ours
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.node_device import owner_of
 from qlop.model.ids import NodeName, StorageId
+from qlop.model.messages.text import sentence
 from qlop.model.observed import ha_objects
 from qlop.model.observed.replication import REPLICATES, ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SURVIVE_KINDS
-from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership.marks import config_of

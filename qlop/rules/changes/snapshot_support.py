@@ -8,14 +8,14 @@ and PVE/LXC/Config.pm), except drives with an ISO or cloud-init.
 from collections import Counter
 from datetime import timedelta
 
+from qlop.model.archives.retention import is_scheduled
 from qlop.model.guest.device import is_local_path
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import StorageId
-from qlop.model.local_time import utc_text
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.reading import Known
-from qlop.model.retention import is_scheduled
+from qlop.model.times.local_time import utc_text
 from qlop.model.units import MIB, format_size
 from qlop.rules.builder.capacity import Capacity, storage_on
 

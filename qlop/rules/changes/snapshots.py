@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
+from qlop.model.archives.retention import is_scheduled
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
@@ -11,7 +12,6 @@ from qlop.model.guest.owner_mark import mark_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
-from qlop.model.retention import is_scheduled
 from qlop.model.units import counted
 from qlop.model.verdict import Held, Hold, merged
 from qlop.rules.around import surroundings

@@ -12,13 +12,13 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.local_time import utc_text
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.orders import approval_id
+from qlop.model.orders.orders import approval_id
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.secret import PASSWORD_OPTION
-from qlop.model.text import sentence
+from qlop.model.secrets.secret import PASSWORD_OPTION
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder

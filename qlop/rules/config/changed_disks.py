@@ -4,8 +4,8 @@ from dataclasses import replace
 
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.messages.remedy import Remedy
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.remedy import Remedy
 from qlop.model.units import format_size
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder

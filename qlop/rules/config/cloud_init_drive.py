@@ -5,8 +5,8 @@ from qlop.model.guest import wording
 from qlop.model.guest.device import CLOUD_INIT_KEYS, CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import Disk
 from qlop.model.guest.impact import Impact
+from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.state import GuestConfig
-from qlop.model.remedy import Remedy, command
 from qlop.rules.config import config_diff, drives
 
 

@@ -37,7 +37,7 @@ from qlop.model.guest.value_record import strip_record
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import Change
-from qlop.model.secret import PASSWORD_OPTION
+from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.model.units import format_size
 from qlop.model.verdict import Held, Hold
 from qlop.rules.config import drives, select_fields

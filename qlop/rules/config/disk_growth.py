@@ -22,10 +22,10 @@ from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Failure, History
 from qlop.model.ids import NodeName, VmId
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
-from qlop.model.text import sentence
 from qlop.model.units import GIB, format_size
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import thin_disks

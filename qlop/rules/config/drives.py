@@ -14,9 +14,9 @@ from qlop.model.guest.option import (
     is_windows,
     property_default,
 )
+from qlop.model.messages.remedy import Command, Remedy, command
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.reading import Known
-from qlop.model.remedy import Command, Remedy, command
 from qlop.model.verdict import Held, Hold
 
 _IDE_SLOTS = ("ide2", "ide0", "ide3", "ide1", *(f"sata{number}" for number in range(5, -1, -1)))

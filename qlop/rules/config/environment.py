@@ -17,7 +17,7 @@ from qlop.model.guest.wording import DIFFERS
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.secret import in_option
+from qlop.model.secrets.secret import in_option
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import on_vmid

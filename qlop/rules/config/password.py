@@ -12,7 +12,7 @@ from qlop.model.guest.wording import DIFFERS
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import PlanInput, ProposedAction
-from qlop.model.secret import PASSWORD_OPTION, ROOT_PASSWORD, in_option
+from qlop.model.secrets.secret import PASSWORD_OPTION, ROOT_PASSWORD, in_option
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.proposal import on_vmid
 from qlop.rules.config import config_diff

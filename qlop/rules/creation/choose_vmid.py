@@ -9,7 +9,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.vmid_uses import NOT_READ, VmidUses
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold

@@ -11,10 +11,10 @@ from hashlib import sha256
 from qlop.model.desired.contact_address import ip_config
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.desired.user_data_text import cleaned
+from qlop.model.formats.stored_text import stored_text
 from qlop.model.guest.apt import APT_GET, NO_RESTARTS
 from qlop.model.guest.guest import Properties
 from qlop.model.guest.source_file import CD_NAME, Content, DesiredImage
-from qlop.model.stored_text import stored_text
 from qlop.rules.creation import kept_settings
 
 _NO_USER_DATA = "#cloud-config\nusers: []\n"

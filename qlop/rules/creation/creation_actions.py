@@ -41,7 +41,7 @@ from qlop.model.ids import ClusterName, NodeName, StorageId, VmId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
-from qlop.model.secret import PASSWORD_OPTION, ROOT_PASSWORD
+from qlop.model.secrets.secret import PASSWORD_OPTION, ROOT_PASSWORD
 from qlop.model.units import GIB
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import thin_disks

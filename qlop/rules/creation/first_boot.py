@@ -19,11 +19,11 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunPlace
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, signed_description
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
+from qlop.model.times.local_time import utc_text
 from qlop.model.units import format_span
 from qlop.model.verdict import Hold
 from qlop.rules.builder.plan_builder import PlanBuilder

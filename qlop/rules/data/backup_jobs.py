@@ -2,10 +2,10 @@
 
 from collections.abc import Mapping
 
-from qlop.model import backup_job
-from qlop.model.cluster_object import ObservedObject, is_ours
+from qlop.model.archives import backup_job
+from qlop.model.cluster.cluster_object import ObservedObject, is_ours
 from qlop.model.ids import ObjectId, VmId
-from qlop.model.job_coverage import Jobs, jobs_in
+from qlop.model.observed.job_coverage import Jobs, jobs_in
 from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SubjectKind
 from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan

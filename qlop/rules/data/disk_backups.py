@@ -6,8 +6,8 @@ from datetime import datetime
 from functools import cached_property
 from itertools import product
 
-from qlop.model.archives import Archive, cluster_in
-from qlop.model.backup_job import policy_of_job
+from qlop.model.archives.archives import Archive, cluster_in
+from qlop.model.archives.backup_job import policy_of_job
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.last_known import ALL_DISKS, BEFORE, OTHER_DISKS

@@ -8,15 +8,15 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from qlop.model.action.verb import Verb
-from qlop.model.archives import Archive
+from qlop.model.archives.archives import Archive
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
-from qlop.model.local_time import utc_seconds_text
 from qlop.model.observed.last_known import ALL_DISKS, BEFORE, OTHER_DISKS, KnownDisks, KnownGuest
 from qlop.model.observed.state import BackupContent, ObservedGuest
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
 from qlop.model.reading import Known, Unknown
+from qlop.model.times.local_time import utc_seconds_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data import disk_places

@@ -7,13 +7,13 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
-from qlop.model.archives import Archive, Verification, cluster_in, no_key_text
+from qlop.model.archives.archives import Archive, Verification, cluster_in, no_key_text
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ClusterName, VmId
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import BackupContent, ObservedBackup, ObservedGuest, name_in
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
+from qlop.model.times.local_time import utc_text
 from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.rules.ownership.catalogue import NOT_READ, Owner
 

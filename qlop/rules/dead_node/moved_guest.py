@@ -7,10 +7,10 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.means import Means
 from qlop.model.ids import ReplicaId
+from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
-from qlop.model.relocation import Relocation, relocation_of
-from qlop.model.remedy import Remedy, command
+from qlop.model.plan.relocation import Relocation, relocation_of
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 

@@ -4,7 +4,9 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from qlop.model.desired.source_name import may_return_to
-from qlop.model.finding import (
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import NodeName, VmId
+from qlop.model.messages.finding import (
     MOVE_BACK,
     NEVER_OFF,
     OLD_DISKS,
@@ -13,13 +15,11 @@ from qlop.model.finding import (
     Finding,
     titled_warning,
 )
-from qlop.model.guest.guest import GuestKind
-from qlop.model.ids import NodeName, VmId
+from qlop.model.messages.remedy import Command, Remedy, command
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.relocation import Relocation, relocation_of, relocations
 from qlop.model.reading import Known
-from qlop.model.relocation import Relocation, relocation_of, relocations
-from qlop.model.remedy import Command, Remedy, command
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.dead_node import moved_guest

@@ -1,8 +1,8 @@
 """Hold a managed guest that somebody has converted to a template."""
 
 from qlop.model.desired.state import DesiredGuest, ExistingSource
+from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.remedy import Remedy, command
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.existence.missing_guest import why_manifest_stays

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 
-from qlop.model.archives import kind_of
+from qlop.model.archives.archives import kind_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ClusterName, ReplicaId, VmId

@@ -13,9 +13,9 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import CREATION_LOCKS, GuestKind, Power
 from qlop.model.history.records import InterruptedCreation
 from qlop.model.ids import ReplicaId
-from qlop.model.local_time import utc_seconds_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.reading import Known
+from qlop.model.times.local_time import utc_seconds_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership import ownership

@@ -20,12 +20,12 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.purpose import Purpose, purpose_of
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import GuestName, ReplicaId
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedTask
 from qlop.model.observed.task_words import task_text
 from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.plan.questions import Questions
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.dead_node import moved_guest

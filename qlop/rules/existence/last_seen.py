@@ -7,7 +7,7 @@ is found again, or until qlop creates another one because a person ordered it.
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from qlop.model import guest_addresses
+from qlop.model.addresses import guest_addresses
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID, parse_damaged_mark
@@ -22,8 +22,8 @@ from qlop.model.observed.last_known import (
     VanishedGuest,
 )
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedTask
+from qlop.model.plan.relocation import relocation_of
 from qlop.model.reading import Known
-from qlop.model.relocation import relocation_of
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import removed_guest_name
 from qlop.rules.changes.power import ha_id

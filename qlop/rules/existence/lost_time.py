@@ -6,23 +6,23 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from itertools import chain
 
-from qlop.model import backup_job
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
-from qlop.model.cluster_object import ObservedObject
+from qlop.model.archives import backup_job
+from qlop.model.archives.retention import Kept
+from qlop.model.cluster.cluster_object import ObservedObject
 from qlop.model.history.absence import EDIT, Absence
 from qlop.model.history.records import History
 from qlop.model.history.uptime import HEARTBEAT_INTERVAL
 from qlop.model.ids import VmId
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedTask
 from qlop.model.observed.task_words import task_text
 from qlop.model.observed.users import is_qlop
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Reading, Unknown
-from qlop.model.retention import Kept
 from qlop.model.subject import SubjectKind
+from qlop.model.times.local_time import utc_text
 from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan
 
 _SKEW, _NO_SKEW = timedelta(minutes=2), timedelta(seconds=3)

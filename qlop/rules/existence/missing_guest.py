@@ -4,17 +4,17 @@ The data of a deleted guest exists only in its backups. A new, empty guest would
 use the VMID that a restore needs, and let the retention delete the good backups.
 """
 
-from qlop.model.archives import disabled_text
+from qlop.model.archives.archives import disabled_text
 from qlop.model.desired.state import DesiredGuest, ExistingSource
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
-from qlop.model.local_time import utc_text
+from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
-from qlop.model.orders import Recreate
+from qlop.model.orders.orders import Recreate
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
-from qlop.model.remedy import Remedy, command
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data import replicas

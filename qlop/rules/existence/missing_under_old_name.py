@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 
-from qlop.model import guest_addresses
+from qlop.model.addresses import guest_addresses
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest

@@ -8,12 +8,12 @@ says what the guest is.
 from collections.abc import Collection
 from dataclasses import replace
 
-from qlop.model import guest_addresses
+from qlop.model.addresses import guest_addresses
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import ServiceName
 from qlop.model.observed.last_known import ANY_SERVICE, KnownGuest
 from qlop.model.observed.state import ObservedGuest, name_in
-from qlop.model.relocation import is_retired
+from qlop.model.plan.relocation import is_retired
 from qlop.model.verdict import Held
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership import ownership

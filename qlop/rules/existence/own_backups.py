@@ -10,15 +10,15 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Self
 
-from qlop.model.archives import Archive, Verification, cluster_in, disabled_text
+from qlop.model.archives.archives import Archive, Verification, cluster_in, disabled_text
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.lineage import Lineage, Turn, in_use_at
 from qlop.model.ids import StorageId, VmId
-from qlop.model.job_coverage import storages_of_jobs
-from qlop.model.local_time import utc_text
+from qlop.model.observed.job_coverage import storages_of_jobs
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
+from qlop.model.times.local_time import utc_text
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data.disk_data import DiskData
 from qlop.rules.data.judged_backup import DAMAGED, FUTURE, Backup, Judged, record

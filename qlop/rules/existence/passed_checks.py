@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 from hashlib import sha256
 
+from qlop.model.addresses.guest_addresses import present_address
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.formats.stored_text import stored_text
 from qlop.model.guest.health import Check, Condition, check_text
-from qlop.model.guest_addresses import present_address
 from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.stored_text import stored_text
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership.marks import mark_of
 

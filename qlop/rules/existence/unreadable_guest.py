@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
-from qlop.model.outage import offline_remedy
 from qlop.model.reading import Unknown
+from qlop.model.status.outage import offline_remedy
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import power

@@ -12,10 +12,10 @@ from qlop.model.action.verb import Verb
 from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import Upid, VmId
-from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.state import ObservedTask
 from qlop.model.observed.task_words import task_text
 from qlop.model.plan.plan import PlanInput
+from qlop.model.times.local_time import utc_clock_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 

@@ -8,19 +8,19 @@ stay down otherwise.
 
 from dataclasses import dataclass
 
-from qlop.model import guest_addresses
 from qlop.model.action.action import ConfigureGuest, Creation, ResumeGuest, StartGuest
 from qlop.model.action.traits import TRAITS
+from qlop.model.addresses import guest_addresses
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import CREATION_LOCKS, Power
 from qlop.model.guest.purpose import Purpose, purpose_of
 from qlop.model.ids import ActionId, ReplicaId, VmId
+from qlop.model.messages.text import first_names
 from qlop.model.observed.last_known import AddressClaim
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedAction
+from qlop.model.plan.relocation import is_retired
 from qlop.model.reading import Known
-from qlop.model.relocation import is_retired
-from qlop.model.text import first_names
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import removed_guest_name

@@ -14,7 +14,7 @@ from qlop.model.desired.change_policy import ReplacementOrder
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName, NodeName, ServiceName
-from qlop.model.orders import Restore, UndoRestore, approval_id
+from qlop.model.orders.orders import Restore, UndoRestore, approval_id
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import approvals

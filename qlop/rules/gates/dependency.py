@@ -7,8 +7,8 @@ from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import ServiceName
+from qlop.model.messages.text import not_ready_text, sentence, with_name
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.text import not_ready_text, sentence, with_name
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.dead_node import moved_guest

@@ -16,11 +16,11 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Failure
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import ActionId, GuestName
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import approval_id
-from qlop.model.pauses import grown
+from qlop.model.orders.orders import approval_id
 from qlop.model.plan.plan import ProposedAction
+from qlop.model.times.local_time import utc_text
+from qlop.model.times.pauses import grown
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder

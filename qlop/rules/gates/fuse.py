@@ -7,6 +7,7 @@ from collections.abc import Set as AbstractSet
 from qlop.model.action.action_id import action_name
 from qlop.model.action.traits import TRAITS, Aim, nodes_of
 from qlop.model.action.verb import Verb
+from qlop.model.archives.retention import RetentionApproved
 from qlop.model.desired.change_policy import POWER, ChangeMode
 from qlop.model.desired.site_policy import Disruption, Fuse, Prune
 from qlop.model.desired.state import DesiredGuest
@@ -14,10 +15,9 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Tombstone
 from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
-from qlop.model.orders import ScopeKind
+from qlop.model.orders.orders import ScopeKind
 from qlop.model.plan.plan import PlannedAction, PlannedObject, TrippedFuse
-from qlop.model.relocation import is_agreed_replacement
-from qlop.model.retention import RetentionApproved
+from qlop.model.plan.relocation import is_agreed_replacement
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -14,7 +14,7 @@ from qlop.model.action.action import EditObject, MigrateGuest, RollbackSnapshot,
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb, verb_of
-from qlop.model.cluster_object import COMMENT, ObservedObject, mark_text, without_mark
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, mark_text, without_mark
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed import ha_objects

@@ -18,7 +18,7 @@ from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.ids import ReplicaId, ServiceName
 from qlop.model.observed.config_versions import as_written
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import UndoRestore
+from qlop.model.orders.orders import UndoRestore
 from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.reading import Known
 from qlop.model.units import MIB

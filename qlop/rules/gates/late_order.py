@@ -13,10 +13,10 @@ from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ReplicaId
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Restore, UndoRestore, approval_id
+from qlop.model.orders.orders import Restore, UndoRestore, approval_id
 from qlop.model.plan.plan import ProposedAction
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder

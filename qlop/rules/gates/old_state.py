@@ -9,26 +9,26 @@ from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
-from qlop.model import backup_job
 from qlop.model.action import action as act
 from qlop.model.action.action import EditObject
 from qlop.model.action.traits import Aim, traits_of
 from qlop.model.action.verb import Verb, verb_of
 from qlop.model.action.verb_words import infinitive
+from qlop.model.archives import backup_job
+from qlop.model.archives.retention import RetentionApproved
 from qlop.model.guest.guest import GuestPlace, Power
 from qlop.model.history.absence import Absence
 from qlop.model.history.records import Tombstone
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import ReplicaId
-from qlop.model.local_time import utc_text
+from qlop.model.messages.text import first_names, sentence
 from qlop.model.observed.state import GUEST_TASKS_MAX, ObservedGuest
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import Planned, PlannedAction, PlannedObject, TrippedFuse
 from qlop.model.plan.questions import Questions
-from qlop.model.relocation import relocation_of
-from qlop.model.retention import RetentionApproved
+from qlop.model.plan.relocation import relocation_of
 from qlop.model.subject import SubjectKind
-from qlop.model.text import first_names, sentence
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -7,8 +7,8 @@ from functools import cache
 from qlop.model.action.action import RestoreGuest, StartGuest
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.ids import ServiceName
-from qlop.model.local_time import utc_text
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 

@@ -21,10 +21,10 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history import trial
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import GuestName
-from qlop.model.local_time import utc_text
+from qlop.model.messages.text import after_colon, not_ready_text, sentence
 from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.reading import Absent, Known
-from qlop.model.text import after_colon, not_ready_text, sentence
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Act, Converged, Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.dead_node import moved_guest

@@ -3,10 +3,10 @@
 import shlex
 from collections.abc import Iterable, Mapping
 
-from qlop.model import backup_job
+from qlop.model.archives import backup_job
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import VmId
-from qlop.model.job_coverage import Job, remove_command
+from qlop.model.observed.job_coverage import Job, remove_command
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_facts import PlanFacts
 from qlop.rules.data.backup_jobs import known_jobs

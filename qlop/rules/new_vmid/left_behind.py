@@ -8,18 +8,18 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
-from qlop.model import backup_job
-from qlop.model.archives import Archive
-from qlop.model.cluster_object import is_ours
+from qlop.model.archives import backup_job
+from qlop.model.archives.archives import Archive
+from qlop.model.cluster.cluster_object import is_ours
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.finding import BACKUPS_LEFT_BEHIND, Finding, titled_warning
 from qlop.model.ids import ReplicaId, VmId
-from qlop.model.job_coverage import Job, add_command
+from qlop.model.messages.finding import BACKUPS_LEFT_BEHIND, Finding, titled_warning
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.observed.job_coverage import Job, add_command
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
+from qlop.model.plan.relocation import relocations
 from qlop.model.reading import Known, Unknown
-from qlop.model.relocation import relocations
-from qlop.model.remedy import Remedy, command
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.rules.data.backup_jobs import known_jobs

@@ -7,11 +7,11 @@ destroyed guest stay for ever. qlop does not delete them, because nobody has app
 from collections.abc import Iterator
 from shlex import quote
 
-from qlop.model import retention
-from qlop.model.archives import Archive, guest_name_in, is_made_by_qlop
+from qlop.model.archives import retention
+from qlop.model.archives.archives import Archive, guest_name_in, is_made_by_qlop
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.finding import Finding, titled_warning
 from qlop.model.guest.lineage import TURNS_MAX
+from qlop.model.messages.finding import Finding, titled_warning
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder

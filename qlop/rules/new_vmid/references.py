@@ -7,14 +7,14 @@ manifest declares. For the rest, a person gets the command. Nothing here holds a
 import shlex
 from collections.abc import Iterator, Mapping
 
-from qlop.model import backup_job
-from qlop.model.cluster_object import is_ours
+from qlop.model.archives import backup_job
+from qlop.model.cluster.cluster_object import is_ours
 from qlop.model.desired.change_policy import POWER
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.history import by_hand_text
 from qlop.model.ids import VmId
-from qlop.model.job_coverage import Job
+from qlop.model.observed.job_coverage import Job
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import NOT_READ, Known, Unknown
 from qlop.model.subject import SubjectKind

@@ -10,19 +10,25 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
 
-from qlop.model.archives import OF_THE_SYSTEM, cluster_in, enabling, guest_name_in, kind_of
+from qlop.model.archives.archives import (
+    OF_THE_SYSTEM,
+    cluster_in,
+    enabling,
+    guest_name_in,
+    kind_of,
+)
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import ClusterName, ReplicaId, StorageId, VmId
-from qlop.model.job_coverage import storages_of_jobs
-from qlop.model.local_time import utc_text
+from qlop.model.messages.remedy import Remedy
+from qlop.model.observed.job_coverage import storages_of_jobs
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import GuestConfig, name_in
 from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Reading, Unknown
-from qlop.model.remedy import Remedy
+from qlop.model.times.local_time import utc_text
 from qlop.rules.ownership.renames import Renames
 
 NOT_READ = "it has not been read yet"

@@ -2,7 +2,7 @@
 
 from typing import Protocol
 
-from qlop.model.cluster_object import is_ours
+from qlop.model.cluster.cluster_object import is_ours
 from qlop.model.ids import ClusterName
 from qlop.model.observed.ha_objects import has_own_resource, objects_of
 from qlop.model.observed.state import ObservedGuest

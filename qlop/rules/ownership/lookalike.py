@@ -12,8 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from qlop.model import guest_addresses
-from qlop.model.active_orders import Orders
+from qlop.model.addresses import guest_addresses
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.owner_mark import (
@@ -28,9 +27,10 @@ from qlop.model.guest.owner_mark import (
 from qlop.model.ids import ClusterName, ReplicaId, VmId
 from qlop.model.observed.last_known import AddressClaim, KnownGuest
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.orders.active_orders import Orders
+from qlop.model.orders.renames import renames_of
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
-from qlop.model.renames import renames_of
 from qlop.rules.ownership import ownership
 from qlop.rules.ownership.ownership import Ownership
 

@@ -17,11 +17,11 @@ from qlop.model.guest.owner_mark import OwnerMark, is_ours
 from qlop.model.guest.purpose import Purpose, purpose_of
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, ReplicaId, ServiceName, VmId
+from qlop.model.messages.text import first_names
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
-from qlop.model.outage import offline_remedy
 from qlop.model.reading import CHANGED, NOT_READ, Known
-from qlop.model.text import first_names
+from qlop.model.status.outage import offline_remedy
 from qlop.model.verdict import Held, Hold
 from qlop.rules.ownership.lineage import Generations, generations_of
 from qlop.rules.ownership.marks import mark_of

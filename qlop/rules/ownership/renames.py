@@ -12,8 +12,8 @@ from qlop.model.guest.purpose import original_service, purpose_of
 from qlop.model.history.records import History
 from qlop.model.ids import ReplicaId, ServiceName, VmId
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.orders import Rename, RenameCluster
-from qlop.model.renames import former_names
+from qlop.model.orders.orders import Rename, RenameCluster
+from qlop.model.orders.renames import former_names
 
 
 class Renames:

@@ -3,7 +3,7 @@
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.outage import offline_remedy
+from qlop.model.status.outage import offline_remedy
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import leftovers, power

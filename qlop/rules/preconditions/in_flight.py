@@ -4,8 +4,8 @@ from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import Inflight
 from qlop.model.ids import GuestName, ReplicaId, VmId
-from qlop.model.local_time import utc_clock_text
-from qlop.model.text import sentence
+from qlop.model.messages.text import sentence
+from qlop.model.times.local_time import utc_clock_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules import stranded_actions
 from qlop.rules.builder.capacity import promised_bytes

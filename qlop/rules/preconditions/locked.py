@@ -8,10 +8,10 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition
 from qlop.model.history.records import Failure
 from qlop.model.ids import GuestName
-from qlop.model.local_time import utc_clock_text, utc_seconds_text
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.observed.task_words import WAIT_FOR_TASK, task_text
 from qlop.model.reading import Known
+from qlop.model.times.local_time import utc_clock_text, utc_seconds_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 

@@ -10,10 +10,10 @@ from datetime import datetime, timedelta
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
-from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.observed.task_words import task_text
 from qlop.model.reading import Known
+from qlop.model.times.local_time import utc_clock_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 

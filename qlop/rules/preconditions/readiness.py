@@ -6,9 +6,9 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.health import Condition, RunningCheck
-from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
+from qlop.model.times.local_time import utc_clock_text
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership import marks
 from qlop.rules.ownership.marks import config_of

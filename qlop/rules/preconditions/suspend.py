@@ -5,14 +5,14 @@ from dataclasses import replace
 
 from qlop.model.action.action import ProtectBackup, RollbackSnapshot
 from qlop.model.action.traits import nodes_of
-from qlop.model.active_orders import Orders
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName, ServiceName
-from qlop.model.local_time import utc_text
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Freeze, Head, Revoke, Suspend
+from qlop.model.orders.active_orders import Orders
+from qlop.model.orders.orders import Freeze, Head, Revoke, Suspend
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.text import sentence
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 

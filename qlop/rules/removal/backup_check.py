@@ -3,15 +3,15 @@
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 
-from qlop.model.archives import Verification, cluster_in, no_key_text
+from qlop.model.archives.archives import Verification, cluster_in, no_key_text
 from qlop.model.desired.site_policy import BackupNeed, Prune, Pruning
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.history.records import Tombstone
 from qlop.model.ids import VmId
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data.judged_backup import record

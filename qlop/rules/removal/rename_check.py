@@ -9,19 +9,19 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from qlop.model import guest_addresses
 from qlop.model.action.action import ShutdownGuest
 from qlop.model.action.action_id import approval_key
+from qlop.model.addresses import guest_addresses
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.option import is_met
 from qlop.model.ids import GuestName
+from qlop.model.messages.text import after_colon
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import approval_id
+from qlop.model.orders.orders import approval_id
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.reading import Known
-from qlop.model.text import after_colon
 from qlop.model.verdict import Act, Held, Hold
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder

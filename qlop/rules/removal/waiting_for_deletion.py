@@ -14,10 +14,10 @@ from qlop.model.guest.guest import Power
 from qlop.model.history.records import Tombstone, TombstoneCleared
 from qlop.model.history.uptime import protection_end
 from qlop.model.ids import GuestName, ReplicaId
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import removed_guest_name

@@ -12,9 +12,9 @@ from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.guest.build_mark import Stage
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal

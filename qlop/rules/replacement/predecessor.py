@@ -20,9 +20,9 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, ReplicaId
+from qlop.model.messages.text import not_ready_text, sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.text import not_ready_text, sentence
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, precondition_of, unchanged_guest

@@ -13,12 +13,12 @@ from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource,
 from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId
-from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.observed.task_words import WAIT_FOR_TASK, task_text
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
 from qlop.model.reading import Unknown
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal

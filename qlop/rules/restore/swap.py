@@ -11,7 +11,7 @@ from qlop.model.desired.source_name import OLD_IMAGE
 from qlop.model.desired.state import BackupSource, DesiredGuest, Identity
 from qlop.model.ids import StorageId
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.config import environment
 from qlop.rules.creation import restored_options

@@ -13,7 +13,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.lineage import Turn
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.orders import UndoRestore
+from qlop.model.orders.orders import UndoRestore
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, unchanged_guest

@@ -17,7 +17,7 @@ from qlop.model.guest.owner_mark import OWN_TAG, strip_mark
 from qlop.model.ids import PoolId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import NOTES
-from qlop.model.secret import PASSWORD_OPTION
+from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.model.units import format_size
 
 MAC, ISO, SIZE, STORAGE, TAGS = "mac", "iso", "size", "storage", "tags"

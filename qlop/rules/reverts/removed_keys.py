@@ -16,7 +16,7 @@ from qlop.model.guest.option_table import DISK_BASES, Form
 from qlop.model.guest.value_record import Entry, ValueRecord, checksum, parse_record
 from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.secret import PASSWORD_OPTION
+from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.reverts import fields
 

@@ -14,11 +14,11 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.history.trial import WHOLE_SERVICE, TrialJudged, TrialResult, TrialRole
 from qlop.model.ids import ServiceName
-from qlop.model.local_time import utc_text
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.plan.reason import Reason
-from qlop.model.text import sentence
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan

@@ -14,10 +14,10 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.history.trial import LATE, PROMPT, SNAPSHOT_AGE_MAX, Trial, TrialRole
-from qlop.model.local_time import utc_text
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.text import sentence
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder

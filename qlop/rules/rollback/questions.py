@@ -7,7 +7,7 @@ from datetime import datetime
 
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.orders import Approve, approval_id
+from qlop.model.orders.orders import Approve, approval_id
 from qlop.model.plan.plan import ProposedAction
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder

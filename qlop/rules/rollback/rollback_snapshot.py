@@ -10,11 +10,11 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import SNAPSHOT_AGE_MAX, Trial, TrialRole
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
-from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.capacity import storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -20,10 +20,10 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import Trial, TrialJudged, TrialResult, TrialRole
-from qlop.model.local_time import utc_text
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.text import sentence
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal

@@ -5,12 +5,12 @@ The facts are stored with the values of the guest. Each begins with the time of 
 """
 
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.formats.stored_text import stored_text
 from qlop.model.guest.guest import GuestKind, GuestPlace, Power
 from qlop.model.guest.value_record import checksum
 from qlop.model.history.trial import Trial
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
-from qlop.model.stored_text import stored_text
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions import suspend

@@ -7,9 +7,9 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum
 
-from qlop.model import backup_job
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
+from qlop.model.archives import backup_job
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import OBSERVATION_TIME_MAX
 from qlop.model.ids import NodeName

@@ -5,8 +5,8 @@ from pathlib import Path
 from typing import Final
 
 from qlop.model.desired.manifest_edit import WriteError
-from qlop.model.remedy import Remedy, command
-from qlop.model.text import sentence
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.messages.text import sentence
 from qlop.settings.git import GitSettings
 from qlop.sources.git_command import MESSAGE_LENGTH_MAX, GitError
 

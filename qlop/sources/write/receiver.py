@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from qlop.model.desired.manifest_edit import WriteError
-from qlop.model.remedy import Remedy
+from qlop.model.messages.remedy import Remedy
 from qlop.settings.settings import Settings
 from qlop.sources.write.rules import ALLOW
 

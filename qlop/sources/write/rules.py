@@ -10,7 +10,7 @@ from qlop.model.desired.manifest_files import (
     SourceTree,
     has_yaml_ending,
 )
-from qlop.model.remedy import command
+from qlop.model.messages.remedy import command
 from qlop.sources import files
 
 BulkEditor = Callable[[SourceTree], Awaitable[Sequence[ManifestEdit]]]

@@ -2,8 +2,8 @@
 
 from collections import Counter
 
-from qlop.model.outage import subjects_down
-from qlop.model.status import Status
+from qlop.model.status.outage import subjects_down
+from qlop.model.status.status import Status
 from qlop.model.subject import IN_GUEST_KINDS, OBJECT_KINDS, Subject, SubjectKind
 from qlop.model.verdict import Act, Converged, Held
 from qlop.text.gauge import Series, StatusGauge, of_each, single

@@ -4,11 +4,11 @@ from collections.abc import Iterator
 
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.needs import Need
-from qlop.model.outage import subjects_down, unseen_guests
-from qlop.model.status import Status, SubjectStatus
+from qlop.model.status.needs import Need
+from qlop.model.status.outage import subjects_down, unseen_guests
+from qlop.model.status.status import Status, SubjectStatus
+from qlop.model.status.waits import need_in
 from qlop.model.verdict import Act, Held, Hold, held_in
-from qlop.model.waits import need_in
 from qlop.text.gauge import GUEST, Series, StatusGauge, counting, of_guests, single, timestamp
 
 

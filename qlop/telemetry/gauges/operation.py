@@ -1,9 +1,9 @@
 """The gauges of qlop's own work: cycles, manifests and orders."""
 
-from qlop.model.finding import Severity
-from qlop.model.fleet_report import COMMIT_WAITING, REPORTS_FAILED
-from qlop.model.orders import OrderKind, kind_of
-from qlop.model.status import NOTIFICATION_FAILED, STANDBY_NOT_READY, Status
+from qlop.model.messages.finding import Severity
+from qlop.model.orders.orders import OrderKind, kind_of
+from qlop.model.status.fleet_report import COMMIT_WAITING, REPORTS_FAILED
+from qlop.model.status.status import NOTIFICATION_FAILED, STANDBY_NOT_READY, Status
 from qlop.render.problems.find import problems_of
 from qlop.text.gauge import Series, StatusGauge, counting, single, timestamp
 

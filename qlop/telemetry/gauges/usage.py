@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from qlop.model.observed.usage import DAY_S, FileSystem, Load, VmDetails
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 from qlop.text.gauge import GUEST, StatusGauge, of_each
 
 

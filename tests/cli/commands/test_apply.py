@@ -12,9 +12,9 @@ from qlop.cli.commands.manifests.apply import Activity, ApplyResult
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction import preview
 from qlop.controller.prediction.lookahead import Lookahead
-from qlop.model.finding import Finding, Severity
 from qlop.model.history.records import Failure, History
 from qlop.model.ids import ActionId, GuestName
+from qlop.model.messages.finding import Finding, Severity
 from qlop.model.verdict import Act, Converged, Held, Hold, SubjectVerdict
 from qlop.render.preview import preview_document
 from qlop.text import line

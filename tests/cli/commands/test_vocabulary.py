@@ -10,9 +10,9 @@ import pytest
 from qlop.cli import main
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.journal.orderbook import SqliteOrderBook
-from qlop.model import orders as kind
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
+from qlop.model.orders import orders as kind
 from tests.cli.test_order_options import (
     STATUS,
     _no_settings,  # noqa: F401 - a fixture

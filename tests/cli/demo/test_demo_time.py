@@ -10,8 +10,8 @@ from typing_extensions import override
 from qlop.cli.demo import demo_cluster
 from qlop.cli.demo.demo_story import Story
 from qlop.controller.cycle import CycleResult
-from qlop.model.event import Event
-from qlop.model.status import Status
+from qlop.model.status.event import Event
+from qlop.model.status.status import Status
 from qlop.render.event import event_document, event_line
 from qlop.render.status.status import status_document
 from qlop.text.line import plain

@@ -16,10 +16,10 @@ from qlop.cli.demo import demo_view
 from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_story import Story
 from qlop.cli.demo.demo_view import Dashboard, DemoStatus, EventLines
-from qlop.model.event import EventKind
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
-from qlop.model.needs import Need
+from qlop.model.status.event import EventKind
+from qlop.model.status.needs import Need
 from qlop.model.verdict import Act
 from qlop.render import event
 from qlop.render.status import status

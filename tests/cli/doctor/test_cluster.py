@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from qlop.cli.doctor import cluster
-from qlop.model.check_result import CheckResult, Outcome
-from qlop.model.finding import Finding, Severity
+from qlop.model.messages.check_result import CheckResult, Outcome
+from qlop.model.messages.finding import Finding, Severity
 from qlop.model.observed.state import Observed
 from qlop.model.reading import Known
 from qlop.model.units import GIB

@@ -6,9 +6,9 @@ from dataclasses import replace
 from typing_extensions import override
 
 from qlop.cli.doctor import guest_agents
-from qlop.model.check_result import Outcome
 from qlop.model.desired.state import Desired
 from qlop.model.guest.health import AgentCheck
+from qlop.model.messages.check_result import Outcome
 from qlop.ports import ErrorKind, Json, PortError, PveApi, PveCall
 from tests import builders as b
 

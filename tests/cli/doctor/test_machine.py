@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from qlop.cli.doctor import machine
-from qlop.model.check_result import Outcome
+from qlop.model.messages.check_result import Outcome
 from qlop.settings.settings import Settings
 
 pytestmark = [

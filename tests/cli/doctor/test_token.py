@@ -9,9 +9,9 @@ from pvesim.cluster import Cluster
 from pvesim.core.access import Identity
 from qlop.cli.doctor import token
 from qlop.manifest.load import load
-from qlop.model import privileges
-from qlop.model.check_result import CheckResult
-from qlop.model.privileges import Feature
+from qlop.model.cluster import privileges
+from qlop.model.cluster.privileges import Feature
+from qlop.model.messages.check_result import CheckResult
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse
 from qlop.render import pveum

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from qlop.cli.prepare import databases
-from qlop.model.command_error import CommandError
+from qlop.model.messages.command_error import CommandError
 from tests.builders import NOW
 
 

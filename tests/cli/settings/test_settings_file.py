@@ -8,7 +8,7 @@ import pytest
 
 from qlop.cli.settings import setting_text, settings_file
 from qlop.cli.settings.settings_file import LoadedSettings, SettingsError
-from qlop.model.finding import Severity
+from qlop.model.messages.finding import Severity
 from qlop.settings.reporting import LogLevel
 
 SECRET = "11111111-2222-3333-4444-555555555555"

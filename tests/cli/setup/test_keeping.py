@@ -11,8 +11,8 @@ from qlop.cli.doctor import keeping
 from qlop.cli.setup import receiver_unit, unit
 from qlop.cli.terminal import CommandError
 from qlop.manifest.load import load
-from qlop.model.check_result import Outcome
-from qlop.model.remedy import commands_in
+from qlop.model.messages.check_result import Outcome
+from qlop.model.messages.remedy import commands_in
 from qlop.sources import files, git_tree
 from qlop.sources.writers import writer_for
 from tests.e2e.commands import qlop

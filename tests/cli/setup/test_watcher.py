@@ -13,7 +13,7 @@ from qlop.cli.commands.installation import doctor, setup
 from qlop.cli.setup import connect, unit
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.join_cluster import Cluster
-from qlop.model import privileges
+from qlop.model.cluster import privileges
 from qlop.render import pveum
 from qlop.settings.values import Address
 from tests.e2e.served import SECRET, in_this_process

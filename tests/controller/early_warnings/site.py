@@ -6,8 +6,8 @@ from dataclasses import replace
 from pvesim import cluster_spec
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import AclSpec, UserSpec
-from qlop.model.privileges import READ_ONLY
-from qlop.model.remedy import commands_in
+from qlop.model.cluster.privileges import READ_ONLY
+from qlop.model.messages.remedy import commands_in
 from qlop.settings.settings import Settings
 from tests.simulated import node_commands
 from tests.simulated.api import InProcessApi

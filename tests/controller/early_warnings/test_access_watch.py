@@ -9,7 +9,7 @@ from qlop.controller.background import in_background
 from qlop.controller.early_warnings import own_disk
 from qlop.controller.early_warnings.access_watch import PERIOD_S, AccessWatch
 from qlop.controller.early_warnings.endpoints import Answer
-from qlop.model.status import BEFORE_FIRST_CYCLE
+from qlop.model.status.status import BEFORE_FIRST_CYCLE
 from qlop.model.units import GIB, MIB
 from qlop.ports import ErrorKind, PortError
 from qlop.system import disk

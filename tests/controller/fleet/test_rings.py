@@ -11,8 +11,8 @@ import pytest
 from qlop.controller.fleet_member import FleetMember, Soak
 from qlop.controller.git.git_watch import GitWatch
 from qlop.model.desired.commit import Commit
-from qlop.model.fleet_report import ClusterReport
-from qlop.model.status import BEFORE_FIRST_CYCLE, Status
+from qlop.model.status.fleet_report import ClusterReport
+from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
 from qlop.settings.git import FleetSettings, GitSettings
 from qlop.settings.settings import Settings
 from qlop.sources import files, git_tree

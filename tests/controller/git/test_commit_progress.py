@@ -11,7 +11,7 @@ from qlop.model.guest.health import Condition, Health
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import ServiceName
-from qlop.model.status import SubjectStatus
+from qlop.model.status.status import SubjectStatus
 from qlop.model.verdict import Act, Converged, Held, Hold
 from tests.render import worlds
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from qlop.controller.git.git_watch import GitWatch
-from qlop.model.finding import Severity
+from qlop.model.messages.finding import Severity
 from qlop.settings.git import GitSettings
 from qlop.sources import git_tree
 from qlop.sources.git_copy import GitCopy

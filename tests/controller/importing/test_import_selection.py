@@ -9,12 +9,12 @@ from qlop.controller.importing import import_selection
 from qlop.controller.importing.import_selection import Choice
 from qlop.manifest.load import load
 from qlop.model.action.verb import Verb
-from qlop.model.active_orders import Orders
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import Dispatched, History, JournalRecord
 from qlop.model.ids import NodeName, PoolId, Upid, VmId
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
+from qlop.model.orders.active_orders import Orders
 from qlop.model.reading import Absent, Known, Unknown
 from tests import builders as b
 from tests.manifest import trees

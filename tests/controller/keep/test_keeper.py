@@ -10,7 +10,7 @@ import pytest
 from pvesim.messages import ApiError
 from qlop.model.desired.manifest_edit import WriteError
 from qlop.model.desired.patch import Wishes
-from qlop.model.needs import Need
+from qlop.model.status.needs import Need
 from tests.laws.edits.cluster import POOLS
 from tests.laws.edits.gui import sequences
 from tests.laws.edits.gui.sequences import take

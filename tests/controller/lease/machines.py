@@ -12,7 +12,7 @@ from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.controller.lease.fence import Fence
 from qlop.controller.lease.lease_setup import MappingStore
 from qlop.controller.lease.quorate_api import QuorateApi
-from qlop.model.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
+from qlop.model.cluster.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
 from qlop.ports import ErrorKind, Json, Method, PortError, PveApi, PveCall
 from tests.simulated.api import InProcessApi
 from tests.virtual_time import BEGAN, VirtualClock, now_s

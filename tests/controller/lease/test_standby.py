@@ -19,7 +19,7 @@ from qlop.journal.replica import EMPTY, Batch
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import OrderId
-from qlop.model.orders import Freeze
+from qlop.model.orders.orders import Freeze
 from qlop.ports import PortError
 from qlop.settings.settings import Settings
 from tests.controller.lease.machines import PAIR, Machine, cluster_with_lease, set_lease

@@ -5,7 +5,7 @@ import pytest
 from qlop.controller.prediction.agreed_actions import agreed_action, is_step_of_agreed_job
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
-from qlop.model.cluster_object import ObservedObject
+from qlop.model.cluster.cluster_object import ObservedObject
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.subject import Subject, SubjectKind
 from qlop.render.plan import action_document

@@ -10,8 +10,8 @@ from qlop.controller.prediction.comparison import compared
 from qlop.manifest.load import load
 from qlop.model.desired.commit import BEHIND
 from qlop.model.desired.site_policy import Prune, Pruning
-from qlop.model.finding import Finding
 from qlop.model.history.past import Past
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.node_offers import Site
 from qlop.model.plan.preview import Review
 from qlop.model.plan.questions import NONE, Questions

@@ -7,11 +7,11 @@ import pytest
 from qlop.controller.prediction import lookahead
 from qlop.controller.prediction.lookahead import Lookahead, look_ahead
 from qlop.model.desired.state import Desired, Snapshots
-from qlop.model.finding import Finding, Severity
 from qlop.model.guest.health import AgentCheck
 from qlop.model.guest.owner_mark import signed_description
 from qlop.model.history.folds.fold import folding_of
 from qlop.model.ids import ServiceName, VmId
+from qlop.model.messages.finding import Finding, Severity
 from qlop.model.observed.state import Observed
 from qlop.planner import planner
 from qlop.render.action import action_text

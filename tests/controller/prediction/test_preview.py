@@ -7,13 +7,13 @@ import pytest
 
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction import preview
-from qlop.model.active_orders import Orders
 from qlop.model.desired.manifest_files import ManifestReads
 from qlop.model.desired.site_policy import Policy, Prune, Pruning
 from qlop.model.guest.guest import Power
 from qlop.model.history.past import Past
 from qlop.model.ids import ClusterName, OrderId
-from qlop.model.orders import Freeze
+from qlop.model.orders.active_orders import Orders
+from qlop.model.orders.orders import Freeze
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.planner import planner
 from qlop.ports import ErrorKind, PortError

@@ -19,7 +19,7 @@ from qlop.journal.memory import MemoryJournal
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.history.folds.fold import fold
-from qlop.model.orders import Approve
+from qlop.model.orders.orders import Approve
 from qlop.observer.observer import Observer
 from qlop.ports import Method, PveCall
 from qlop.render import site_progress

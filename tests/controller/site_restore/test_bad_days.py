@@ -9,8 +9,8 @@ import pytest
 from pvesim import cluster_spec
 from qlop.controller.site_restore import refusals, site_orders
 from qlop.controller.site_restore.site_plan import Wishes
-from qlop.model.command_error import CommandError
-from qlop.model.orders import Revoke
+from qlop.model.messages.command_error import CommandError
+from qlop.model.orders.orders import Revoke
 from qlop.model.plan.site_restore import OfferedDump, Way
 from qlop.model.verdict import Hold
 from qlop.render.order_progress import Stage

@@ -8,8 +8,8 @@ import pytest
 
 from pvesim import cluster_spec
 from qlop.controller.site_restore.site_plan import Wishes
-from qlop.model.command_error import CommandError
-from qlop.model.orders import ConfirmMissing, Revoke
+from qlop.model.messages.command_error import CommandError
+from qlop.model.orders.orders import ConfirmMissing, Revoke
 from qlop.model.plan.site_restore import Way
 from qlop.model.verdict import Hold, held_in
 from qlop.observer.plan_questions import backup_search

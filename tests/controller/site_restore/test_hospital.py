@@ -13,7 +13,7 @@ import pytest
 
 from qlop.controller.site_restore import duration
 from qlop.controller.site_restore.site_plan import Wishes
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
 from qlop.model.plan.site_restore import Way
 from qlop.model.units import GIB
 from qlop.render.order_progress import Stage

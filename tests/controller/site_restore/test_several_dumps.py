@@ -9,7 +9,7 @@ from qlop.controller.site_restore import site_orders
 from qlop.controller.site_restore.site_plan import Wishes
 from qlop.features.dumps.plan import choose
 from qlop.journal import order_json
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
 from qlop.model.plan.site_restore import Comeback, OfferedDump, Way
 from qlop.render import site_progress, site_restore
 from qlop.render.order_progress import Stage

@@ -12,8 +12,8 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import CycleId, GuestName, NodeName, OrderId, ServiceName
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.orders import Adopt, Claim, Recreate, Release, Restore
-from qlop.model.status import NodeStatus
+from qlop.model.orders.orders import Adopt, Claim, Recreate, Release, Restore
+from qlop.model.status.status import NodeStatus
 from qlop.model.units import GIB
 from qlop.planner import planner
 from tests import builders as b

@@ -6,9 +6,9 @@ from datetime import UTC, datetime
 import pytest
 
 from qlop.controller.status import status_events
-from qlop.model.finding import Finding, Severity
 from qlop.model.ids import CycleId, GuestName, NodeName, ServiceName
-from qlop.model.status import NodeStatus, Status, SubjectStatus
+from qlop.model.messages.finding import Finding, Severity
+from qlop.model.status.status import NodeStatus, Status, SubjectStatus
 from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
 
 OK = Converged()

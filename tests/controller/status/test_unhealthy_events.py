@@ -9,7 +9,7 @@ from qlop.controller.status.status_events import events_between
 from qlop.controller.status.working import unhealthy
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 from tests.telemetry.test_metrics import with_health
 
 GOOD, BAD, UNKNOWN = Condition.HEALTHY, Condition.UNHEALTHY, Condition.UNKNOWN

@@ -24,12 +24,12 @@ from qlop.controller.site_restore import refusals, review, site_orders
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.shown_work import ShownWork
 from qlop.controller.site_restore.site_plan import Wishes
-from qlop.model import relocation
-from qlop.model.command_error import CommandError
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import NodeName, OrderId
-from qlop.model.orders import Head
-from qlop.model.remedy import commands_in
+from qlop.model.messages.command_error import CommandError
+from qlop.model.messages.remedy import commands_in
+from qlop.model.orders.orders import Head
+from qlop.model.plan import relocation
 from qlop.model.verdict import Hold, held_in
 from qlop.observer.observer import Observer
 from qlop.render import move_block, site_progress

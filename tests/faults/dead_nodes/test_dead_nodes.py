@@ -12,8 +12,8 @@ import pytest
 
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
-from qlop.model.outage import outages
-from qlop.model.problem import Delay
+from qlop.model.status.outage import outages
+from qlop.model.status.problem import Delay
 from qlop.model.verdict import held_in
 from qlop.render.problems.find import problems_of
 from tests.faults.dead_nodes.cases import CASES, Case

@@ -10,7 +10,7 @@ from typing_extensions import override
 
 from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
-from qlop.model.orders import Drain
+from qlop.model.orders.orders import Drain
 from qlop.model.verdict import Hold, held_in
 from qlop.notify.outbox import Outbox
 from qlop.notify.tracker import Tracker

@@ -6,7 +6,7 @@ import re
 import pytest
 
 from qlop.features.backups.show import in_daemon
-from qlop.model.problem import Delay
+from qlop.model.status.problem import Delay
 from tests.laws.recovery.clinic import ALL, BACKUP, DAY_S, RESTORE, SWAP, Clinic, vm
 
 pytestmark = pytest.mark.slow(reason="each case runs commands against the simulated cluster")

@@ -22,7 +22,7 @@ from qlop.model.features.files import DesiredFile, ObservedFile, ports_line, wit
 from qlop.model.guest.guest import FileLocation, Nic
 from qlop.model.guest.health import Condition, Health, TcpCheck
 from qlop.model.ids import GuestName, ObjectId, OrderId, ServiceName, VmId
-from qlop.model.orders import Freeze, Order
+from qlop.model.orders.orders import Freeze, Order
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Absent, Known, Reading, Unknown
 from qlop.model.verdict import Hold, held_in

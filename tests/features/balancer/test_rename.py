@@ -12,7 +12,7 @@ from qlop.model.features.balancer import ObservedBalancer, Slot, state_file
 from qlop.model.features.files import DesiredFile, with_mark
 from qlop.model.guest.guest import FileLocation
 from qlop.model.ids import ServiceName
-from qlop.model.orders import Rename
+from qlop.model.orders.orders import Rename
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Absent, Known, Unknown
 from tests import builders as b

@@ -20,6 +20,7 @@ from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.job import Access, Job
 from qlop.features.dumps.run.restore import difference
 from qlop.features.dumps.run.take import missing_bytes
+from qlop.model.archives.retention import Retention, RetentionApproved
 from qlop.model.features.dumps import (
     DatabaseEngine,
     DesiredDump,
@@ -31,9 +32,8 @@ from qlop.model.features.dumps import (
 )
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, ServiceName
-from qlop.model.orders import Rename, RenameCluster
-from qlop.model.retention import Retention, RetentionApproved
-from qlop.model.schedule import parse_schedule
+from qlop.model.orders.orders import Rename, RenameCluster
+from qlop.model.times.schedule import parse_schedule
 from qlop.ports import ErrorKind, PortError
 from tests import builders as b
 from tests.planner.planning import ORDER

@@ -22,9 +22,9 @@ from qlop.features.dumps.run.archive import DumpFolder
 from qlop.features.dumps.run.directory import Directory
 from qlop.features.dumps.run.job import RemoveExpired
 from qlop.features.dumps.show import dumps as shown
-from qlop.model.command_error import CommandError
+from qlop.model.archives.retention import Retention
 from qlop.model.features.dumps import LocalFolder
-from qlop.model.retention import Retention
+from qlop.model.messages.command_error import CommandError
 from qlop.ports import ErrorKind, PortError
 from qlop.text.line import Tone
 from tests.features.dumps.run.test_runner import ACCESS, DUMP, site

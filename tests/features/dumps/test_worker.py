@@ -27,8 +27,8 @@ from qlop.features.dumps.run.job import (
 )
 from qlop.features.dumps.run.keys import private_key
 from qlop.features.dumps.run.worker import run
+from qlop.model.archives.retention import Retention
 from qlop.model.features.dumps import LocalFolder, RemoteFolder
-from qlop.model.retention import Retention
 from qlop.ports import ErrorKind, FolderError
 from tests.e2e.served import wait_until
 from tests.features.dumps import servers, site

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from qlop.features.firewall.plan import balancer_lists, security_group
-from qlop.model.cluster_object import COMMENT, ObservedObject
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject
 from qlop.model.desired.state import Desired
 from qlop.model.features.balancer import CONFIG_FILE
 from qlop.model.features.files import observed_file, with_mark

@@ -8,7 +8,7 @@ import pytest
 from qlop.controller.prediction.lookahead import look_ahead
 from qlop.features.firewall.plan import security_group
 from qlop.model.action.verb import Verb
-from qlop.model.cluster_object import COMMENT, ObservedObject, mark_text
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, mark_text
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.source_name import source_name
 from qlop.model.features.balancer import Balancer, Route
@@ -30,7 +30,7 @@ from qlop.model.history.records import Failure, History, Inflight, InterruptedCr
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import EVERYTHING, Acknowledge, BreakGlass, Rename, Suspend
+from qlop.model.orders.orders import EVERYTHING, Acknowledge, BreakGlass, Rename, Suspend
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.subject import access_of

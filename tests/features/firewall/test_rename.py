@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from qlop.features.firewall.plan.security_group import content_of
-from qlop.model.cluster_object import COMMENT, ObservedObject, mark_text
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, mark_text
 from qlop.model.features.firewall import (
     Access,
     FirewallQuestion,
@@ -19,7 +19,7 @@ from qlop.model.features.firewall import (
 from qlop.model.guest.guest import Power
 from qlop.model.ids import ServiceName
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Rename
+from qlop.model.orders.orders import Rename
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.subject import access_of

@@ -11,7 +11,7 @@ import segno
 
 from pvesim.real.machine import Machine
 from qlop.model.features.gateways import LIST_PATH
-from qlop.model.masking import Masker
+from qlop.model.secrets.masking import Masker
 from tests.e2e.served import Daemon, run_daemon
 from tests.features.gateways.examples import VPN, audit_trail, wait_until
 from tests.guides.guide import Guide

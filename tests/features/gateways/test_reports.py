@@ -17,7 +17,7 @@ from qlop.features.gateways.show import vpn
 from qlop.model.features.gateways import GatewayEvent
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, ServiceName, VmId
-from qlop.model.status import BEFORE_FIRST_CYCLE, SubjectStatus
+from qlop.model.status.status import BEFORE_FIRST_CYCLE, SubjectStatus
 from qlop.model.verdict import Converged
 from qlop.render.problems.ends import Evidence
 from qlop.text.line import plain

@@ -14,7 +14,7 @@ from qlop.model.features.load_tests import Figures, LoadTested, LoadTests, Stage
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName, OrderId, VmId
-from qlop.model.orders import (
+from qlop.model.orders.orders import (
     EVERYTHING,
     NO_END,
     BreakGlass,
@@ -26,8 +26,8 @@ from qlop.model.orders import (
     Suspend,
 )
 from qlop.model.plan.plan import PlanInput
+from qlop.model.times.windows import CalendarWindow
 from qlop.model.verdict import Hold
-from qlop.model.windows import CalendarWindow
 from qlop.ports import CommandResult
 from qlop.pve.parsers.parse_usage import parse_guest_load
 from qlop.safety.audit import audit, checked

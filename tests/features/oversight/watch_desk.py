@@ -10,7 +10,7 @@ from pvesim.accidents import commands
 from pvesim.cluster_spec import ClusterSpec
 from qlop.cli import options
 from qlop.daemon import Daemon
-from qlop.model.view import View
+from qlop.model.status.view import View
 from qlop.notify.message import Message
 from qlop.notify.notifier import Notifier
 from qlop.wiring import reading

@@ -14,8 +14,8 @@ from pvesim.accidents import commands
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import AclSpec, ClusterSpec, GuestSpec, StorageSpec
 from qlop.controller.features import CycleFeatures
-from qlop.model import privileges
-from qlop.model.status import Status
+from qlop.model.cluster import privileges
+from qlop.model.status.status import Status
 from qlop.render.pveum import CALLER
 from tests.laws.blindness.blind_api import Fault
 from tests.laws.blindness.virtual_machine import Ended, Machine

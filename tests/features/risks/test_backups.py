@@ -6,9 +6,9 @@ import re
 import pytest
 
 from pvesim.cluster_spec import GuestSpec
-from qlop.model.needs import Need
-from qlop.model.remedy import commands_in
-from qlop.model.waits import need_in
+from qlop.model.messages.remedy import commands_in
+from qlop.model.status.needs import Need
+from qlop.model.status.waits import need_in
 from tests.features.risks.office import DAY_S, PBS, Office, spec_of, vm
 from tests.laws.blindness.blind_api import Fault, Mode
 from tests.laws.recovery import clinic

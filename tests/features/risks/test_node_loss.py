@@ -7,7 +7,7 @@ import pytest
 
 from qlop.features.risks.show.report import report_lines
 from qlop.model.guest.guest import Power
-from qlop.model.remedy import commands_in
+from qlop.model.messages.remedy import commands_in
 from qlop.render.page.overview import Filter, overview
 from qlop.render.status.briefing.safe import safety_of
 from qlop.render.status.situation import situation_of

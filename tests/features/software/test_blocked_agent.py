@@ -11,7 +11,6 @@ from pvesim.guests import files
 from pvesim.qemu import agent
 from qlop.cli.doctor import guest_agents
 from qlop.model.action.verb import Verb
-from qlop.model.check_result import Outcome
 from qlop.model.desired.site_policy import Policy
 from qlop.model.features.files import DesiredFile
 from qlop.model.features.software import DesiredProvision
@@ -19,6 +18,7 @@ from qlop.model.guest import agent_limits
 from qlop.model.guest.health import AgentCheck
 from qlop.model.history.records import Failure, History
 from qlop.model.ids import ActionId
+from qlop.model.messages.check_result import Outcome
 from qlop.model.reading import Unknown
 from qlop.planner import planner
 from qlop.rules.builder import backoff

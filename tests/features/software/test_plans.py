@@ -29,11 +29,11 @@ from qlop.model.history.records import (
 )
 from qlop.model.history.trial import TrialResult
 from qlop.model.ids import CycleId, ObjectId, OrderId, ServiceName
-from qlop.model.orders import NO_END, Approve, BreakGlass, Freeze, Order, Scope, ScopeKind
+from qlop.model.orders.orders import NO_END, Approve, BreakGlass, Freeze, Order, Scope, ScopeKind
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known, Unknown
+from qlop.model.times.windows import CalendarWindow
 from qlop.model.verdict import Hold, held_in
-from qlop.model.windows import CalendarWindow
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.gates.dependency import start_hold
 from qlop.safety.audit import audit

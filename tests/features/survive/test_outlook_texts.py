@@ -9,8 +9,8 @@ from qlop.features.survive.show import in_daemon, outlook
 from qlop.journal import record_json
 from qlop.model.features.survive import Failover, SurviveState, SurviveStatus
 from qlop.model.history.records import GuestsSeen
-from qlop.model.problem import Delay
-from qlop.model.status import BEFORE_FIRST_CYCLE
+from qlop.model.status.problem import Delay
+from qlop.model.status.status import BEFORE_FIRST_CYCLE
 from qlop.render.problems.ends import Evidence
 from qlop.text import gauge
 from tests.builders import NOW

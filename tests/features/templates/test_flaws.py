@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from qlop.model.action.action_id import approval_key
-from qlop.model.orders import approval_id
+from qlop.model.orders.orders import approval_id
 from qlop.text import gauge
 from qlop.wiring import features
 from tests.features.templates.site import BASE, CHANGED, HOUR, OTHER, SINGLE, on_site

@@ -14,7 +14,7 @@ from qlop.model.features.backups import BackupState
 from qlop.model.features.dumps import DumpStatus
 from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.features.survive import SurviveState, SurviveStatus
-from qlop.model.green_words import proven
+from qlop.model.status.green_words import proven
 from qlop.ports import port_error
 from qlop.render.explain import explanation_document, explanation_lines
 from qlop.render.explanation import explanations_of

@@ -8,16 +8,15 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from qlop.model import windows
 from qlop.model.action.action import MigrateGuest, RebootGuest, ShutdownGuest
 from qlop.model.action.action_id import approval_key
-from qlop.model.active_orders import in_force
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, Update
 from qlop.model.desired.site_policy import Budget
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import ActionId, OrderId
-from qlop.model.orders import (
+from qlop.model.orders.active_orders import in_force
+from qlop.model.orders.orders import (
     EVERYTHING,
     Acknowledge,
     Approve,
@@ -31,8 +30,9 @@ from qlop.model.orders import (
 )
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
+from qlop.model.times import windows
+from qlop.model.times.windows import Blackout
 from qlop.model.verdict import Held, Hold
-from qlop.model.windows import Blackout
 from qlop.planner import planner
 from tests import builders as b
 from tests.laws.support.busy_worlds import busy_worlds

@@ -6,8 +6,8 @@ from zoneinfo import ZoneInfo
 from hypothesis import assume, example, given
 from hypothesis import strategies as st
 
-from qlop.model import windows
-from qlop.model.windows import Blackout, CalendarWindow, CronWindow, Window, parse_cron
+from qlop.model.times import windows
+from qlop.model.times.windows import Blackout, CalendarWindow, CronWindow, Window, parse_cron
 
 ZONES = st.sampled_from(
     ["Europe/Berlin", "America/New_York", "Asia/Jakarta", "Australia/Lord_Howe", "UTC"]

@@ -10,7 +10,7 @@ from typing_extensions import override
 from qlop.controller.cycle import CycleResult
 from qlop.model.features.backups import BackupState
 from qlop.model.features.restore_tests import RestoreTested, TestResult
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 from qlop.model.verdict import held_in
 from tests.laws.blindness.blind_api import BlindApi, Fault
 from tests.laws.blindness.law import Outcome, nones

@@ -19,9 +19,9 @@ from pvesim.lab import Lab
 from qlop.manifest.convert import option_map
 from qlop.manifest.export.write_manifests import export
 from qlop.manifest.load import load
-from qlop.model.finding import Severity
 from qlop.model.guest import manifest_keys
 from qlop.model.guest.guest import GuestKind
+from qlop.model.messages.finding import Severity
 from qlop.model.verdict import Held, Hold, Verdict
 from tests.laws.convergence.test_import_round_trip import ExistingCluster
 from tests.laws.support import any_guest

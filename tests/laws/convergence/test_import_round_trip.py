@@ -15,8 +15,6 @@ from pvesim.lab import Lab
 from pvesim.schema import formats
 from qlop.manifest.export.write_manifests import Exported, export
 from qlop.manifest.load import load
-from qlop.model.active_orders import Orders
-from qlop.model.active_orders import fold as fold_orders
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.state import Desired, DesiredDisk, DesiredGuest, DesiredNic
 from qlop.model.guest.guest import GuestKind
@@ -24,7 +22,9 @@ from qlop.model.guest.option import property_default
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import ClusterName, OrderId
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.orders import Adopt
+from qlop.model.orders.active_orders import Orders
+from qlop.model.orders.active_orders import fold as fold_orders
+from qlop.model.orders.orders import Adopt
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.verdict import Converged

@@ -10,14 +10,14 @@ from qlop.controller.status.status_events import events_between
 from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import NodeName, ServiceName
-from qlop.model.needs import TABLE, Need, State
-from qlop.model.status import Status
+from qlop.model.status.needs import TABLE, Need, State
+from qlop.model.status.status import Status
+from qlop.model.status.waits import WaitClock
 from qlop.model.verdict import Hold
-from qlop.model.waits import WaitClock
 from qlop.render.event import is_warning
 from qlop.render.status.briefing.briefing import briefing_of
 from qlop.render.status.situation import situation_of
-from tests.model.test_needs import timed
+from tests.model.status.test_needs import timed
 from tests.notify.test_notifier import GOOD, held
 from tests.render.worlds import DB, NOW
 from tests.scenarios import stage, story

@@ -4,8 +4,8 @@ import re
 
 from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
-from qlop.model.command_error import CommandError
-from qlop.model.status import BEFORE_FIRST_CYCLE
+from qlop.model.messages.command_error import CommandError
+from qlop.model.status.status import BEFORE_FIRST_CYCLE
 from qlop.model.verdict import held_in
 from tests.laws.support.shared_worlds import PlannedWorld, for_all
 from tests.strategies.worlds import worlds

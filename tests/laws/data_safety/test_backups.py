@@ -7,14 +7,14 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from qlop.controller.prediction import predicted_effect
-from qlop.model import backup_job
 from qlop.model.action.action import DeleteBackup, EditObject, RemoveObject
-from qlop.model.archives import Archive
+from qlop.model.archives import backup_job
+from qlop.model.archives.archives import Archive
+from qlop.model.archives.retention import Retention
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
-from qlop.model.retention import Retention
 from qlop.model.subject import SubjectKind
 from qlop.planner import planner
 from qlop.safety.audit import audit

@@ -16,7 +16,7 @@ from qlop.model.desired.state import Desired
 from qlop.model.guest.owner_mark import parse_mark
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import OrderId
-from qlop.model.orders import Approve, ConfirmMissing, Order
+from qlop.model.orders.orders import Approve, ConfirmMissing, Order
 from qlop.model.verdict import Converged, Held, Hold
 from tests.laws.support import closed_loop
 from tests.laws.support.closed_loop import Simulation

@@ -26,7 +26,7 @@ from qlop.model.desired.state import (
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import OrderId
-from qlop.model.orders import ConfirmMissing
+from qlop.model.orders.orders import ConfirmMissing
 from qlop.model.units import GIB
 from qlop.model.verdict import Converged, Held
 from tests import virtual_time

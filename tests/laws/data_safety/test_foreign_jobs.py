@@ -13,10 +13,10 @@ from hypothesis import strategies as st
 
 from qlop.controller.cycle import CycleResult
 from qlop.features.backups.plan.retention import rivals
+from qlop.model.archives.retention import Retention, parse_retention
 from qlop.model.features.backups import BackupState
-from qlop.model.job_coverage import jobs_in
+from qlop.model.observed.job_coverage import jobs_in
 from qlop.model.reading import Known
-from qlop.model.retention import Retention, parse_retention
 from qlop.model.verdict import Hold, held_in
 from tests.laws.data_safety.test_retention_forecast import KEEPS, NEW_YEAR, pruned
 from tests.laws.recovery.clinic import DAY_S, Clinic, vm

@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 from qlop.model.action.action import DestroyGuest
-from qlop.model.archives import Verification
+from qlop.model.archives.archives import Verification
 from qlop.model.desired.site_policy import BackupNeed, Prune
 from qlop.model.guest.guest import Power
 from qlop.model.history.folds.fold import fold

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
-from qlop.model.finding import Finding, Severity
+from qlop.model.messages.finding import Finding, Severity
 from tests.local_manifests import Manifests
 
 CLUSTER = """\

@@ -14,7 +14,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import GuestName, OrderId, ServiceName, Upid, VmId
 from qlop.model.observed.state import ObservedTask
-from qlop.model.orders import Recreate
+from qlop.model.orders.orders import Recreate
 from qlop.planner import planner
 from qlop.rules.ownership.marks import mark_of
 from qlop.safety.audit import audit

@@ -9,11 +9,11 @@ from qlop.model.action.action import (
     DestroyGuest,
     ResizeDisk,
 )
+from qlop.model.archives.retention import is_scheduled
 from qlop.model.desired.site_policy import Prune
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
-from qlop.model.retention import is_scheduled
 from tests.laws.support.shared_worlds import PlannedWorld, for_all
 from tests.laws.support.world import config_of
 from tests.strategies.worlds import worlds

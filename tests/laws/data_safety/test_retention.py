@@ -8,14 +8,14 @@ from hypothesis import strategies as st
 
 from qlop.controller.prediction import predicted_effect
 from qlop.model.action.action import DeleteBackup
-from qlop.model.backup_job import policy_of_job
+from qlop.model.archives.backup_job import policy_of_job
+from qlop.model.archives.retention import Retention, RetentionPolicy, kept
 from qlop.model.features.backups import BackupPolicy
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import History
 from qlop.model.reading import Known
-from qlop.model.retention import Retention, RetentionPolicy, kept
-from qlop.model.schedule import parse_schedule, pve_calendar_event
 from qlop.model.subject import SubjectKind
+from qlop.model.times.schedule import parse_schedule, pve_calendar_event
 from qlop.planner import planner
 from qlop.rules.builder.schedule_times import next_due
 from qlop.safety.audit import audit

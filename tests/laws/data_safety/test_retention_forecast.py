@@ -9,7 +9,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from qlop.features.backups.plan.retention import compare
-from qlop.model.retention import Retention, RetentionPolicy
+from qlop.model.archives.retention import Retention, RetentionPolicy
 
 FORMATS = {
     "last": "%F %T",

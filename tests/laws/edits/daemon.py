@@ -9,8 +9,8 @@ from pvesim.cluster_spec import DEFAULT_TOKEN
 from qlop.controller.cycle import CycleResult
 from qlop.executor.executor import BUG
 from qlop.model.desired.state import Desired
-from qlop.model.event import Event
 from qlop.model.history.records import JournalRecord
+from qlop.model.status.event import Event
 from qlop.model.verdict import Hold, held_in
 from qlop.ports import Json, PveCall
 from tests.journal.memory_order_book import MemoryOrderBook

@@ -14,7 +14,7 @@ from qlop.manifest.export.write_manifests import export
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import Desired
 from qlop.model.ids import OrderId
-from qlop.model.orders import APPROVED_FOR, NO_END, Approve, Head, Restart, Revoke
+from qlop.model.orders.orders import APPROVED_FOR, NO_END, Approve, Head, Restart, Revoke
 from qlop.model.verdict import Converged, held_in
 from tests import virtual_time
 from tests.laws.edits import cluster, facts, manifests

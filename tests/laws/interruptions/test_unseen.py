@@ -9,13 +9,13 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from qlop.model.action.verb import Verb
+from qlop.model.archives.retention import RetentionApproved
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import ActionId, GuestName, VmId
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
-from qlop.model.retention import RetentionApproved
 from qlop.model.verdict import Held, Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit

@@ -12,7 +12,7 @@ from qlop.model.guest.guest import OptionValue
 from qlop.model.guest.owner_mark import parse_mark, strip_mark
 from qlop.model.ids import OrderId, VmId
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Adopt, Order
+from qlop.model.orders.orders import Adopt, Order
 from qlop.model.reading import Known
 from qlop.model.verdict import Held
 from qlop.planner import adopt_guest

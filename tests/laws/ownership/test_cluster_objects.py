@@ -8,9 +8,14 @@ from hypothesis import strategies as st
 
 from qlop.controller.prediction import predicted_effect
 from qlop.model.action.action import AddObject, RemoveObject
-from qlop.model.cluster_object import DesiredObject, ObservedObject, ObservedObjects, with_mark
+from qlop.model.cluster.cluster_object import (
+    DesiredObject,
+    ObservedObject,
+    ObservedObjects,
+    with_mark,
+)
 from qlop.model.desired.site_policy import Policy, Prune, Pruning
-from qlop.model.finding import Origin
+from qlop.model.messages.finding import Origin
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.subject import Subject, SubjectKind

@@ -21,11 +21,11 @@ from qlop.controller.cycle import CycleResult
 from qlop.controller.site_restore import refusals, site_orders
 from qlop.controller.site_restore.site_plan import SitePlan, Wishes
 from qlop.model.action.action_id import approval_key
-from qlop.model.command_error import CommandError
 from qlop.model.history.folds.fold import fold
-from qlop.model.local_time import parse_typed
-from qlop.model.orders import Approve, Recreate, Revoke, approval_id
+from qlop.model.messages.command_error import CommandError
+from qlop.model.orders.orders import Approve, Recreate, Revoke, approval_id
 from qlop.model.plan.site_restore import Way
+from qlop.model.times.local_time import parse_typed
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.ports import PveCall
 from tests.journal.memory_order_book import MemoryOrderBook

@@ -22,7 +22,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.model.desired.state import Desired
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName, OrderId
-from qlop.model.orders import Head, Order
+from qlop.model.orders.orders import Head, Order
 from qlop.model.plan.questions import Questions
 from qlop.model.verdict import Held, held_in
 from qlop.ports import PveCall

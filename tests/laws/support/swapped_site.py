@@ -18,7 +18,7 @@ from qlop.manifest.load import load
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import Desired
 from qlop.model.ids import GuestName, OrderId, ServiceName
-from qlop.model.orders import Approve, Restore, Revoke, UndoRestore, approval_id
+from qlop.model.orders.orders import Approve, Restore, Revoke, UndoRestore, approval_id
 from qlop.model.verdict import Held, Hold
 from qlop.ports import Method, PveCall
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -24,7 +24,7 @@ from qlop.model.guest.health import AgentCheck, Check, HttpCheck
 from qlop.model.history.records import Intended, JournalRecord
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
 from qlop.model.ids import GuestName, OrderId
-from qlop.model.orders import Freeze, Head
+from qlop.model.orders.orders import Freeze, Head
 from qlop.ports import Method, PortError, PveCall
 from tests import builders as b
 from tests.laws.support.closed_loop import Simulation

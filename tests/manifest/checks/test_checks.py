@@ -3,7 +3,7 @@
 import pytest
 
 from qlop.manifest.load import load
-from qlop.model.finding import Severity
+from qlop.model.messages.finding import Severity
 from tests.manifest.trees import (
     CLUSTER,
     CONTAINER,

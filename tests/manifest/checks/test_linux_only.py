@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from qlop.manifest.load import load
-from qlop.model.finding import Severity
+from qlop.model.messages.finding import Severity
 from tests.manifest import trees
 from tests.manifest.checks.test_user_data import CLONE, PATH, SCRIPT
 

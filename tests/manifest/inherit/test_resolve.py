@@ -6,8 +6,8 @@ from qlop.manifest.inherit import merge, vm_or_container
 from qlop.manifest.load import load
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.state import CloneSource, Desired, ImageSource
-from qlop.model.finding import Severity
 from qlop.model.ids import GuestName, ServiceName
+from qlop.model.messages.finding import Severity
 from tests.manifest.trees import (
     CONTAINER,
     VM,

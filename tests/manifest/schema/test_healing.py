@@ -8,7 +8,7 @@ from qlop.manifest.load import load
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.healing import HealingMode, HealingRule, HealingStep, StepKind
 from qlop.model.ids import ServiceName
-from qlop.model.windows import CalendarWindow
+from qlop.model.times.windows import CalendarWindow
 from tests.manifest.trees import CONTAINER, VM, cluster, codes, service, tree
 
 WITH_AGENT = f"{VM}agent: true\n"

@@ -7,9 +7,9 @@ import pytest
 from qlop.manifest.load import load
 from qlop.model.desired.change_policy import Rollback, RollbackMode, Update
 from qlop.model.desired.state import DesiredService
-from qlop.model.finding import Finding
 from qlop.model.guest.health import AgentCheck, Check, HttpCheck, RunningCheck, TcpCheck
 from qlop.model.ids import ServiceName
+from qlop.model.messages.finding import Finding
 from tests.manifest.trees import CLUSTER, CONTAINER, VM, codes, loaded, service, tree
 
 S10, S5 = timedelta(seconds=10), timedelta(seconds=5)

@@ -12,7 +12,7 @@ from qlop.manifest.yaml.build_tree import MAX_NODES
 from qlop.manifest.yaml.document import Document, parse_file
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, encoding_of
-from qlop.model.finding import Finding, Origin
+from qlop.model.messages.finding import Finding, Origin
 from tests.manifest.trees import file
 
 

@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from pvesim.backup.archives import marks
 from pvesim.core.state import Volume
-from qlop.model.retention import Retention, kept
+from qlop.model.archives.retention import Retention, kept
 
 NOON = datetime(2026, 3, 2, 12, tzinfo=UTC)
 RULES = ("last", "hourly", "daily", "weekly", "monthly", "yearly")

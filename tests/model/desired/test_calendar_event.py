@@ -4,7 +4,7 @@ import pytest
 
 from pvesim.core import calendar_event as simulated
 from pvesim.messages import ApiError
-from qlop.model.calendar_event import parse_event
+from qlop.model.times.calendar_event import parse_event
 
 WEDNESDAY = datetime(2026, 5, 13, 10, 20, 30, tzinfo=UTC)
 LAST_RUNS = {

@@ -5,8 +5,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from qlop.model import windows
-from qlop.model.windows import (
+from qlop.model.times import windows
+from qlop.model.times.windows import (
     Blackout,
     CalendarWindow,
     CronWindow,

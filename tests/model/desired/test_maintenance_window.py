@@ -4,7 +4,7 @@ from datetime import date, time
 
 import pytest
 
-from qlop.model.windows import parse_cron, parse_date, parse_time, parse_weekdays
+from qlop.model.times.windows import parse_cron, parse_date, parse_time, parse_weekdays
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from pvesim.core import calendar_event
-from qlop.model.schedule import longest_pause, parse_schedule, pve_calendar_event
+from qlop.model.times.schedule import longest_pause, parse_schedule, pve_calendar_event
 from qlop.rules.builder.schedule_times import last_due, next_due
 
 NEW_YEAR = datetime(2026, 1, 1, tzinfo=UTC)

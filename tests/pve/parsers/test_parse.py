@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from qlop.model.archives import Verification
+from qlop.model.archives.archives import Verification
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.state import ObservedTask

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
-from qlop.model.archives import Verification
+from qlop.model.archives.archives import Verification
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.node import ObservedNode, ObservedStorage

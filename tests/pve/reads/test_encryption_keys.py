@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from qlop.model.archives import Archive, Verification
+from qlop.model.archives.archives import Archive, Verification
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Json

@@ -9,7 +9,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import signed_description
 from qlop.model.ids import ClusterName, NodeName, OrderId, VmId
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Claim
+from qlop.model.orders.orders import Claim
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Unknown
 from qlop.model.verdict import Hold

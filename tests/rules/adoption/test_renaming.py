@@ -21,7 +21,7 @@ from qlop.model.history.renamed_records import renamed_records
 from qlop.model.ids import ClusterName, GuestName, OrderId, ServiceName, VmId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import (
+from qlop.model.orders.orders import (
     NO_END,
     Adopt,
     Approve,

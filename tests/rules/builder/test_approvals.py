@@ -13,7 +13,15 @@ from qlop.model.guest.guest import Power
 from qlop.model.history.records import Dispatched, Finished, JournalRecord, Outcome
 from qlop.model.ids import ActionId, OrderId
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import EVERYTHING, Approve, BreakGlass, Order, Scope, ScopeKind, approval_id
+from qlop.model.orders.orders import (
+    EVERYTHING,
+    Approve,
+    BreakGlass,
+    Order,
+    Scope,
+    ScopeKind,
+    approval_id,
+)
 from qlop.model.plan.plan import Plan
 from qlop.model.verdict import Held, Hold
 from tests import builders as b

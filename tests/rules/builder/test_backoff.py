@@ -12,7 +12,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Failure, History, JournalRecord, Outcome, Repetition
 from qlop.model.ids import ActionId
-from qlop.model.text import sentence
+from qlop.model.messages.text import sentence
 from qlop.model.verdict import Held, Hold
 from qlop.planner import planner
 from qlop.rules.builder import backoff

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 from qlop.journal import order_json
 from qlop.model.action.action_id import approval_key
-from qlop.model.orders import NO_END, Approve
+from qlop.model.orders.orders import NO_END, Approve
 from qlop.model.verdict import Hold
 from qlop.render.order import order_document
 from tests import builders as b

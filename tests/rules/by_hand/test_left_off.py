@@ -5,10 +5,10 @@ import re
 
 import pytest
 
-from qlop.model.needs import Need
-from qlop.model.outage import outages
-from qlop.model.service_uptime import ServiceState, service_states
-from qlop.model.waits import need_in
+from qlop.model.status.needs import Need
+from qlop.model.status.outage import outages
+from qlop.model.status.service_uptime import ServiceState, service_states
+from qlop.model.status.waits import need_in
 from qlop.telemetry.gauges.guests import GAUGES
 from tests.laws.recovery.clinic import BACKUP, Clinic, vm
 from tests.rules.by_hand.test_by_hand import ASK, guest, press

@@ -13,7 +13,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import mark_text
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
-from qlop.model.orders import approval_id
+from qlop.model.orders.orders import approval_id
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.verdict import Hold
 from tests import builders as b

@@ -7,7 +7,7 @@ import pytest
 from qlop.model.desired.state import DesiredDisk
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.node_device import owner_of
-from qlop.model.remedy import command, commands_in
+from qlop.model.messages.remedy import command, commands_in
 from qlop.model.verdict import Hold, held_in
 from qlop.rules.config import drives
 from tests import builders as b

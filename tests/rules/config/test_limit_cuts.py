@@ -10,7 +10,7 @@ from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.usage import Load, Usage
-from qlop.model.orders import NO_END, Approve
+from qlop.model.orders.orders import NO_END, Approve
 from qlop.model.units import GIB
 from tests import builders as b
 from tests.manifest import trees

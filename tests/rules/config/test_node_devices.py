@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
+from qlop.model.cluster.privileges import Feature
 from qlop.model.guest import node_device
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
 from qlop.model.observed.node_offers import ResourceMapping
-from qlop.model.privileges import Feature
 from qlop.model.reading import Known
 from qlop.model.verdict import Hold
 from qlop.planner import live_check, required_privileges

@@ -9,7 +9,7 @@ import pytest
 
 from qlop.model.ids import ClusterName, OrderId, ServiceName, Upid, VmId
 from qlop.model.observed.state import ObservedTask
-from qlop.model.orders import Rename, RenameCluster
+from qlop.model.orders.orders import Rename, RenameCluster
 from qlop.model.plan.plan import PlanInput
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.existence import deleted_guests

@@ -12,7 +12,7 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import OrderId, ServiceName, Upid, VmId
 from qlop.model.observed.state import Observed, ObservedTask
-from qlop.model.orders import ConfirmMissing, Order
+from qlop.model.orders.orders import ConfirmMissing, Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.verdict import Hold
 from qlop.planner import planner

@@ -14,7 +14,7 @@ from qlop.model.history.records import JournalRecord
 from qlop.model.ids import OrderId, Upid, VmId
 from qlop.model.observed.last_known import Deletion
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest, ObservedTask
-from qlop.model.orders import Order, Recreate
+from qlop.model.orders.orders import Order, Recreate
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Hold

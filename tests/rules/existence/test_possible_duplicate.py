@@ -14,7 +14,7 @@ from qlop.model.history.records import GuestsSeen, JournalRecord
 from qlop.model.ids import ClusterName, OrderId, Upid, VmId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedGuest, ObservedTask
-from qlop.model.orders import NO_END, NotOurs
+from qlop.model.orders.orders import NO_END, NotOurs
 from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning

@@ -14,7 +14,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.history.records import Dispatched, Finished, JournalRecord, Outcome
 from qlop.model.ids import OrderId, ServiceName
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import EVERYTHING, Acknowledge, BreakGlass, Order, Scope, ScopeKind
+from qlop.model.orders.orders import EVERYTHING, Acknowledge, BreakGlass, Order, Scope, ScopeKind
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Known
 from qlop.model.verdict import Hold

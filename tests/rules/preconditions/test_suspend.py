@@ -5,7 +5,7 @@ import pytest
 from qlop.model.action.action import CloneGuest
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, OrderId
-from qlop.model.orders import EVERYTHING, Freeze, Order, Scope, ScopeKind, Suspend
+from qlop.model.orders.orders import EVERYTHING, Freeze, Order, Scope, ScopeKind, Suspend
 from qlop.model.plan.plan import Plan
 from qlop.model.verdict import Converged, Held, Hold
 from tests import builders as b

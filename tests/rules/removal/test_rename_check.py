@@ -11,7 +11,7 @@ from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.ids import GuestName, OrderId, VmId
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Approve
+from qlop.model.orders.orders import Approve
 from qlop.model.plan.plan import Plan
 from qlop.model.units import GIB
 from qlop.model.verdict import Hold

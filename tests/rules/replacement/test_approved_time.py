@@ -8,7 +8,7 @@ import pytest
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.change_policy import ReplacementOrder, Update
 from qlop.model.guest.guest import Power
-from qlop.model.orders import Approve
+from qlop.model.orders.orders import Approve
 from tests import builders as b
 from tests.planner import planning
 from tests.rules.replacement import test_replace_guest as r

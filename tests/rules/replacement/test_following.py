@@ -18,8 +18,8 @@ from qlop.model.guest.owner_mark import parse_mark
 from qlop.model.history.records import Reservation
 from qlop.model.observed.state import BackupContent
 from qlop.model.reading import Unknown
+from qlop.model.times.windows import CalendarWindow
 from qlop.model.verdict import Hold
-from qlop.model.windows import CalendarWindow
 from qlop.render.explain import explanation_lines
 from qlop.render.explanation import explanations_of
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -12,7 +12,7 @@ from qlop.model.ids import VmId
 from qlop.model.observed.migration import HaRule, NodeLimits
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import BackupContent, ObservedGuest
-from qlop.model.orders import Claim
+from qlop.model.orders.orders import Claim
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Hold
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -13,7 +13,7 @@ from qlop.model.guest.owner_mark import parse_mark
 from qlop.model.history.records import Dispatched, JournalRecord
 from qlop.model.ids import OrderId, StorageId, Upid
 from qlop.model.observed.state import BackupContent, Observed, ObservedGuest
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Hold

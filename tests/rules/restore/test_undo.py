@@ -10,7 +10,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import CheckState, Condition, TcpCheck, health_of
 from qlop.model.ids import OrderId, VmId
 from qlop.model.observed.state import Observed
-from qlop.model.orders import UndoRestore
+from qlop.model.orders.orders import UndoRestore
 from tests import builders as b
 from tests.planner import planning
 

@@ -15,7 +15,7 @@ from qlop.cli.terminal import CommandError
 from qlop.model.features.load_tests import LoadTested
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.ids import ServiceName
-from qlop.model.orders import RunLoadTest
+from qlop.model.orders.orders import RunLoadTest
 from qlop.model.verdict import Held, Hold
 
 ORDERED_FOR = timedelta(days=1)

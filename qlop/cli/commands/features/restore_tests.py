@@ -24,7 +24,7 @@ from qlop.model.desired.state import Desired, DesiredGuest, TriedCommit
 from qlop.model.features.dumps import VerifyRequest
 from qlop.model.guest.purpose import Purpose, Recovery
 from qlop.model.ids import GuestName
-from qlop.model.orders import DeleteCopy
+from qlop.model.orders.orders import DeleteCopy
 from qlop.render.finding import findings_lines
 
 # ``qlop restore-test NAME``: test whether a guest can be restored. ``report`` shows the results.

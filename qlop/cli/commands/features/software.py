@@ -10,8 +10,8 @@ from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.journal import run_output
 from qlop.model.ids import GuestName
-from qlop.model.local_time import utc_seconds_text
-from qlop.model.renames import former_guest_names
+from qlop.model.orders.renames import former_guest_names
+from qlop.model.times.local_time import utc_seconds_text
 from qlop.text.line import line, plain
 
 Guest = Annotated[

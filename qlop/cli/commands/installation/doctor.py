@@ -5,7 +5,7 @@ import asyncio
 from qlop.cli import options, terminal
 from qlop.cli.doctor import check_all
 from qlop.cli.settings.settings_file import SettingsError
-from qlop.model.check_result import CheckedArea, Outcome, failure
+from qlop.model.messages.check_result import CheckedArea, Outcome, failure
 from qlop.render.check_result import area_lines, results_document, summary_lines
 from qlop.system import paths
 

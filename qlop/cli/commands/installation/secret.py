@@ -13,7 +13,7 @@ import typer
 from qlop.cli import daemon_client, options, terminal
 from qlop.cli.settings import secrets
 from qlop.cli.terminal import CommandError
-from qlop.model import secret
+from qlop.model.secrets import secret
 from qlop.model.units import counted
 from qlop.secrets import secret_file, store
 from qlop.secrets.secret_file import FoundSecret, SecretFile

@@ -32,12 +32,12 @@ from qlop.cli.setup.join_cluster import Cluster
 from qlop.cli.setup.unit import Installation
 from qlop.cli.terminal import CommandError
 from qlop.controller.manifests import reader_process
-from qlop.model import privileges
-from qlop.model.check_result import CheckedArea
+from qlop.model.cluster import privileges
+from qlop.model.cluster.privileges import Grant
 from qlop.model.desired.manifest_files import SourceFile
 from qlop.model.desired.state import Desired
-from qlop.model.privileges import Grant
-from qlop.model.text import names_text
+from qlop.model.messages.check_result import CheckedArea
+from qlop.model.messages.text import names_text
 from qlop.planner import required_privileges
 from qlop.render import pveum
 from qlop.settings.values import Fingerprint, TokenId

@@ -20,13 +20,13 @@ from qlop.cli.read_cluster import observe
 from qlop.controller.cycle import CycleResult
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import ArchiveSource, CloneSource, DesiredGuest
-from qlop.model.event import Event
-from qlop.model.finding import Severity
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, NodeName, VmId
+from qlop.model.messages.finding import Severity
 from qlop.model.reading import Known
+from qlop.model.status.event import Event
+from qlop.model.status.waits import need_in
 from qlop.model.verdict import held_in
-from qlop.model.waits import need_in
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.http.client import ProxmoxerApi

@@ -10,7 +10,7 @@ from qlop.cli import options, terminal
 from qlop.cli.settings import setting_text
 from qlop.controller.manifests import reader_process
 from qlop.model.desired.state import Desired
-from qlop.model.finding import Finding, Severity
+from qlop.model.messages.finding import Finding, Severity
 from qlop.model.units import counted
 from qlop.ports import ErrorKind, PortError
 from qlop.render.finding import finding_document, findings_lines

@@ -20,7 +20,7 @@ from qlop.cli.terminal import CommandError
 from qlop.model import units
 from qlop.model.guest.guest import Power
 from qlop.model.ids import ServiceName
-from qlop.model.orders import REVOKED_FOR, Order, Revoke, Scope, ScopeKind, Suspend
+from qlop.model.orders.orders import REVOKED_FOR, Order, Revoke, Scope, ScopeKind, Suspend
 from qlop.model.reading import Known
 from qlop.moving_in.connections import Connections
 from qlop.moving_in.failure import CopyError

@@ -10,7 +10,7 @@ from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.order_options import EndOptions, OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.command_rules import accepting
-from qlop.model.orders import NO_END, Head
+from qlop.model.orders.orders import NO_END, Head
 from qlop.text.json_value import Document, documents_in
 
 Names = Annotated[

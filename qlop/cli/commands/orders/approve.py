@@ -15,7 +15,7 @@ from qlop.cli.terminal import CommandError
 from qlop.command_rules import approving
 from qlop.command_rules.approving import Request
 from qlop.model.ids import ActionId, ServiceName
-from qlop.model.orders import (
+from qlop.model.orders.orders import (
     APPROVED_FOR,
     EVERYTHING,
     NO_END,

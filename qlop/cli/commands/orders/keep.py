@@ -10,7 +10,7 @@ from qlop.cli.order_options import EndOptions, OrderOptions, State
 from qlop.cli.ownership.keep_options import KeepOptions
 from qlop.cli.terminal import CommandError
 from qlop.model.ids import GuestName, ServiceName
-from qlop.model.orders import Undelete
+from qlop.model.orders.orders import Undelete
 
 UNDELETED_FOR = timedelta(days=7)
 """How long the guest is kept by default. Its manifest should be restored within this time."""

@@ -10,8 +10,8 @@ from qlop.cli.commands.features.drain import drain
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.command_rules import revoking
-from qlop.model import orders as kind
-from qlop.model.orders import REVOKED_FOR, Order, Revoke
+from qlop.model.orders import orders as kind
+from qlop.model.orders.orders import REVOKED_FOR, Order, Revoke
 from qlop.render.order import order_text
 from qlop.text.line import line
 

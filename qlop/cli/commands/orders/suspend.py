@@ -6,7 +6,7 @@ import typer
 
 from qlop.cli import options, order_options
 from qlop.cli.order_options import EndOptions, OrderOptions, State
-from qlop.model.orders import (
+from qlop.model.orders.orders import (
     Freeze,
     Scope,
     ScopeKind,

@@ -16,9 +16,9 @@ from qlop.command_rules.adopting import Guest
 from qlop.controller.cycle import CycleResult
 from qlop.model.history.records import OURS, UNMANAGED
 from qlop.model.ids import GuestName, VmId
-from qlop.model.orders import Adopt, Order, Release
+from qlop.model.messages.text import first_names
+from qlop.model.orders.orders import Adopt, Order, Release
 from qlop.model.plan.preview import AdoptionPreview
-from qlop.model.text import first_names
 from qlop.model.verdict import held_in
 from qlop.observer.observer import ObserverCache
 from qlop.planner import adopt_guest

@@ -10,7 +10,7 @@ from qlop.cli import arguments, options, order_options, read_cluster, terminal
 from qlop.cli.commands.ownership import adopt
 from qlop.cli.order_options import OrderOptions
 from qlop.command_rules import claiming, missing, new_identity
-from qlop.model.orders import Claim
+from qlop.model.orders.orders import Claim
 
 CLAIMED_FOR = timedelta(days=1)
 """The owner mark may have to wait for a backup that locks the guest, or for an offline node."""

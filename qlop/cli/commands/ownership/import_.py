@@ -21,18 +21,18 @@ from qlop.controller.keep.live_guest import LiveGuest
 from qlop.controller.prediction.preview import problem_of
 from qlop.manifest.export import write_manifests
 from qlop.manifest.load import load
-from qlop.model.active_orders import Orders
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.patch import Wishes
-from qlop.model.finding import Finding, Severity
-from qlop.model.guest_names import AmbiguousNameError, resolve
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, NodeName, PoolId, VmId
+from qlop.model.messages.finding import Finding, Severity
+from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.state import Observed
+from qlop.model.orders.active_orders import Orders
 from qlop.model.reading import Known
-from qlop.model.remedy import Remedy, command
+from qlop.model.status.guest_names import AmbiguousNameError, resolve
 from qlop.model.units import counted
 from qlop.pve.reads.limits import WantedReads
 from qlop.render.finding import findings_lines

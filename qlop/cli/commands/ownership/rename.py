@@ -15,7 +15,7 @@ from qlop.command_rules.renaming import HardwareIds
 from qlop.controller.cycle import CycleResult
 from qlop.model.history.records import OURS
 from qlop.model.ids import ServiceName, VmId
-from qlop.model.orders import NO_END, Head
+from qlop.model.orders.orders import NO_END, Head
 from qlop.model.units import counted
 from qlop.observer.observer import ObserverCache
 from qlop.settings.settings import Settings

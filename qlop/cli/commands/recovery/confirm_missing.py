@@ -16,7 +16,7 @@ from qlop.cli.terminal import CommandError
 from qlop.command_rules import missing_list
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
-from qlop.model.orders import ConfirmMissing
+from qlop.model.orders.orders import ConfirmMissing
 from qlop.model.plan.questions import Questions
 from qlop.settings.settings import Settings
 

@@ -16,7 +16,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
-from qlop.model.orders import Recreate, Restore
+from qlop.model.orders.orders import Recreate, Restore
 from qlop.model.verdict import Held, held_in
 from qlop.settings.settings import Settings
 from qlop.text.line import Span, Tone, line

@@ -20,10 +20,10 @@ from qlop.controller.restore_orders import Ignored
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import GuestName, VmId
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
-from qlop.model.orders import Head, MakeCopy, Restore
+from qlop.model.orders.orders import Head, MakeCopy, Restore
 from qlop.model.plan.site_restore import with_dumps
+from qlop.model.times.local_time import utc_text
 from qlop.render.order_progress import Followed
 from qlop.text.duration import age_text
 from qlop.text.line import Span, Tone, line

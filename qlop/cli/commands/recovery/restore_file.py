@@ -17,9 +17,9 @@ from qlop.cli.recovery.single_files.saved_tree import IncompleteError, SavedTree
 from qlop.cli.terminal import CommandError
 from qlop.command_rules import damaged
 from qlop.controller.restore_orders import Ignored
-from qlop.model.archives import kind_of
+from qlop.model.archives.archives import kind_of
 from qlop.model.guest.guest import GuestKind
-from qlop.model.remedy import Remedy
+from qlop.model.messages.remedy import Remedy
 from qlop.ports import ErrorKind, PortError
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_archives import parse_backup_config

@@ -42,8 +42,8 @@ def handbook(
     changes only if its facts have changed.
     """
     from qlop.cli.handbook import directory, read_facts, read_month
+    from qlop.model.messages.text import names_text
     from qlop.model.reading import Known
-    from qlop.model.text import names_text
     from qlop.render.handbook import book
 
     # A check keeps the days of the written report, so that time alone makes nothing outdated.

@@ -9,7 +9,7 @@ import typer
 from qlop.cli import arguments, daemon_client, options, terminal
 from qlop.cli.site_zone import SITE_ZONE
 from qlop.cli.thin_client import HISTORY_S
-from qlop.model.local_time import parse_since
+from qlop.model.times.local_time import parse_since
 
 Name = Annotated[
     str | None, typer.Argument(help="A guest or a service. [default: all]", show_default=False)

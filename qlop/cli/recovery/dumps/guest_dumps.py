@@ -13,9 +13,9 @@ from qlop.controller.cycle import CycleResult
 from qlop.features.dumps.plan import choose, ordered_dump
 from qlop.model.features.dumps import whole_dumps
 from qlop.model.ids import GuestName
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.plan.site_restore import Comeback, Way
+from qlop.model.times.local_time import utc_text
 from qlop.render import site_restore
 
 _WHY_NO_SWAP: Final = (

@@ -7,8 +7,8 @@ from qlop.cli.recovery.dumps import verified_dumps
 from qlop.cli.terminal import CommandError
 from qlop.features.dumps.run import keys
 from qlop.features.dumps.run.failure import DumpError
-from qlop.model.local_time import local_text
-from qlop.model.text import first_names
+from qlop.model.messages.text import first_names
+from qlop.model.times.local_time import local_text
 from qlop.settings.settings import Settings
 from qlop.text.line import Span, Tone
 

@@ -9,7 +9,7 @@ from pathlib import PurePosixPath
 from qlop.cli.recovery.single_files.request import quoted
 from qlop.cli.recovery.single_files.source import Source
 from qlop.cli.terminal import CommandError
-from qlop.model.archives import kind_of
+from qlop.model.archives.archives import kind_of
 from qlop.model.guest.guest import GuestKind
 
 _EXPAND = {"zst": "zstd -dc", "gz": "gzip -dc", "lzo": "lzop -dc", "bz2": "bzip2 -dc"}

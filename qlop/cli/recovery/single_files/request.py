@@ -8,7 +8,7 @@ from pathlib import Path, PurePosixPath
 from typing_extensions import override
 
 from qlop.cli.options import command_text
-from qlop.model.remedy import Command, Remedy
+from qlop.model.messages.remedy import Command, Remedy
 
 ROOT = PurePosixPath("/")
 

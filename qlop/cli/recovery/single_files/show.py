@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from qlop.cli import terminal
 from qlop.cli.recovery.single_files.fetch import Fetched
 from qlop.cli.site_zone import SITE_ZONE
-from qlop.model.local_time import utc_text
+from qlop.model.times.local_time import utc_text
 from qlop.model.units import counted, rounded_size
 from qlop.pve.parsers.parse_file_restore import Entry, EntryKind
 from qlop.text.json_value import Document, json_value

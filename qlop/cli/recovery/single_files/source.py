@@ -18,11 +18,17 @@ from qlop.command_rules.damaged import Damaged, is_on_server
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.controller.restore_orders import LISTED_MAX, Ignored
-from qlop.model.archives import OF_THE_SYSTEM, Archive, disabled_text, guest_name_in, no_key_text
+from qlop.model.archives.archives import (
+    OF_THE_SYSTEM,
+    Archive,
+    disabled_text,
+    guest_name_in,
+    no_key_text,
+)
 from qlop.model.ids import GuestName, NodeName, VmId
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup, name_in
 from qlop.model.reading import Known
+from qlop.model.times.local_time import utc_text
 from qlop.ports import PortError
 from qlop.pve.calls import read_calls
 from qlop.pve.http.client import ProxmoxerApi

@@ -11,19 +11,30 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from qlop.features.backups.plan import job_guests, job_retention
 from qlop.features.backups.plan.retention.consent import Affected
-from qlop.model import backup_job
 from qlop.model.action.action_id import action_name
-from qlop.model.archives import Archives, PruneRequest, enabling, is_made_by_qlop, is_prune_refusal
-from qlop.model.cluster_object import DesiredObject, ObservedObject, ObservedObjects, is_ours
+from qlop.model.archives import backup_job
+from qlop.model.archives.archives import (
+    Archives,
+    PruneRequest,
+    enabling,
+    is_made_by_qlop,
+    is_prune_refusal,
+)
+from qlop.model.archives.retention import Kept, Retention, RetentionApproved, RetentionPolicy
+from qlop.model.cluster.cluster_object import (
+    DesiredObject,
+    ObservedObject,
+    ObservedObjects,
+    is_ours,
+)
 from qlop.model.desired.state import DesiredService, declared_job
 from qlop.model.features.backups import BackupPolicy
 from qlop.model.ids import ObjectId, ServiceName, StorageId, VmId
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Reading, Unknown
-from qlop.model.retention import Kept, Retention, RetentionApproved, RetentionPolicy
-from qlop.model.schedule import pve_calendar_event
 from qlop.model.subject import SubjectKind
+from qlop.model.times.schedule import pve_calendar_event
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan

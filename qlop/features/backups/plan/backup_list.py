@@ -1,6 +1,6 @@
 """List all backups of a guest, and say of each whether it counts."""
 
-from qlop.model.archives import Archive
+from qlop.model.archives.archives import Archive
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import GuestBackups, ListedBackup
 from qlop.model.ids import StorageId

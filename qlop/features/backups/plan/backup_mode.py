@@ -7,8 +7,8 @@ from collections.abc import Mapping
 
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
-from qlop.model.backup_job import KEEP_ALL, MODE, PRUNE, SCHEDULE, job_of
-from qlop.model.cluster_object import ObservedObject
+from qlop.model.archives.backup_job import KEEP_ALL, MODE, PRUNE, SCHEDULE, job_of
+from qlop.model.cluster.cluster_object import ObservedObject
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.backups import BackupMode, BackupPolicy
@@ -16,7 +16,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Change, PlannedObject
-from qlop.model.schedule import pve_calendar_event
+from qlop.model.times.schedule import pve_calendar_event
 from qlop.rules.builder import approvals
 from qlop.rules.builder.capacity import Capacity
 from qlop.rules.builder.plan_builder import PlanBuilder

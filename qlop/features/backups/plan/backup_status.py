@@ -8,8 +8,8 @@ from statistics import median_low
 
 from qlop.features.backups.plan import backup_jobs, backup_list, foreign_jobs, holdings
 from qlop.features.backups.plan.foreign_jobs import Judgement
-from qlop.model.archives import Archive, disabled_text, locked_out, no_key_text
-from qlop.model.backup_job import job_of
+from qlop.model.archives.archives import Archive, disabled_text, locked_out, no_key_text
+from qlop.model.archives.backup_job import job_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import (
     VERIFY_AGAIN,
@@ -23,12 +23,12 @@ from qlop.model.features.backups import (
 )
 from qlop.model.guest.guest import Power
 from qlop.model.ids import StorageId, VmId
-from qlop.model.job_coverage import Jobs, jobs_in
-from qlop.model.local_time import local_text
+from qlop.model.messages.text import after_colon
+from qlop.model.observed.job_coverage import Jobs, jobs_in
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
-from qlop.model.text import after_colon
+from qlop.model.times.local_time import local_text
 from qlop.model.units import counted, rounded_size
 from qlop.model.verdict import STOPS_ROUTINE_CARE, Converged, Hold, held_in
 from qlop.rules.adoption import lost_mark

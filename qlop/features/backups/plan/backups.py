@@ -17,22 +17,22 @@ from qlop.features.backups.plan import (
     missed_job,
     refusals,
 )
-from qlop.model import archives
 from qlop.model.action import expect
 from qlop.model.action.action import BackUpGuest, DeleteBackup, OlderBackups
 from qlop.model.action.action_id import action_id
-from qlop.model.archives import Archive
+from qlop.model.archives import archives
+from qlop.model.archives.archives import Archive
+from qlop.model.archives.retention import Kept, Retention, approved_policy, kept
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import BackupMode, BackupPolicy
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName, StorageId
-from qlop.model.local_time import local_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
-from qlop.model.retention import Kept, Retention, approved_policy, kept
 from qlop.model.subject import SubjectKind
+from qlop.model.times.local_time import local_text
 from qlop.model.verdict import Hold
 from qlop.rules.builder import schedule_times
 from qlop.rules.builder.capacity import storage_on

@@ -10,18 +10,19 @@ from functools import reduce
 from qlop.features.backups.plan import backup_jobs, job_retention
 from qlop.features.backups.plan.retention import rivals
 from qlop.features.backups.plan.retention.rivals import Rival
-from qlop.model import backup_job, job_coverage
-from qlop.model.cluster_object import is_ours
+from qlop.model.archives import backup_job
+from qlop.model.archives.retention import Retention
+from qlop.model.cluster.cluster_object import is_ours
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import BackupPolicy
 from qlop.model.ids import GuestName, ObjectId
-from qlop.model.job_coverage import Job, Jobs
+from qlop.model.messages.text import names_text
+from qlop.model.observed import job_coverage
+from qlop.model.observed.job_coverage import Job, Jobs
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import NOT_READ, Known, Unknown
-from qlop.model.retention import Retention
-from qlop.model.schedule import cron_line
 from qlop.model.subject import Subject, SubjectKind
-from qlop.model.text import names_text
+from qlop.model.times.schedule import cron_line
 from qlop.model.verdict import Held, Hold, held_in, merged
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data.backup_jobs import known_jobs

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
-from qlop.model.archives import Archive, locked_out
+from qlop.model.archives.archives import Archive, locked_out
 from qlop.model.features.backups import Holdings, MissingKey
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.state import Observed, ObservedGuest

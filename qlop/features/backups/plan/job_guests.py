@@ -3,8 +3,8 @@
 All backups of a stopped old guest are equal, and PVE would delete its good ones for them.
 """
 
-from qlop.model import backup_job
-from qlop.model.cluster_object import ObservedObject
+from qlop.model.archives import backup_job
+from qlop.model.cluster.cluster_object import ObservedObject
 from qlop.model.desired.state import DesiredService
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID

@@ -5,13 +5,13 @@ from dataclasses import replace
 
 from qlop.features.backups.plan.retention import compare
 from qlop.features.backups.plan.retention.consent import Affected
-from qlop.model import archives
-from qlop.model.archives import Archive
-from qlop.model.backup_job import policy_of_job
+from qlop.model.archives import archives
+from qlop.model.archives.archives import Archive
+from qlop.model.archives.backup_job import policy_of_job
+from qlop.model.archives.retention import Kept, Retention, RetentionPolicy, kept
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.state import Observed
 from qlop.model.reading import Known, Reading, Unknown
-from qlop.model.retention import Kept, Retention, RetentionPolicy, kept
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data.backup_jobs import jobs_by_guest

@@ -9,9 +9,10 @@ from datetime import datetime
 from itertools import pairwise
 
 from qlop.features.backups.plan import backup_jobs, backups, job_guests, job_retention
-from qlop.model import archives, backup_job
 from qlop.model.action.action import BackUpGuest
-from qlop.model.backup_job import policy_of_job
+from qlop.model.archives import archives, backup_job
+from qlop.model.archives.backup_job import policy_of_job
+from qlop.model.archives.retention import Kept, RetentionPolicy
 from qlop.model.desired.site_policy import Prune
 from qlop.model.features.backups import BackupMode
 from qlop.model.guest.guest import Power
@@ -21,7 +22,6 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
-from qlop.model.retention import Kept, RetentionPolicy
 from qlop.model.subject import SubjectKind
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import schedule_times

@@ -10,16 +10,16 @@ from operator import attrgetter, itemgetter
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from qlop.features.backups.plan import job_retention
-from qlop.model import backup_job
 from qlop.model.action.action_id import action_name, does
 from qlop.model.action.verb import Verb
+from qlop.model.archives import backup_job
+from qlop.model.archives.retention import Kept
 from qlop.model.desired.state import DesiredService
 from qlop.model.ids import StorageId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
-from qlop.model.retention import Kept
-from qlop.model.schedule import Schedule, pve_calendar_event
 from qlop.model.subject import SubjectKind
+from qlop.model.times.schedule import Schedule, pve_calendar_event
 from qlop.rules.builder import schedule_times
 from qlop.rules.builder.capacity import storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -14,22 +14,22 @@ from qlop.features.backups.plan.retention import compare, consent
 from qlop.features.backups.plan.retention.consent import Affected
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
-from qlop.model.desired.state import DesiredService
-from qlop.model.features.dumps import DesiredDump
-from qlop.model.guest.impact import Impact
-from qlop.model.ids import ServiceName, VmId
-from qlop.model.local_time import local_text
-from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.plan import Change, PlannedObject
-from qlop.model.reading import Known
-from qlop.model.retention import (
+from qlop.model.archives.retention import (
     Kept,
     RetentionApproved,
     RetentionPolicy,
     approved_policy,
     is_scheduled,
 )
+from qlop.model.desired.state import DesiredService
+from qlop.model.features.dumps import DesiredDump
+from qlop.model.guest.impact import Impact
+from qlop.model.ids import ServiceName, VmId
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import Change, PlannedObject
+from qlop.model.reading import Known
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.times.local_time import local_text
 from qlop.rules.builder.plan_builder import PlanBuilder
 
 Names = Mapping[datetime, str]

@@ -9,7 +9,7 @@ from dataclasses import replace
 from qlop.features.backups.plan import refusals
 from qlop.model.action import expect
 from qlop.model.action.action import ProtectBackup
-from qlop.model.archives import Archive
+from qlop.model.archives.archives import Archive
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.impact import Impact

@@ -2,8 +2,8 @@
 
 import re
 
-from qlop.model import backup_failure
 from qlop.model.action.action_id import action_id
+from qlop.model.archives import backup_failure
 from qlop.model.plan.plan import ProposedAction
 from qlop.rules.builder.plan_builder import PlanBuilder
 

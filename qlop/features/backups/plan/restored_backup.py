@@ -10,12 +10,12 @@ from dataclasses import replace
 from qlop.features.backups.plan import proven_backup, refusals
 from qlop.model.action.action import RestoreGuest
 from qlop.model.action.action_id import action_id
-from qlop.model.archives import Archive
+from qlop.model.archives.archives import Archive
 from qlop.model.desired.source_name import restored_volume
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Unknown

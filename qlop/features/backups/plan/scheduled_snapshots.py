@@ -7,14 +7,7 @@ taken, not one for each missed time. Schedule and retention are those that were 
 
 from datetime import datetime
 
-from qlop.model.desired.state import DesiredGuest
-from qlop.model.features.backups import AGE_MAX
-from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.impact import Impact
-from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
-from qlop.model.plan.plan import ProposedAction
-from qlop.model.reading import Known
-from qlop.model.retention import (
+from qlop.model.archives.retention import (
     Kept,
     Retention,
     RetentionPolicy,
@@ -23,7 +16,14 @@ from qlop.model.retention import (
     kept,
     snapshot_name,
 )
-from qlop.model.schedule import Schedule
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.backups import AGE_MAX
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.impact import Impact
+from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.reading import Known
+from qlop.model.times.schedule import Schedule
 from qlop.rules.builder import schedule_times
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal

@@ -4,10 +4,10 @@ The job continues for guests that are still in use, unless the job of their new 
 """
 
 from qlop.features.backups.plan import job_guests, job_retention
-from qlop.model import backup_job
 from qlop.model.action.action import EditObject, RemoveObject
-from qlop.model.backup_job import policy_of_job
-from qlop.model.cluster_object import COMMENT, ObservedObject, mark_text
+from qlop.model.archives import backup_job
+from qlop.model.archives.backup_job import policy_of_job
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, mark_text
 from qlop.model.desired.site_policy import Prune
 from qlop.model.ids import ServiceName, VmId
 from qlop.model.verdict import Held, Hold

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from pydantic import TypeAdapter
 
-from qlop.model.archives import Archive, Archives, Verification
+from qlop.model.archives.archives import Archive, Archives, Verification
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known

@@ -12,7 +12,13 @@ from functools import partial
 from itertools import chain
 
 from qlop.features.backups.run.idle_nodes import IdleNodes
-from qlop.model.archives import Archive, Archives, PruneRequest, by_guest, is_prune_refusal
+from qlop.model.archives.archives import (
+    Archive,
+    Archives,
+    PruneRequest,
+    by_guest,
+    is_prune_refusal,
+)
 from qlop.model.evidence import Fact, ReadTimes
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.node import ObservedStorage

@@ -4,8 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.model.archives import enabling
-from qlop.model.event import Event, EventKind
+from qlop.model.archives.archives import enabling
 from qlop.model.features.backups import (
     SHARED_STORAGE,
     BackupState,
@@ -17,11 +16,12 @@ from qlop.model.features.backups import (
     shared_storage_warning,
 )
 from qlop.model.features.restore_tests import TestResult
-from qlop.model.local_time import utc_seconds_text
-from qlop.model.status import Status, event_in
-from qlop.model.text import names_text
+from qlop.model.messages.text import names_text
+from qlop.model.status.event import Event, EventKind
+from qlop.model.status.status import Status, event_in
+from qlop.model.status.waits import key_of, need_in, newly_late
+from qlop.model.times.local_time import utc_seconds_text
 from qlop.model.units import counted, rounded_size
-from qlop.model.waits import key_of, need_in, newly_late
 from qlop.text.duration import age_text
 from qlop.text.json_value import Plain, json_value
 from qlop.text.line import Line, Span, Tone, line, table

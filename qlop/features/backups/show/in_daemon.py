@@ -5,12 +5,12 @@ from typing import Final
 
 from qlop.features.backups.show import backups
 from qlop.model.features.backups import BackupState, BackupStatus, MissingKey
-from qlop.model.problem import Delay, Problem, Problems, Proof, hold_name
-from qlop.model.status import Status
-from qlop.model.topic import Topic
+from qlop.model.status.problem import Delay, Problem, Problems, Proof, hold_name
+from qlop.model.status.status import Status
+from qlop.model.status.topic import Topic
+from qlop.model.status.view import View
+from qlop.model.status.waits import key_of, need_in, since_in
 from qlop.model.verdict import Hold
-from qlop.model.view import View
-from qlop.model.waits import key_of, need_in, since_in
 from qlop.text.gauge import GUEST, StatusGauge, counting, single, timestamp
 from qlop.text.route import Answer, NoAnswerError, Routes
 

@@ -18,9 +18,9 @@ from qlop.model.features.balancer import (
 from qlop.model.guest.guest import FileLocation
 from qlop.model.guest.health import Condition, NetworkCheck
 from qlop.model.ids import GuestName, ReplicaId, ServiceName
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known, Reading, Unknown
-from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import removed_guest_name

@@ -21,9 +21,9 @@ from qlop.model.features.balancer import (
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import ServiceName
-from qlop.model.local_time import utc_text
 from qlop.model.reading import Known
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.by_hand import left_off

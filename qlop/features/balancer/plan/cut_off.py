@@ -13,9 +13,9 @@ from qlop.model.features.files import DesiredFile
 from qlop.model.features.gateways import DEFAULT_BODY_BYTES, SERVICE_FILE
 from qlop.model.guest.guest import FileLocation
 from qlop.model.ids import ServiceName
+from qlop.model.messages.text import sentence
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
-from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.approvals import approval_hold
 from qlop.rules.builder.plan_builder import PlanBuilder

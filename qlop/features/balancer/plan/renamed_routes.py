@@ -12,8 +12,8 @@ from qlop.model.action.action import WriteFile
 from qlop.model.features.balancer import CONFIG_FILE, saving_command
 from qlop.model.features.files import ObservedFile
 from qlop.model.ids import ServiceName
+from qlop.model.orders.renames import former_names
 from qlop.model.reading import Known
-from qlop.model.renames import former_names
 from qlop.rules.builder.plan_builder import PlanBuilder
 
 NewNames = Mapping[ServiceName, ServiceName]

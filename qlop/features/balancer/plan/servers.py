@@ -12,13 +12,13 @@ from qlop.features.balancer.plan.balancer_guest import BalancerGuest, passes_che
 from qlop.model.action.action import ConfigureGuest, MigrateGuest
 from qlop.model.action.traits import takes_down, traits_of
 from qlop.model.action.verb import Verb
+from qlop.model.addresses.guest_addresses import present_address
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.balancer import Server
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, NetworkCheck
 from qlop.model.guest.impact import Impact
-from qlop.model.guest_addresses import present_address
 from qlop.model.ids import ReplicaId, ServiceName
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.verdict import Converged

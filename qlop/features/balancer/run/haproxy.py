@@ -18,8 +18,8 @@ from qlop.model.features.balancer import (
     RouteRequest,
 )
 from qlop.model.ids import ServiceName, VmId
-from qlop.model.pauses import grown
 from qlop.model.reading import Known, Reading, Unknown
+from qlop.model.times.pauses import grown
 from qlop.ports import Clock, ErrorKind, JustStartedError, PortError, PveApi
 from qlop.pve.calls import balancer
 from qlop.pve.reads import guest_agent

@@ -11,7 +11,7 @@ from qlop.features.drain.plan import targets
 from qlop.features.drain.plan.move import Move, blocked, is_starting, mode_command, waiting
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
-from qlop.model.cluster_object import DISABLE, ENABLE, HA_MODE, ha_mode_options
+from qlop.model.cluster.cluster_object import DISABLE, ENABLE, HA_MODE, ha_mode_options
 from qlop.model.desired.change_policy import PLACEMENT, ChangeMode
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.guest.impact import Impact

@@ -12,10 +12,10 @@ from qlop.features.drain.plan.node_failures import (
     replicas_at_risk,
     unplaced_count,
 )
-from qlop.model.active_orders import in_force
 from qlop.model.features.drain import MaintenanceStep
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.ids import NodeName, VmId
+from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.verdict import Hold
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -3,8 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from qlop.model.active_orders import in_force
-from qlop.model.cluster_object import DISABLE
+from qlop.model.cluster.cluster_object import DISABLE
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.drain import BY_MANIFEST, NO_SERVICE
 from qlop.model.guest.guest import MigrationMode, Power
@@ -13,6 +12,7 @@ from qlop.model.history.records import Intended
 from qlop.model.ids import GuestName, NodeName, ReplicaId
 from qlop.model.observed.migration import MigrationCheck
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold

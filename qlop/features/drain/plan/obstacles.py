@@ -11,10 +11,10 @@ from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.owner_mark import is_ours
 from qlop.model.ids import StorageId
+from qlop.model.messages.text import sentence
 from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
-from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules import stranded_actions
 from qlop.rules.builder.plan_builder import PlanBuilder

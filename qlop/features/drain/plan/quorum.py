@@ -3,10 +3,10 @@
 from dataclasses import replace
 
 from qlop.model.ids import NodeName
+from qlop.model.messages.text import sentence
 from qlop.model.observed.ha_services import CONNECTED, Votes
 from qlop.model.observed.state import Observed
 from qlop.model.reading import Known, Unknown
-from qlop.model.text import sentence
 
 REPAIR_QDEVICE = "Start corosync-qnetd on its machine, and check `pvecm status` on each node."
 

@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 from qlop.model.action.action import EditObject
-from qlop.model.cluster_object import ENABLE, HA_MODE
+from qlop.model.cluster.cluster_object import ENABLE, HA_MODE
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Clock, ErrorKind, PortError, PveApi, RemoteShell
 from qlop.pve.reads import api_reads, migration

@@ -19,7 +19,7 @@ from qlop.features.drain.show.drain import summary_text
 from qlop.model.features.drain import DrainState, MaintenanceStep, NodeDrain
 from qlop.model.ids import ActionId, NodeName, OrderId, VmId
 from qlop.model.observed.state import Observed
-from qlop.model.orders import NO_END, Approve, Drain, Head, Order, Revoke, approval_id
+from qlop.model.orders.orders import NO_END, Approve, Drain, Head, Order, Revoke, approval_id
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.ports import Clock, ErrorKind, Ids, PortError
 from qlop.text.duration import duration_text

@@ -12,10 +12,10 @@ from typing import Annotated
 
 from pydantic import AwareDatetime, Field, TypeAdapter, ValidationError
 
-from qlop.model.command_error import CommandError
 from qlop.model.features.drain import MAINTENANCE_INTERRUPTED, MaintenanceStep
-from qlop.model.finding import Finding, titled_warning
 from qlop.model.ids import NodeName, OrderId
+from qlop.model.messages.command_error import CommandError
+from qlop.model.messages.finding import Finding, titled_warning
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import PlanInput
 from qlop.system import atomic_file

@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import timedelta
 
-from qlop.model.event import Event, EventKind
 from qlop.model.features.drain import (
     DrainState,
     GuestMove,
@@ -13,9 +12,10 @@ from qlop.model.features.drain import (
     NodeFailure,
 )
 from qlop.model.guest.guest import MigrationMode
-from qlop.model.status import Status, event_in
+from qlop.model.messages.text import names_text
+from qlop.model.status.event import Event, EventKind
+from qlop.model.status.status import Status, event_in
 from qlop.model.subject import Subject, SubjectKind
-from qlop.model.text import names_text
 from qlop.model.units import counted, rounded_size
 from qlop.text.duration import age_text
 from qlop.text.line import Line, Span, Tone, line

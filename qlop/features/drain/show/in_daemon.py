@@ -6,12 +6,12 @@ from datetime import timedelta
 
 from qlop.features.drain.show.drain import guest_text, summary_text
 from qlop.model.features.drain import DrainState, MoveState, NodeDrain
-from qlop.model.needs import Need, need_of
-from qlop.model.orders import Drain
-from qlop.model.problem import Problem, Problems, Proof
-from qlop.model.remedy import Remedy, command
-from qlop.model.status import Status
-from qlop.model.topic import Topic
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.orders.orders import Drain
+from qlop.model.status.needs import Need, need_of
+from qlop.model.status.problem import Problem, Problems, Proof
+from qlop.model.status.status import Status
+from qlop.model.status.topic import Topic
 from qlop.model.verdict import Hold
 from qlop.text.gauge import Series, StatusGauge, of_each
 

@@ -6,13 +6,13 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
+from qlop.model.archives.retention import Kept
 from qlop.model.features.dumps import DesiredDump, part_name
-from qlop.model.local_time import local_text, utc_text
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
+from qlop.model.orders.renames import cluster_names, former_names
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.site_restore import Comeback, OfferedDump, Restorable
-from qlop.model.renames import cluster_names, former_names
-from qlop.model.retention import Kept
+from qlop.model.times.local_time import local_text, utc_text
 from qlop.text.json_value import Plain, documents_in, texts_in
 
 _NEVER_REPLACES: Final = "A dump at the plain level never replaces a database."

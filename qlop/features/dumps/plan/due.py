@@ -6,7 +6,7 @@ from enum import Enum, auto
 from typing import Final
 
 from qlop.model.features.dumps import DesiredDump, StoredDump
-from qlop.model.pauses import grown
+from qlop.model.times.pauses import grown
 from qlop.rules.builder import schedule_times
 
 FIRST_PAUSE: Final = timedelta(minutes=15)

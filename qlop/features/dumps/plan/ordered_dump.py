@@ -5,14 +5,14 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.features.dumps.plan.choose import small_rows
-from qlop.model.active_orders import in_force
 from qlop.model.features.dumps import DesiredDump, DumpTask, RestoreRequest, StoredDump
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.local_time import local_text
-from qlop.model.orders import Restore
+from qlop.model.orders.active_orders import in_force
+from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.site_restore import OfferedDump
+from qlop.model.times.local_time import local_text
 from qlop.rules.ownership import ownership
 
 TRIED_FOR: Final = timedelta(days=1)

@@ -5,7 +5,7 @@ import re
 from collections.abc import Collection, Iterable
 from typing import Final
 
-from qlop.model.text import first_names
+from qlop.model.messages.text import first_names
 
 COPY_MARK: Final = "_qlop_"
 _COPY: Final = re.compile(rf'{COPY_MARK}\d{{8}}_\d{{4}}(_\d+)?["`]?$')

@@ -24,10 +24,10 @@ from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.mariadb import mariadb_scripts, plain
 from qlop.features.dumps.run.mariadb.mariadb_swap import FOR_LOAD
 from qlop.features.dumps.run.mariadb.mariadb_tables import quoted
-from qlop.model import retention
+from qlop.model.archives import retention
+from qlop.model.archives.retention import Retention
 from qlop.model.features.dumps import DatabaseEngine, RestoreTest, StoredDump, StoredFile
-from qlop.model.local_time import is_usable
-from qlop.model.retention import Retention
+from qlop.model.times.local_time import is_usable
 from qlop.ports import ErrorKind, FileReader, FileStorage, PortError
 from qlop.system.age import AgeError, decrypt_small
 

@@ -17,7 +17,7 @@ from qlop.features.dumps.run.dump_state import DumpState
 from qlop.features.dumps.run.failure import DumpError, FailedLoad
 from qlop.model.features.dumps import DumpTask, whole_dumps
 from qlop.model.ids import OrderId
-from qlop.model.orders import Restore
+from qlop.model.orders.orders import Restore
 
 _TASK: Final = TypeAdapter(DumpTask)
 _ATTEMPTS: Final = 3

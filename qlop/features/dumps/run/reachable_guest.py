@@ -1,9 +1,9 @@
 """Find a managed guest for SSH commands, and its address."""
 
 from qlop.features.dumps.run.job import ReachableGuest
+from qlop.model.addresses.guest_addresses import present_address
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
-from qlop.model.guest_addresses import present_address
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput

@@ -13,7 +13,7 @@ from qlop.model.features.dumps import (
     VerifyRequest,
 )
 from qlop.model.ids import GuestName
-from qlop.model.view import View
+from qlop.model.status.view import View
 from qlop.ports import PortError
 from qlop.text.json_value import Document, json_value
 from qlop.text.route import Answer, NoAnswerError

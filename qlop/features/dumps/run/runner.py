@@ -36,7 +36,7 @@ from qlop.features.dumps.run.job import (
 )
 from qlop.features.dumps.run.load_record import OrderedLoads
 from qlop.features.dumps.run.take import missing_bytes
-from qlop.model.event import Event, EventKind
+from qlop.model.archives.retention import Kept, Retention, approved_policy
 from qlop.model.evidence import Fact
 from qlop.model.features.dumps import (
     AcceptRequest,
@@ -51,14 +51,14 @@ from qlop.model.features.dumps import (
     TakeRequest,
     VerifyRequest,
 )
-from qlop.model.green_words import proven_dump
 from qlop.model.ids import CycleId, GuestName, OrderId, Upid
-from qlop.model.local_time import local_text
 from qlop.model.observed.state import ObservedGuest, ObservedTask
-from qlop.model.orders import Order, Revoke
-from qlop.model.orders import Restore as RestoreOrder
+from qlop.model.orders.orders import Order, Revoke
+from qlop.model.orders.orders import Restore as RestoreOrder
 from qlop.model.plan.plan import PlanInput
-from qlop.model.retention import Kept, Retention, approved_policy
+from qlop.model.status.event import Event, EventKind
+from qlop.model.status.green_words import proven_dump
+from qlop.model.times.local_time import local_text
 from qlop.model.units import rounded_size
 from qlop.ports import Clock, ErrorKind, Ids, PortError, PveApi
 

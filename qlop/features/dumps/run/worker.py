@@ -55,7 +55,7 @@ from qlop.model.features.dumps import (
     RestoreTest,
     StoredDump,
 )
-from qlop.model.local_time import local_text
+from qlop.model.times.local_time import local_text
 from qlop.ports import FolderError, GuestShell, PortError
 from qlop.remote.guest_identity import check_guest
 from qlop.remote.guest_shell import SshGuestShell

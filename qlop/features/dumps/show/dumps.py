@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from qlop.model.features.dumps import DumpStatus, DumpTask, StoredDump
-from qlop.model.local_time import local_text
-from qlop.model.text import first_names
+from qlop.model.messages.text import first_names
+from qlop.model.times.local_time import local_text
 from qlop.model.units import counted, format_span, rounded_size
 from qlop.text.json_value import Document, Plain, json_value
 from qlop.text.line import Line, Span, Tone, line, table

@@ -3,12 +3,12 @@
 from datetime import datetime
 
 from qlop.features.dumps.show import dumps
-from qlop.model.needs import Need, need_of_dump
-from qlop.model.problem import Problem, Problems, Proof
-from qlop.model.remedy import Remedy, command
-from qlop.model.status import Status
-from qlop.model.topic import Topic
-from qlop.model.view import View
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.status.needs import Need, need_of_dump
+from qlop.model.status.problem import Problem, Problems, Proof
+from qlop.model.status.status import Status
+from qlop.model.status.topic import Topic
+from qlop.model.status.view import View
 from qlop.text import subject_names
 from qlop.text.gauge import of_each, timestamp
 from qlop.text.line import Tone, line, printable

@@ -12,6 +12,7 @@ from qlop.features.firewall.plan import balancer_lists
 from qlop.features.gateways.plan import vpn_peers
 from qlop.model.action import expect
 from qlop.model.action.action import WriteFile
+from qlop.model.addresses.peer_addresses import with_present_peers
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features import gateways
@@ -21,12 +22,11 @@ from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, ObjectId
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.peer_addresses import with_present_peers
 from qlop.model.plan.plan import Change, PlannedAction, ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Absent, Known, Unknown
-from qlop.model.text import sentence
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.rules.builder.approvals import approval_of
 from qlop.rules.builder.plan_builder import PlanBuilder

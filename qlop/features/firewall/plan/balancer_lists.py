@@ -20,9 +20,9 @@ from qlop.model.features.firewall import (
 )
 from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.ids import ServiceName
+from qlop.model.orders.renames import former_names
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
-from qlop.model.renames import former_names
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 

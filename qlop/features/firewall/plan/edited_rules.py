@@ -5,8 +5,8 @@ from hashlib import sha256
 
 from qlop.features.firewall.plan import security_group
 from qlop.model.features.firewall import ServiceFirewall, Version
+from qlop.model.formats.stored_text import stored_text
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.stored_text import stored_text
 from qlop.rules.around import surroundings
 from qlop.rules.around.surroundings import Part
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -15,9 +15,9 @@ from qlop.model.features.firewall import (
     Version,
     group_name,
 )
-from qlop.model.local_time import utc_text
+from qlop.model.formats.stored_text import stored_text
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.stored_text import stored_text
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership.marks import config_of

@@ -6,8 +6,8 @@ from dataclasses import replace
 from ipaddress import ip_address
 
 from qlop.features.firewall.plan import security_group
+from qlop.model.addresses.guest_addresses import observed_addresses, rollback_addresses
 from qlop.model.features.firewall import Access, Allowed, ServiceFirewall, canonical, permits
-from qlop.model.guest_addresses import observed_addresses, rollback_addresses
 from qlop.model.ids import ServiceName
 from qlop.rules.builder.plan_builder import PlanBuilder
 

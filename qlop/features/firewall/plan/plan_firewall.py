@@ -21,7 +21,7 @@ from qlop.features.firewall.plan import (
 from qlop.features.objects.plan.cluster_objects import object_hold
 from qlop.model.action.action import EditObject, RemoveObject
 from qlop.model.action.action_id import action_id, approval_key
-from qlop.model.cluster_object import is_ours, mark_text
+from qlop.model.cluster.cluster_object import is_ours, mark_text
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.firewall import (
     OWN_NETWORK,
@@ -42,7 +42,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ServiceName
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import approval_id
+from qlop.model.orders.orders import approval_id
 from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Unknown

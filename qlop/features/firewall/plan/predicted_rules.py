@@ -4,7 +4,7 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from qlop.model.action.action import ObjectAction, RemoveObject
-from qlop.model.cluster_object import COMMENT, ObservedObject
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject
 from qlop.model.features.firewall import (
     RULES,
     AccessChange,

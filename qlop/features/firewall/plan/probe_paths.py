@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
+from qlop.model.addresses.guest_addresses import present_address
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.firewall import (
     INTERNET,
@@ -14,7 +15,6 @@ from qlop.model.features.firewall import (
     permits,
 )
 from qlop.model.guest.guest import GuestKind, GuestPlace, Power
-from qlop.model.guest_addresses import present_address
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known

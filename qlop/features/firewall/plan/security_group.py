@@ -19,7 +19,7 @@ from qlop.model.features.firewall import (
     permits,
     version_in,
 )
-from qlop.model.stored_text import stored_text
+from qlop.model.formats.stored_text import stored_text
 
 SOURCE_CHARS = 26
 """This many characters of a source's name fit into the name of an IP set."""

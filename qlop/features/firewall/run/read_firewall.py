@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Collection, Mapping
 from datetime import datetime, timedelta
 from ipaddress import ip_address, ip_network
 
-from qlop.model.cluster_object import COMMENT, ObservedObject
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject
 from qlop.model.features.firewall import (
     FirewallQuestion,
     FirewallReading,

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from qlop.model.features.firewall import AccessMode, AccessStatus
-from qlop.model.local_time import utc_seconds_text
+from qlop.model.times.local_time import utc_seconds_text
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line, table
 

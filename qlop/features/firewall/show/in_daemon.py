@@ -1,6 +1,6 @@
 """What the daemon shows of firewall rules and their probes."""
 
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 from qlop.text.gauge import Series, StatusGauge, timestamp
 
 

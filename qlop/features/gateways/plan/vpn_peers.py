@@ -10,9 +10,9 @@ from qlop.model.features import gateways
 from qlop.model.features.gateways import Peer
 from qlop.model.guest.guest import FileLocation
 from qlop.model.guest.impact import Impact
-from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import Change, PlanInput, ProposedAction
 from qlop.model.reading import Known
+from qlop.model.times.local_time import utc_text
 from qlop.model.units import counted
 
 

@@ -16,7 +16,7 @@ from qlop.model.features.gateways import GatewayEvent, GatewayKind, GatewayRepor
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName
 from qlop.model.reading import Absent, Known, Reading, Unknown
-from qlop.model.status import Status, SubjectStatus
+from qlop.model.status.status import Status, SubjectStatus
 from qlop.ports import Clock, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_agent

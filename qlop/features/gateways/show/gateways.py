@@ -5,10 +5,10 @@ from dataclasses import replace
 from datetime import datetime
 
 from qlop.model.features.gateways import Cause, GatewayKind, GatewayStatus, attack_of
-from qlop.model.finding import Finding, titled_warning
-from qlop.model.local_time import local_text
-from qlop.model.status import Status
-from qlop.model.text import names_text
+from qlop.model.messages.finding import Finding, titled_warning
+from qlop.model.messages.text import names_text
+from qlop.model.status.status import Status
+from qlop.model.times.local_time import local_text
 from qlop.model.units import counted
 from qlop.text.json_value import Document, Plain, json_value
 from qlop.text.line import Line, Span, Tone, line, table

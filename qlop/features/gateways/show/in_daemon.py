@@ -3,10 +3,10 @@
 from qlop.features.gateways.show import gateways, vpn
 from qlop.features.gateways.show.gateways import findings_of
 from qlop.model.features.gateways import GatewayKind, GatewayStatus
-from qlop.model.problem import Delay, Problem, Problems, Proof
-from qlop.model.status import Status
-from qlop.model.topic import Topic
-from qlop.model.view import View
+from qlop.model.status.problem import Delay, Problem, Problems, Proof
+from qlop.model.status.status import Status
+from qlop.model.status.topic import Topic
+from qlop.model.status.view import View
 from qlop.text.gauge import Series, StatusGauge, timestamp
 from qlop.text.route import Answer, NoAnswerError, Routes
 

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 
 from qlop.features.gateways.show.gateways import summary_document, summary_row
 from qlop.model.features.gateways import GatewayStatus, Peer, SeenPeer, Vpn
-from qlop.model.local_time import local_text
+from qlop.model.times.local_time import local_text
 from qlop.text.json_value import Plain, json_value
 from qlop.text.line import Line, Span, Tone, line, table
 

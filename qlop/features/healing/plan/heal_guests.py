@@ -12,7 +12,6 @@ from datetime import timedelta
 from qlop.features.healing.plan import disconnected, next_step
 from qlop.features.healing.plan.next_step import NextStep, healing_action
 from qlop.features.healing.plan.shared_failure import COOLDOWN, SharedFailures, starting_until
-from qlop.model import windows
 from qlop.model.action import expect
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import RESTARTING_TASKS
@@ -29,9 +28,10 @@ from qlop.model.features.healing import (
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.ids import GuestName, VmId
-from qlop.model.local_time import utc_clock_text
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.text import sentence
+from qlop.model.times import windows
+from qlop.model.times.local_time import utc_clock_text
 from qlop.model.verdict import Converged, Held, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import power

@@ -11,7 +11,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.healing import HealingStep, StepKind
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Restart
+from qlop.model.orders.orders import Restart
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import STOPS_CARE, Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -9,7 +9,7 @@ from qlop.model.action import expect
 from qlop.model.features.healing import Recovered, StepDue
 from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import GuestName, ReplicaId, ServiceName
-from qlop.model.local_time import utc_seconds_text
+from qlop.model.times.local_time import utc_seconds_text
 from qlop.model.units import counted
 from qlop.text.duration import duration_text
 from qlop.text.json_value import Document, json_value

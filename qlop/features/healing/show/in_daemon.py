@@ -2,7 +2,7 @@
 
 from qlop.features.healing.show import healing
 from qlop.model.history.selection import WITHOUT_BACKUPS
-from qlop.model.view import View
+from qlop.model.status.view import View
 from qlop.text.route import Answer, Routes
 
 

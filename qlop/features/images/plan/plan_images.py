@@ -20,13 +20,13 @@ from qlop.model.guest.source_file import (
     subject_of,
 )
 from qlop.model.ids import NodeName
-from qlop.model.local_time import utc_clock_text
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.subject import Subject
-from qlop.model.text import sentence
+from qlop.model.times.local_time import utc_clock_text
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.rules import stranded_actions
 from qlop.rules.builder.plan_builder import NeededFiles, PlanBuilder

@@ -7,7 +7,7 @@ from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.features.load_tests import DesiredLoadTest, LoadTested, Stage, verdict_on
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.ids import GuestName, VmId
-from qlop.model.text import sentence
+from qlop.model.messages.text import sentence
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 

@@ -15,7 +15,7 @@ from qlop.model.features.load_tests import LoadTested, LoadTests, Measurement, S
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import GuestName, ServiceName
-from qlop.model.text import sentence
+from qlop.model.messages.text import sentence
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.preconditions import suspend

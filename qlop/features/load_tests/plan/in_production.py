@@ -3,6 +3,7 @@
 from qlop.features.files.plan import guest_files
 from qlop.features.load_tests.plan.due_test import ENDS_BY_ITSELF, DueTest, blocked, working
 from qlop.features.software.plan.run_steps import run_guest
+from qlop.model.addresses.guest_addresses import present_address
 from qlop.model.desired.change_policy import PROVISION, ChangeMode
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import DesiredService
@@ -12,11 +13,10 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunKind, run_fingerprint
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.guest_addresses import present_address
 from qlop.model.history.trial import TrialJudged, TrialResult
 from qlop.model.ids import GuestName
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.preconditions.readiness import readiness_of

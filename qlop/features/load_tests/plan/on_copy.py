@@ -11,6 +11,7 @@ from qlop.features.files.plan import guest_files
 from qlop.features.load_tests.plan.due_test import ENDS_BY_ITSELF, DueTest, blocked, working
 from qlop.features.restore_tests.plan import try_commit
 from qlop.features.restore_tests.plan.wanted import TEST_MAX, WantedCopy, newest_backup
+from qlop.model.addresses.guest_addresses import present_address, present_gateway
 from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY
 from qlop.model.desired.contact_address import gateway, static_address
 from qlop.model.desired.state import DesiredGuest, TriedCommit
@@ -19,7 +20,6 @@ from qlop.model.features.restore_tests import CopyChecked, TestResult
 from qlop.model.guest.agent_limits import BOOT
 from qlop.model.guest.guest import Power
 from qlop.model.guest.purpose import Purpose, name_of_copy
-from qlop.model.guest_addresses import present_address, present_gateway
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known

@@ -14,8 +14,8 @@ from qlop.model.features.load_tests import (
     verdict_on,
 )
 from qlop.model.features.restore_tests import TestResult
-from qlop.model.finding import Finding, titled_warning
 from qlop.model.history.records import History
+from qlop.model.messages.finding import Finding, titled_warning
 from qlop.model.plan.plan import PlanInput
 from qlop.ports import Clock
 from qlop.rules.builder.plan_builder import PlanBuilder

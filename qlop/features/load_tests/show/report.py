@@ -4,8 +4,8 @@ from collections.abc import Callable, Mapping, Sequence
 
 from qlop.model.features.load_tests import Figures, LoadTested, Stage
 from qlop.model.features.restore_tests import TestResult
-from qlop.model.local_time import utc_text
-from qlop.model.text import sentence
+from qlop.model.messages.text import sentence
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line, table

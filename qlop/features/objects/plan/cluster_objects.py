@@ -12,8 +12,9 @@ from qlop.features.backups.plan import backup_jobs, backup_mode, undeclared_job
 from qlop.features.backups.plan.retention import consent
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
 from qlop.model.action.action_id import action_id
-from qlop.model.backup_job import job_of, pve_id
-from qlop.model.cluster_object import DesiredObject, ObservedObject, is_ours, with_mark
+from qlop.model.archives.backup_job import job_of, pve_id
+from qlop.model.archives.retention import Kept
+from qlop.model.cluster.cluster_object import DesiredObject, ObservedObject, is_ours, with_mark
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired
 from qlop.model.guest.impact import Impact
@@ -22,7 +23,6 @@ from qlop.model.ids import ObjectId, ServiceName, VmId
 from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
-from qlop.model.retention import Kept
 from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind, access_of
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.rules.around import objects as by_hand

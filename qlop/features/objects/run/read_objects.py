@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
 from functools import partial
 
-from qlop.model.cluster_object import ObservedObject, ObservedObjects
+from qlop.model.cluster.cluster_object import ObservedObject, ObservedObjects
 from qlop.model.ids import ObjectId
 from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SubjectKind

@@ -13,9 +13,9 @@ from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.pauses import grown
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.model.times.pauses import grown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.reads import api_reads

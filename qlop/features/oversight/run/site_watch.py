@@ -11,13 +11,13 @@ from qlop.features.oversight.run.memory import MemoryFile, Remembered
 from qlop.features.oversight.run.pools import PoolWatch
 from qlop.features.oversight.run.stops import StopWatch
 from qlop.model.features.oversight import Trouble, Unseen, WatchReport
-from qlop.model.finding import Finding, titled_warning
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.messages.finding import Finding, titled_warning
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.orders import Accept
+from qlop.model.orders.orders import Accept
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 from qlop.ports import Clock, PveApi
 from qlop.rules.lasting import is_lasting
 

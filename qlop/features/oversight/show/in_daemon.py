@@ -6,12 +6,12 @@ from typing import Final
 
 from qlop.model.features.oversight import DamagedPool, Trouble, TroubledGuest, Unseen
 from qlop.model.guest.guest import GuestKind
-from qlop.model.needs import Need
-from qlop.model.outage import Cause, Outage
-from qlop.model.problem import DOWN, NOTE, Delay, Doubt, Problem, Problems, Proof
-from qlop.model.remedy import Remedy, command
-from qlop.model.status import Status
-from qlop.model.topic import Topic
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.status.needs import Need
+from qlop.model.status.outage import Cause, Outage
+from qlop.model.status.problem import DOWN, NOTE, Delay, Doubt, Problem, Problems, Proof
+from qlop.model.status.status import Status
+from qlop.model.status.topic import Topic
 
 _DETAILS: Final = {
     Trouble.CRASHED: "Nobody has stopped it in PVE. It has crashed, or was shut down from inside.",

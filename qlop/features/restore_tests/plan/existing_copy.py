@@ -5,9 +5,9 @@ from datetime import datetime, timedelta
 
 from qlop.features.restore_tests.plan import closed, recoveries, restore_copy, result, try_commit
 from qlop.features.restore_tests.plan.wanted import WantedCopy
-from qlop.model import guest_addresses
 from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, DeleteCopy, StartGuest, StopCopy
+from qlop.model.addresses import guest_addresses
 from qlop.model.desired.state import TriedCommit
 from qlop.model.features.restore_tests import CopyChecked, CopyRun, TestNetwork, TestResult
 from qlop.model.guest.guest import Power
@@ -15,10 +15,10 @@ from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.purpose import Purpose, original_service, purpose_of
 from qlop.model.ids import GuestName, ReplicaId
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import BackupContent, ObservedGuest
-from qlop.model.orders import DeleteCopy as DeletionOrder
+from qlop.model.orders.orders import DeleteCopy as DeletionOrder
 from qlop.model.plan.plan import ProposedAction
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of

@@ -13,11 +13,11 @@ from qlop.model.guest.option import render_properties
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, derived_uuid, mark_text
 from qlop.model.guest.purpose import Purpose, name_of_copy
 from qlop.model.ids import NodeName, VmId
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import BackupContent, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
+from qlop.model.times.local_time import utc_text
 from qlop.model.units import GIB, MIB
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.capacity import queue_of, storage_on

@@ -9,13 +9,13 @@ from qlop.model.desired.site_policy import ProofMode
 from qlop.model.desired.source_name import is_restored
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.restore_tests import RESTORE_TEST_FAILED, TestResult
-from qlop.model.finding import Finding, titled_warning
 from qlop.model.guest.device import is_local_path
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.purpose import purpose_of
-from qlop.model.local_time import utc_text
+from qlop.model.messages.finding import Finding, titled_warning
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.plan import PlanInput, PlannedAction
+from qlop.model.times.local_time import utc_text
 from qlop.model.units import format_span
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder

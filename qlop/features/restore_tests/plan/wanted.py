@@ -4,15 +4,15 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from qlop.model.archives import Verification
+from qlop.model.archives.archives import Verification
 from qlop.model.desired.state import DesiredGuest, TriedCommit
 from qlop.model.features.restore_tests import DesiredRestoreTest, TestResult
 from qlop.model.guest.purpose import Purpose, Recovery, service_of_copy
 from qlop.model.ids import ReplicaId
-from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
-from qlop.model.orders import MakeCopy
+from qlop.model.orders.orders import MakeCopy
 from qlop.model.reading import Unknown
+from qlop.model.times.local_time import utc_text
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.schedule_times import last_due, next_due
 from qlop.rules.existence import own_backups

@@ -3,7 +3,7 @@
 from qlop.features.restore_tests.show import restore_report
 from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
 from qlop.model.history.selection import WITHOUT_BACKUPS
-from qlop.model.view import View
+from qlop.model.status.view import View
 from qlop.text.gauge import of_guests, single
 from qlop.text.route import Answer, Routes
 

@@ -13,7 +13,7 @@ from qlop.model.guest.purpose import Recovery
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.trial import TrialJudged, TrialResult
 from qlop.model.ids import GuestName
-from qlop.model.local_time import utc_text
+from qlop.model.times.local_time import utc_text
 from qlop.text.duration import duration_text
 from qlop.text.json_value import Document, Plain, json_value
 from qlop.text.line import Line, Span, Tone, line, table

@@ -6,10 +6,10 @@ qlop's mark, so that no retention of qlop deletes these backups.
 
 from collections.abc import Sequence
 
-from qlop.model import backup_job
+from qlop.model.archives import backup_job
 from qlop.model.ids import StorageId
+from qlop.model.messages.remedy import Command, command
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.remedy import Command, command
 
 KEEPS = "It keeps 7 daily and 6 monthly backups of them, and deletes the others:"
 

@@ -11,8 +11,8 @@ from qlop.features.risks.plan.duties import Duties, Duty
 from qlop.features.risks.plan.findings import Findings
 from qlop.features.risks.plan.memory import Memory
 from qlop.features.risks.plan.storages import Storages
-from qlop.model import backup_job
-from qlop.model.archives import disabled_text, enabling
+from qlop.model.archives import backup_job
+from qlop.model.archives.archives import disabled_text, enabling
 from qlop.model.evidence import Facts
 from qlop.model.features.backups import VERIFY_AGAIN, BackupState, BackupStatus, Holdings
 from qlop.model.features.risks import RECENT, RiskKind

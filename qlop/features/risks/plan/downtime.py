@@ -10,11 +10,11 @@ from qlop.model.features.drain import NodeFailure, UnplacedGuest
 from qlop.model.features.risks import RiskKind
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import GuestName, NodeName, ServiceName
+from qlop.model.messages.remedy import Command, command
 from qlop.model.observed.ha_services import Votes
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
-from qlop.model.remedy import Command, command
 from qlop.rules.changes import power, replication_targets
 
 _DOCTOR = "Run `qlop doctor`."

@@ -6,15 +6,15 @@ from datetime import datetime, timedelta
 
 from qlop.features.backups.plan.backup_status import needed_since
 from qlop.features.risks.plan.memory import Memory, SeenGuest
-from qlop.model import backup_job
-from qlop.model.calendar_event import parse_event
+from qlop.model.archives import backup_job
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.risks import RECENT
 from qlop.model.ids import NodeName, StorageId
-from qlop.model.job_coverage import Coverage, jobs_in
+from qlop.model.observed.job_coverage import Coverage, jobs_in
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.model.times.calendar_event import parse_event
 from qlop.rules.builder import schedule_times
 from qlop.rules.lost_answers import SKEW
 

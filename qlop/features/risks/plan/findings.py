@@ -6,8 +6,8 @@ from typing import Self
 
 from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind
 from qlop.model.ids import GuestName, VmId
+from qlop.model.messages.remedy import Command
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.remedy import Command
 
 Commands = Callable[[Sequence[ObservedGuest]], list[Command]]
 """Returns the commands that end a risk of these guests."""

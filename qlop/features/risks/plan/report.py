@@ -15,15 +15,15 @@ from qlop.model.desired.state import Desired, DesiredCluster, ExistingSource
 from qlop.model.evidence import Fact, Facts
 from qlop.model.features.dumps import TEST_GUEST_SUFFIX
 from qlop.model.features.risks import RiskKind, RiskReport
-from qlop.model.finding import Origin
 from qlop.model.guest.guest import Power
 from qlop.model.guest.node_device import owner_of
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, GuestName, Revision, VmId
+from qlop.model.messages.finding import Origin
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 from qlop.rules.lasting import is_lasting
 
 JUDGED_EVERY = timedelta(minutes=1)

@@ -5,7 +5,7 @@ from datetime import datetime
 
 from qlop.features.backups.plan import holdings
 from qlop.features.risks.plan.memory import Memory
-from qlop.model.archives import OF_THE_SYSTEM, disabled_text
+from qlop.model.archives.archives import OF_THE_SYSTEM, disabled_text
 from qlop.model.evidence import Facts, Word, first_doubt
 from qlop.model.features.backups import Holdings
 from qlop.model.features.risks import RECENT, HiddenBackups

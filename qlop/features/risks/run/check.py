@@ -8,7 +8,7 @@ from qlop.features.risks.plan.report import JUDGED_EVERY, report_of
 from qlop.model.features.risks import RiskReport
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 from qlop.pve.reads.limits import WantedReads
 from qlop.rules.changes.power import is_ha_managed
 

@@ -15,8 +15,8 @@ from qlop.model.evidence import Fact
 from qlop.model.features.risks import RECENT, HiddenBackups
 from qlop.model.guest.guest import Power
 from qlop.model.ids import StorageId, Upid, VmId
-from qlop.model.job_coverage import jobs_in
 from qlop.model.observed.account import TokenRights
+from qlop.model.observed.job_coverage import jobs_in
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.reading import Known, Unknown

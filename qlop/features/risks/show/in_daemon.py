@@ -9,13 +9,13 @@ from typing_extensions import override
 from qlop.model.features.backups import BackupState
 from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
 from qlop.model.ids import VmId
-from qlop.model.needs import Need, need_of
-from qlop.model.problem import Problem, Proof
-from qlop.model.remedy import Remedy, command
-from qlop.model.status import Status
-from qlop.model.text import after_colon
-from qlop.model.topic import Topic
-from qlop.model.waits import UnreadBackups, need_in
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.messages.text import after_colon
+from qlop.model.status.needs import Need, need_of
+from qlop.model.status.problem import Problem, Proof
+from qlop.model.status.status import Status
+from qlop.model.status.topic import Topic
+from qlop.model.status.waits import UnreadBackups, need_in
 
 _UNREAD: Final = frozenset({RiskKind.BACKUP_UNKNOWN, RiskKind.JOB_UNKNOWN, RiskKind.UNREAD})
 _IN_BACKUP_STATE: Final = frozenset(

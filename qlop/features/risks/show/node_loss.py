@@ -5,9 +5,9 @@ from typing import Final
 
 from qlop.model.features.risks import GuestLoss, Loss
 from qlop.model.ids import NodeName
-from qlop.model.outage import restore_command
-from qlop.model.remedy import Remedy
-from qlop.model.text import first_names
+from qlop.model.messages.remedy import Remedy
+from qlop.model.messages.text import first_names
+from qlop.model.status.outage import restore_command
 from qlop.text.duration import age_text
 
 WORDS: Final = {

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 
 from qlop.features.risks.show import node_loss
 from qlop.model.features.risks import GuestAtRisk, GuestLoss, Risk, RiskKind, RiskReport
-from qlop.model.text import first_names, names_text, sentence
+from qlop.model.messages.text import first_names, names_text, sentence
 from qlop.model.units import counted
 from qlop.text.line import Line, Span, Tone, line
 

@@ -7,10 +7,10 @@ from qlop.features.software.plan.run_steps import RunGuest
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.guest_run import RunKind, RunState, run_fingerprint
 from qlop.model.ids import GuestName
-from qlop.model.local_time import utc_text
-from qlop.model.orders import approval_id
+from qlop.model.messages.text import sentence
+from qlop.model.orders.orders import approval_id
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.text import sentence
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal

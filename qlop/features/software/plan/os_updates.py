@@ -14,9 +14,9 @@ from qlop.model.action.verb import Verb
 from qlop.model.features.software import OsUpdates
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.history.trial import TrialRole
-from qlop.model.local_time import utc_text
+from qlop.model.messages.text import not_ready_text, sentence
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.text import not_ready_text, sentence
+from qlop.model.times.local_time import utc_text
 from qlop.model.units import counted
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder

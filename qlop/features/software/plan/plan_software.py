@@ -18,9 +18,9 @@ from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.ids import GuestName, ObjectId
+from qlop.model.messages.text import sentence
 from qlop.model.plan.questions import Questions
 from qlop.model.subject import Subject, SubjectKind
-from qlop.model.text import sentence
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal

@@ -10,9 +10,9 @@ from qlop.model.features.software import DesiredProvision, DriftMode
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.local_time import utc_text
+from qlop.model.messages.text import sentence
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.text import sentence
+from qlop.model.times.local_time import utc_text
 from qlop.model.units import counted
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -6,13 +6,13 @@ from datetime import timedelta
 from qlop.model.action import expect
 from qlop.model.action.action import CheckSoftware, ProvisionGuest, RunAction, UpdatePackages
 from qlop.model.action.action_id import approval_key
+from qlop.model.addresses.guest_addresses import present_address
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.features.software import UPDATE_TIMEOUT
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.guest_run import GuestRuns, RunKind, RunPlace, RunState
 from qlop.model.guest.impact import Impact
-from qlop.model.guest_addresses import present_address
 from qlop.model.history.trial import TrialRole
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction

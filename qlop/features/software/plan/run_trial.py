@@ -16,9 +16,9 @@ from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import RunOnTrial, Trial, TrialResult, TrialRole
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.text import sentence
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.rules.ownership.marks import config_of

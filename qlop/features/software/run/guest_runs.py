@@ -18,7 +18,7 @@ from qlop.model.action.action import RunAction
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.history.folds.software import kind_of, place_of, run_id
 from qlop.model.history.records import Intended
-from qlop.model.pauses import grown
+from qlop.model.times.pauses import grown
 from qlop.model.units import counted
 from qlop.ports import Clock, CommandResult, ErrorKind, PortError
 from qlop.pve.calls import software

@@ -13,7 +13,7 @@ from qlop.model.features.software import DesiredProvision
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.history.folds.software import run_id
 from qlop.model.history.records import Intended
-from qlop.model.masking import spellings
+from qlop.model.secrets.masking import spellings
 from qlop.pve.calls import software
 
 LINE_CHARS_MIN = 4

@@ -5,8 +5,8 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from qlop.model.guest.guest_run import GuestRun, GuestRuns, RunKind, RunPlace, RunState
-from qlop.model.masking import Masker
 from qlop.model.reading import Absent, Known
+from qlop.model.secrets.masking import Masker
 from qlop.ports import ErrorKind, GuestLogins, PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.calls.software import RECORDS

@@ -1,6 +1,6 @@
 """What the daemon shows of playbooks and updates."""
 
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 from qlop.model.subject import SubjectKind
 from qlop.model.verdict import held_in
 from qlop.text.gauge import Series, StatusGauge

@@ -11,8 +11,7 @@ from datetime import UTC, datetime, timedelta
 from qlop.features.survive.plan import writes
 from qlop.features.survive.plan.obstacles import Needs
 from qlop.model.action.action import EditObject
-from qlop.model.calendar_event import parse_event
-from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, without_mark
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.survive import DEFAULT_INTERVAL, MINUTE, Replication
 from qlop.model.ids import NodeName
@@ -22,6 +21,7 @@ from qlop.model.observed.replication import LAG_MIN, ReplicationJob
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.times.calendar_event import parse_event
 from qlop.model.units import GIB
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import backoff, thin_disks

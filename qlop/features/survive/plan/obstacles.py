@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from qlop.features.drain.plan.quorum import REPAIR_QDEVICE
-from qlop.model import privileges
-from qlop.model.cluster_object import privilege_on
+from qlop.model.cluster import privileges
+from qlop.model.cluster.cluster_object import privilege_on
 from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.features import survive
 from qlop.model.features.survive import Survival
@@ -15,6 +15,7 @@ from qlop.model.guest.device import template_of
 from qlop.model.guest.guest import Disk
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName, StorageId
+from qlop.model.messages.text import sentence
 from qlop.model.observed.ha_services import CONNECTED
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.replication import REPLICATES
@@ -22,7 +23,6 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
-from qlop.model.text import sentence
 from qlop.model.units import format_span
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import missing_privilege

@@ -11,13 +11,13 @@ from qlop.model.evidence import Fact
 from qlop.model.features.drain import HaRecovery
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import NodeName, VmId
+from qlop.model.messages.text import first_names
 from qlop.model.observed.ceph import is_on_ceph
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.relocation import relocation_of
 from qlop.model.reading import Known
-from qlop.model.relocation import relocation_of
-from qlop.model.text import first_names
 from qlop.model.units import format_span
 from qlop.model.verdict import Held, Hold
 from qlop.rules.changes import power, replication_targets

@@ -18,12 +18,12 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OWN_TAG
 from qlop.model.ids import GuestName, VmId
+from qlop.model.messages.text import sentence
 from qlop.model.observed import ha_objects
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind, parse_subject
-from qlop.model.text import sentence
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.dead_node import old_disks

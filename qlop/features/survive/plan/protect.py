@@ -17,11 +17,12 @@ from qlop.features.drain.plan.ha_recovery import free_memory
 from qlop.features.survive.plan import jobs, obstacles, removal, rules, separate_nodes, writes
 from qlop.model.action.action_id import does
 from qlop.model.action.verb import Verb
-from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, without_mark
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.survive import MINUTE, Ha, Survival
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName
+from qlop.model.messages.text import sentence
 from qlop.model.observed import ha_objects
 from qlop.model.observed.replication import FIRST_COPY_PERIOD
 from qlop.model.observed.state import ObservedGuest
@@ -29,7 +30,6 @@ from qlop.model.plan.plan import PlannedObject
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
-from qlop.model.text import sentence
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.rules.around import objects as by_hand
 from qlop.rules.around.surroundings import Part

@@ -6,7 +6,7 @@ from datetime import timedelta
 from qlop.features.survive.plan import writes
 from qlop.model.action.action import RemoveObject
 from qlop.model.action.action_id import action_id
-from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, without_mark
 from qlop.model.ids import NodeName
 from qlop.model.observed import ha_objects
 from qlop.model.observed.state import ObservedGuest

@@ -3,7 +3,7 @@
 from collections.abc import Collection
 
 from qlop.features.survive.plan import writes
-from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, without_mark
 from qlop.model.ids import NodeName
 from qlop.model.observed import ha_objects
 from qlop.model.observed.state import ObservedGuest

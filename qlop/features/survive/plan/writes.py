@@ -8,7 +8,7 @@ from qlop.features.survive.plan import obstacles
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
 from qlop.model.action.action_id import action_id
 from qlop.model.action.verb_words import infinitive
-from qlop.model.cluster_object import COMMENT, ObservedObject, is_ours, mark_text
+from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, is_ours, mark_text
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import VmId
 from qlop.model.observed import ha_objects

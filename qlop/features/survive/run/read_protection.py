@@ -4,11 +4,11 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 
-from qlop.model.cluster_object import ObservedObject, ObservedObjects, privilege_on
+from qlop.model.cluster.cluster_object import ObservedObject, ObservedObjects, privilege_on
+from qlop.model.cluster.privileges import privileges_at
 from qlop.model.ids import ObjectId
 from qlop.model.observed.replication import ReplicationJobs
 from qlop.model.plan.questions import Questions
-from qlop.model.privileges import privileges_at
 from qlop.model.reading import Absent, Known, Reading, Unknown
 from qlop.model.subject import SURVIVE_KINDS, SubjectKind
 from qlop.ports import PveApi

@@ -5,11 +5,11 @@ from datetime import datetime
 
 from qlop.features.survive.show.outlook import outlook_text, worst_first
 from qlop.model.features.survive import SurviveState
-from qlop.model.outage import Cause
-from qlop.model.problem import DOWN, Delay, Problem, Problems, Proof
-from qlop.model.status import Status
-from qlop.model.topic import Topic
-from qlop.model.waits import key_of, need_in, since_in
+from qlop.model.status.outage import Cause
+from qlop.model.status.problem import DOWN, Delay, Problem, Problems, Proof
+from qlop.model.status.status import Status
+from qlop.model.status.topic import Topic
+from qlop.model.status.waits import key_of, need_in, since_in
 from qlop.text.gauge import GUEST, StatusGauge, of_each
 
 _TITLES = {

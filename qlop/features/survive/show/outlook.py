@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from datetime import datetime, timedelta
 
 from qlop.model.features.survive import Failover, SurviveState, SurviveStatus
-from qlop.model.outage import restore_command
+from qlop.model.status.outage import restore_command
 from qlop.model.units import counted, format_span
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, json_value

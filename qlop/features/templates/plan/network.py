@@ -4,11 +4,11 @@ from dataclasses import replace
 
 from qlop.features.templates.plan import vm_steps
 from qlop.model.action.action import StartGuest
+from qlop.model.addresses.guest_addresses import observed_addresses
 from qlop.model.desired.contact_address import ip_config
 from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredTemplate
 from qlop.model.guest.build_mark import Stage
 from qlop.model.guest.guest import Power
-from qlop.model.guest_addresses import observed_addresses
 from qlop.model.verdict import Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_guest

@@ -5,6 +5,7 @@ from itertools import count
 
 from qlop.features.templates.plan import clone_test, vm_steps
 from qlop.model.action import expect
+from qlop.model.cluster.privileges import BEFORE_9
 from qlop.model.desired.state import (
     CloneSource,
     DesiredDisk,
@@ -20,7 +21,6 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import derived_mac
 from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import NodeName, ServiceName, VmId
-from qlop.model.privileges import BEFORE_9
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import missing_privilege
 from qlop.rules.builder.capacity import storage_on

@@ -19,8 +19,8 @@ from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredTemplate
 from qlop.model.guest.build_mark import Build, Stage, name_for, parse_build
 from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import GuestName, NodeName, ObjectId, ServiceName, StorageId
-from qlop.model.local_time import utc_text
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Act, Converged, Held, Hold, held_in
 from qlop.rules.builder import schedule_times
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -11,8 +11,8 @@ from qlop.model.desired.state import CloneSource, DesiredTemplate
 from qlop.model.guest.build_mark import Stage
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
-from qlop.model.local_time import utc_text
 from qlop.model.reading import Known
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder

@@ -13,10 +13,10 @@ from qlop.model.guest.build_mark import Stage
 from qlop.model.guest.guest_run import RunPlace
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import signed_description, strip_mark
-from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from qlop.model.status import ObjectStatus, Status
+from qlop.model.status.status import ObjectStatus, Status
 from qlop.model.subject import SubjectKind
 from qlop.model.verdict import held_in
 from qlop.text.gauge import Series, StatusGauge, of_each, timestamp

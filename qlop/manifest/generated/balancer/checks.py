@@ -13,7 +13,7 @@ from qlop.manifest.schema.features.balancer import BalancerSettings
 from qlop.manifest.schema.validate import Entry
 from qlop.model.desired.contact_address import static_address
 from qlop.model.features.balancer import CHALLENGE_PORT, STATUS_PORT
-from qlop.model.finding import Finding
+from qlop.model.messages.finding import Finding
 
 SERVERS_MAX = 100
 """The command that sets all servers must fit into one request to PVE."""

@@ -12,11 +12,11 @@ from qlop.manifest.generated.service_files import Site
 from qlop.manifest.schema.features.balancer import BalancerSettings
 from qlop.manifest.schema.validate import Entry
 from qlop.manifest.yaml.positions import Yaml
+from qlop.model.addresses.peer_addresses import KEEPALIVED_FILE
 from qlop.model.desired.contact_address import static_address
 from qlop.model.features.balancer import STATUS_PORT, Balancer
 from qlop.model.features.files import NEW_FILE, DesiredFile
 from qlop.model.ids import GuestName
-from qlop.model.peer_addresses import KEEPALIVED_FILE
 
 
 def defaults(_: Entry) -> Mapping[str, Yaml]:

@@ -18,7 +18,7 @@ from pydantic_core import PydanticCustomError
 
 from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.schema.values.placeholder import sample
-from qlop.model import windows
+from qlop.model.times import windows
 from qlop.model.units import MIB, TEXT_MAX, format_size, parse_size, parse_span
 
 SHARE_PATTERN = r"^\d{1,4}(\.\d+)?%$"

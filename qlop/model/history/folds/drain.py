@@ -5,7 +5,7 @@ from datetime import datetime
 
 from qlop.model.action import expect
 from qlop.model.action.verb import Verb
-from qlop.model.cluster_object import DISABLE, ENABLE, HA_MODE
+from qlop.model.cluster.cluster_object import DISABLE, ENABLE, HA_MODE
 from qlop.model.features.drain import DrainHistory, Home
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Finished, Inflight, Intended, ObjectIntended, Outcome

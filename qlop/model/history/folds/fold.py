@@ -13,6 +13,7 @@ from typing import assert_never
 from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
+from qlop.model.archives.retention import RetentionApproved
 from qlop.model.features.drain import NO_SERVICE, Home
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.healing import Recovered, StepDue
@@ -61,7 +62,6 @@ from qlop.model.observed.last_known import (
     VanishedGuest,
 )
 from qlop.model.observed.offline_node import OfflineNode
-from qlop.model.retention import RetentionApproved
 
 _MAY_HAVE_EFFECT = "ambiguous"
 """The error of a failed action that may have been carried out."""

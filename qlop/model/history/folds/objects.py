@@ -2,8 +2,9 @@
 
 from dataclasses import replace
 
-from qlop.model import backup_job
 from qlop.model.action.verb import Verb
+from qlop.model.archives import backup_job
+from qlop.model.archives.retention import RetentionApproved
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.guest.source_file import VOLUME
 from qlop.model.history.records import (
@@ -15,7 +16,6 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import ObjectId, ServiceName
-from qlop.model.retention import RetentionApproved
 from qlop.model.subject import service_of_access
 
 

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from qlop.features.oversight.show.in_daemon import unseen_text
-from qlop.model.outage import CLUSTER, Cause
-from qlop.model.problem import Doubt
-from qlop.model.text import first_names
+from qlop.model.messages.text import first_names
+from qlop.model.status.outage import CLUSTER, Cause
+from qlop.model.status.problem import Doubt
 from qlop.model.units import counted
 from qlop.render.status.briefing.done import done_rows
 from qlop.render.status.briefing.present import present_rows

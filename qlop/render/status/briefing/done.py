@@ -6,7 +6,7 @@ from datetime import datetime
 
 from qlop.model.guest.guest import Power
 from qlop.model.history.deed import Deed
-from qlop.model.status import Status
+from qlop.model.status.status import Status
 from qlop.model.subject import SubjectKind, parse_subject
 from qlop.model.units import counted
 from qlop.render import by_hand

@@ -4,8 +4,8 @@ from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime
 
-from qlop.model.local_time import utc_text
-from qlop.model.text import names_text, short
+from qlop.model.messages.text import names_text, short
+from qlop.model.times.local_time import utc_text
 from qlop.render.plan import MESSAGE_LENGTH_MAX
 from qlop.render.problems import accepted
 from qlop.render.status.briefing.briefing import DONE_FOR, Briefing

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from qlop.model.local_time import utc_text
-from qlop.model.needs import Need
-from qlop.model.outage import CLUSTER, with_guests
-from qlop.model.problem import Problem, Proof
-from qlop.model.text import names_text
+from qlop.model.messages.text import names_text
+from qlop.model.status.needs import Need
+from qlop.model.status.outage import CLUSTER, with_guests
+from qlop.model.status.problem import Problem, Proof
+from qlop.model.times.local_time import utc_text
 from qlop.render.status.briefing.rows import Entry, Note, Row, about, rows_by_part
 from qlop.render.status.situation import Situation
 

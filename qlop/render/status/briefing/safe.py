@@ -6,10 +6,10 @@ from datetime import datetime
 
 from qlop.features.risks.show import node_loss
 from qlop.model.features.risks import GuestAtRisk, Loss, RiskKind, RiskReport
-from qlop.model.outage import CLUSTER
-from qlop.model.problem import Problem
-from qlop.model.status import Status
-from qlop.model.text import first_names, names_text, sentence, short
+from qlop.model.messages.text import first_names, names_text, sentence, short
+from qlop.model.status.outage import CLUSTER
+from qlop.model.status.problem import Problem
+from qlop.model.status.status import Status
 from qlop.model.units import counted
 from qlop.text.duration import age_text
 from qlop.text.line import Tone

@@ -8,21 +8,21 @@ import pytest
 
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
 from qlop.model.action.action_id import approval_key
-from qlop.model.active_orders import Orders
-from qlop.model.archives import Archive, Archives, by_guest
-from qlop.model.cluster_object import ObservedObject, ObservedObjects
+from qlop.model.archives.archives import Archive, Archives, by_guest
+from qlop.model.archives.retention import Retention
+from qlop.model.cluster.cluster_object import ObservedObject, ObservedObjects
 from qlop.model.desired.site_policy import Policy, Prune, Pruning
 from qlop.model.features.backups import BackupPolicy
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, OrderId, PoolId, StorageId, VmId
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Approve
+from qlop.model.orders.active_orders import Orders
+from qlop.model.orders.orders import Approve
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known, Unknown
-from qlop.model.retention import Retention
-from qlop.model.schedule import parse_schedule
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.times.schedule import parse_schedule
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit

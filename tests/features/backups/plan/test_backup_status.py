@@ -8,15 +8,15 @@ import pytest
 from qlop.features.backups.plan.backup_list import backups_of, questions
 from qlop.features.backups.plan.backup_status import backups
 from qlop.features.backups.show.backups import NEEDS_QLOP, backup_lines, list_lines
-from qlop.model.archives import Archive, Verification
+from qlop.model.archives.archives import Archive, Verification
 from qlop.model.features.backups import BackupPolicy, BackupState, BackupStatus
 from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.reading import Unknown
-from qlop.model.schedule import parse_schedule
-from qlop.model.status import BEFORE_FIRST_CYCLE
+from qlop.model.status.status import BEFORE_FIRST_CYCLE
+from qlop.model.times.schedule import parse_schedule
 from qlop.planner import planner
 from qlop.render.status.status import status_lines
 from qlop.text.line import plain

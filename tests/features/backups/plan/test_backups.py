@@ -9,7 +9,7 @@ from qlop.features.backups.plan import routine_copies
 from qlop.model.action import expect
 from qlop.model.action.action import AddObject, BackUpGuest, DeleteBackup, OlderBackups
 from qlop.model.action.action_id import action_id
-from qlop.model.archives import Archive
+from qlop.model.archives.archives import Archive
 from qlop.model.features.backups import BackupMode
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Failure, History, Repetition

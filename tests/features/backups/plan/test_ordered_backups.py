@@ -9,7 +9,7 @@ from qlop.model.history.records import History
 from qlop.model.ids import OrderId, VmId
 from qlop.model.observed.account import TokenRights
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import BackUp
+from qlop.model.orders.orders import BackUp
 from qlop.planner import planner
 from qlop.safety import audit
 from tests import builders as b

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.action.action import ProtectBackup
-from qlop.model.archives import Archive
+from qlop.model.archives.archives import Archive
 from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName, VmId

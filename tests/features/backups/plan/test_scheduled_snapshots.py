@@ -6,12 +6,12 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
+from qlop.model.archives.retention import Kept, Retention, RetentionPolicy
 from qlop.model.desired.state import Snapshots
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
-from qlop.model.retention import Kept, Retention, RetentionPolicy
-from qlop.model.schedule import parse_schedule
+from qlop.model.times.schedule import parse_schedule
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests import builders as b

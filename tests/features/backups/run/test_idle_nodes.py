@@ -6,7 +6,7 @@ import pytest
 
 from qlop.features.backups.run.idle_nodes import IdleNodes
 from qlop.features.backups.run.read_archives import WAIT_S, ArchiveReader
-from qlop.model.backup_job import START_MAX
+from qlop.model.archives.backup_job import START_MAX
 from qlop.model.reading import Known
 from tests import builders as b
 from tests.features.backups.run.test_read_archives import Reads

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
 from qlop.features.backups.run.read_archives import PERIOD, WAIT_S, ArchiveReader
-from qlop.model.archives import PruneRequest, Verification
+from qlop.model.archives.archives import PruneRequest, Verification
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.state import ObservedTask

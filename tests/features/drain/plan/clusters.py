@@ -7,7 +7,7 @@ from typing import Any
 from qlop.model.action.action import MigrateGuest
 from qlop.model.ids import OrderId
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import NO_END, Drain, Order
+from qlop.model.orders.orders import NO_END, Drain, Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.units import GIB
 from qlop.planner import planner

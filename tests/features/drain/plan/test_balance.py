@@ -14,15 +14,15 @@ from qlop.features.drain.plan.maintenance_step import step_of
 from qlop.features.drain.plan.node_failures import after_moves, node_failures
 from qlop.features.drain.plan.rebalance import hold_in
 from qlop.features.drain.show.drain import failure_warnings
-from qlop.model.active_orders import fold
 from qlop.model.desired.state import Placement
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, OrderId, VmId
-from qlop.model.needs import Need, need_of
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Freeze, Order, Rebalance
+from qlop.model.orders.active_orders import fold
+from qlop.model.orders.orders import Freeze, Order, Rebalance
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
+from qlop.model.status.needs import Need, need_of
 from qlop.ports import Json
 from qlop.pve.reads.migration import parse_limits
 from tests import builders as b

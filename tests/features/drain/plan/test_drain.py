@@ -17,7 +17,15 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.ids import GuestName, NodeName, OrderId, VmId
 from qlop.model.observed.migration import MigrationCheck
 from qlop.model.observed.own_machine import OwnMachine
-from qlop.model.orders import Approve, CancelReturn, Freeze, Order, Scope, ScopeKind, Suspend
+from qlop.model.orders.orders import (
+    Approve,
+    CancelReturn,
+    Freeze,
+    Order,
+    Scope,
+    ScopeKind,
+    Suspend,
+)
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.model.units import GIB

@@ -9,7 +9,7 @@ from qlop.controller.features import settle_object
 from qlop.journal.compact import forgettable
 from qlop.manifest.load import load
 from qlop.model.action.verb import Verb
-from qlop.model.cluster_object import ENABLE, HA_MODE
+from qlop.model.cluster.cluster_object import ENABLE, HA_MODE
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.history.records import Dispatched, Inflight, JournalRecord, ObjectIntended, Outcome
 from qlop.model.ids import ActionId, CycleId, ObjectId

@@ -17,7 +17,7 @@ from qlop.model.ids import CycleId, OrderId
 from qlop.model.observed.migration import MigrationCheck, NodeLimits
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Rebalance
+from qlop.model.orders.orders import Rebalance
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.model.units import GIB

@@ -8,8 +8,8 @@ import pytest
 from qlop.controller.status.status import blind
 from qlop.features.drain.run.maintenance_file import MaintenanceFile, Progress, Stage
 from qlop.journal import order_json
-from qlop.model.command_error import CommandError
 from qlop.model.features.drain import MaintenanceStep
+from qlop.model.messages.command_error import CommandError
 from tests import builders as b
 from tests.features.drain.plan.clusters import DRAIN, cluster
 from tests.scenarios.channels import sent

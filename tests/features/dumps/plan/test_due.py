@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from qlop.features.dumps.plan.due import Due, due, pause_after
+from qlop.model.archives.retention import Retention
 from qlop.model.features.dumps import (
     DatabaseEngine,
     DesiredDump,
@@ -13,10 +14,9 @@ from qlop.model.features.dumps import (
     RestoreTest,
     StoredDump,
 )
-from qlop.model.finding import Origin
 from qlop.model.ids import GuestName
-from qlop.model.retention import Retention
-from qlop.model.schedule import parse_schedule
+from qlop.model.messages.finding import Origin
+from qlop.model.times.schedule import parse_schedule
 from tests.features.dumps.test_archive import FLAWED, dump
 
 NIGHTLY = DesiredDump(

@@ -6,8 +6,8 @@ import pytest
 
 from qlop.features.dumps.plan.small import accepted, by_database, judged
 from qlop.features.dumps.run.archive import kept
+from qlop.model.archives.retention import Retention
 from qlop.model.features.dumps import StoredDump
-from qlop.model.retention import Retention
 from tests.features.dumps.test_archive import BAD, FILE, dump
 
 

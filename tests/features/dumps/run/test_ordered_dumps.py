@@ -10,7 +10,7 @@ from qlop.features.dumps.plan import ordered_dump
 from qlop.features.dumps.run.failure import LOAD_FAILED, FailedLoad
 from qlop.features.dumps.run.load_record import OrderedLoads
 from qlop.model.features.dumps import DumpTask
-from qlop.model.orders import Revoke
+from qlop.model.orders.orders import Revoke
 from tests import builders as b
 from tests.features.dumps.plan.test_small import history
 from tests.features.dumps.run.test_runner import ACCESS, DUMP, Site, ordered_site

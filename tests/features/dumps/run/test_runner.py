@@ -13,7 +13,7 @@ import pytest
 from qlop.features.dumps.run.archive import Archive
 from qlop.features.dumps.run.job import DumpAccess, Job, JobResult, RemoveExpired, Step
 from qlop.features.dumps.run.runner import DumpRunner
-from qlop.model.event import Event, EventKind
+from qlop.model.archives.retention import Kept, Retention
 from qlop.model.features.dumps import (
     DesiredDump,
     DumpTask,
@@ -27,10 +27,10 @@ from qlop.model.guest.guest import Power
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import Observed
-from qlop.model.orders import NO_END, Restore, Revoke
+from qlop.model.orders.orders import NO_END, Restore, Revoke
 from qlop.model.plan.plan import PlanInput
-from qlop.model.retention import Kept, Retention
-from qlop.model.schedule import parse_schedule
+from qlop.model.status.event import Event, EventKind
+from qlop.model.times.schedule import parse_schedule
 from qlop.ports import PortError
 from qlop.settings.connections import DumpSettings, GuestSshSettings
 from tests import builders as b

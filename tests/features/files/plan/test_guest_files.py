@@ -16,7 +16,7 @@ from qlop.model.guest.guest import FileLocation
 from qlop.model.ids import GuestName, ObjectId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import JUST_STARTED, Absent, Known, Reading, Unknown
-from qlop.model.secret import SecretKind, SecretRef
+from qlop.model.secrets.secret import SecretKind, SecretRef
 from qlop.model.verdict import Act, Converged, Held, Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit, checked

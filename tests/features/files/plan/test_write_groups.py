@@ -11,7 +11,7 @@ from qlop.model.action.action_id import approval_key
 from qlop.model.features.balancer import CONFIG_FILE
 from qlop.model.features.files import DesiredFile, observed_file, with_mark
 from qlop.model.guest.guest import FileLocation
-from qlop.model.orders import Approve
+from qlop.model.orders.orders import Approve
 from qlop.model.plan import write_group
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Absent, Known

@@ -9,7 +9,7 @@ from pvesim.cluster_spec import GuestSpec, hospital
 from qlop.features.firewall.plan.security_group import content_of
 from qlop.features.firewall.run.read_firewall import service_firewall
 from qlop.model.action.action import AddObject, RemoveObject
-from qlop.model.cluster_object import mark_text
+from qlop.model.cluster.cluster_object import mark_text
 from qlop.model.features.firewall import (
     AccessChange,
     FirewallQuestion,

@@ -11,9 +11,9 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import NodeName, ServiceName, VmId
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
-from qlop.model.orders import Order
+from qlop.model.orders.orders import Order
 from qlop.model.plan.plan import Plan
-from qlop.model.windows import Window
+from qlop.model.times.windows import Window
 from qlop.planner import planner
 from qlop.safety.audit import checked
 from tests import builders as b

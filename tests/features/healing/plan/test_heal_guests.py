@@ -15,10 +15,10 @@ from qlop.model.guest.health import Condition, health_of
 from qlop.model.history.records import Finished, JournalRecord, Outcome
 from qlop.model.ids import GuestName, OrderId, Upid
 from qlop.model.observed.state import ObservedTask
-from qlop.model.orders import Freeze
+from qlop.model.orders.orders import Freeze
 from qlop.model.reading import Known
+from qlop.model.times.windows import CalendarWindow
 from qlop.model.verdict import Converged, Hold
-from qlop.model.windows import CalendarWindow
 from qlop.rules.ownership.marks import config_of
 from tests import builders as b
 from tests.features.healing.plan.site import (

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.action.action import ResetGuest, RestartGuest
-from qlop.model.orders import Scope, ScopeKind, Suspend
+from qlop.model.orders.orders import Scope, ScopeKind, Suspend
 from qlop.model.reading import Known
 from qlop.rules.ownership.marks import config_of
 from tests import builders as b

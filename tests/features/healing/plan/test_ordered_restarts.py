@@ -11,7 +11,7 @@ from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.history.records import Finished, JournalRecord, Outcome
 from qlop.model.ids import GuestName, OrderId, VmId
-from qlop.model.orders import Restart
+from qlop.model.orders.orders import Restart
 from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.features.healing.plan.site import GOOD, UNKNOWN, Site, health

@@ -9,7 +9,7 @@ import pytest
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
 from qlop.model.action.action_id import action_id
 from qlop.model.action.verb import Verb
-from qlop.model.cluster_object import (
+from qlop.model.cluster.cluster_object import (
     DesiredObject,
     ObservedObject,
     ObservedObjects,
@@ -18,9 +18,9 @@ from qlop.model.cluster_object import (
 )
 from qlop.model.desired.manifest_files import ManifestReads
 from qlop.model.desired.site_policy import Policy, Prune, Pruning
-from qlop.model.finding import Origin
 from qlop.model.history.records import Failure, History, Inflight, ObjectIntended
 from qlop.model.ids import ActionId, CycleId, PoolId
+from qlop.model.messages.finding import Origin
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.subject import Subject, SubjectKind

@@ -17,7 +17,7 @@ from qlop.model.ids import GuestName, OrderId, StorageId, Upid, VmId
 from qlop.model.observed.node_offers import Bridge, Site
 from qlop.model.observed.state import BackupContent, Observed, ObservedGuest
 from qlop.model.observed.vmid_uses import VmidUses
-from qlop.model.orders import MakeCopy
+from qlop.model.orders.orders import MakeCopy
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Hold

@@ -17,7 +17,7 @@ from qlop.model.features.restore_tests import (
 )
 from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import GuestName, VmId
-from qlop.model.schedule import parse_schedule
+from qlop.model.times.schedule import parse_schedule
 from qlop.rules.builder.plan_builder import PlanBuilder
 from tests import builders as b
 

@@ -11,7 +11,7 @@ from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Known
-from qlop.model.schedule import parse_schedule
+from qlop.model.times.schedule import parse_schedule
 from tests import builders as b
 from tests.features.restore_tests.plan.test_plan_copies import RUNNER, seen, wanted
 from tests.features.restore_tests.plan.test_result import weekly

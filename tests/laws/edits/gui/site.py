@@ -14,7 +14,7 @@ from pvesim.messages import ApiError
 from qlop.model.desired.manifest_edit import ManifestEdit
 from qlop.model.desired.patch import Wishes
 from qlop.model.ids import OrderId
-from qlop.model.problem import Problem
+from qlop.model.status.problem import Problem
 from qlop.render.problems.find import problems_of
 from tests.laws.edits import manifests
 from tests.laws.edits.cluster import ARCHIVES

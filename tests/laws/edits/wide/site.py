@@ -12,7 +12,7 @@ from pvesim.accidents import colleague, commands
 from pvesim.messages import ApiError
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import OrderId
-from qlop.model.orders import Order
+from qlop.model.orders.orders import Order
 from qlop.model.verdict import held_in
 from qlop.render.pveum import CALLER
 from tests.journal.memory_order_book import MemoryOrderBook

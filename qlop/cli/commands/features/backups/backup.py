@@ -15,7 +15,7 @@ from qlop.controller.prediction.preview import problem_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import BackupMode
 from qlop.model.ids import StorageId
-from qlop.model.orders import BackUp
+from qlop.model.orders.orders import BackUp
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 

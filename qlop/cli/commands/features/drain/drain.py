@@ -16,10 +16,18 @@ from qlop.cli.terminal import CommandError
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.drain.run.read_ceph import CephState, read_ceph
 from qlop.features.drain.show.drain import drain_lines, guest_lines
-from qlop.model.active_orders import orders_of
 from qlop.model.features.drain import BY_MANIFEST, DrainState, MoveState, NodeDrain
 from qlop.model.ids import NodeName, VmId
-from qlop.model.orders import APPROVED_FOR, NO_END, REVOKED_FOR, CancelReturn, Drain, Order, Revoke
+from qlop.model.orders.active_orders import orders_of
+from qlop.model.orders.orders import (
+    APPROVED_FOR,
+    NO_END,
+    REVOKED_FOR,
+    CancelReturn,
+    Drain,
+    Order,
+    Revoke,
+)
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.verdict import Hold

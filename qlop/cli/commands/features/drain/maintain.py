@@ -21,7 +21,7 @@ from qlop.features.drain.show.drain import step_lines
 from qlop.model.guest.health import Condition
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import NodeName
-from qlop.model.orders import Order
+from qlop.model.orders.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.ports import ErrorKind, PortError
 from qlop.remote.node_shell import NodeShell

@@ -18,7 +18,7 @@ from qlop.model.action.verb import Verb
 from qlop.model.features.drain import DrainState, GuestMove, MoveState, NodeDrain
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.ids import ActionId, NodeName, ServiceName, VmId
-from qlop.model.orders import APPROVED_FOR, Approve, Drain, approval_id
+from qlop.model.orders.orders import APPROVED_FOR, Approve, Drain, approval_id
 from qlop.model.verdict import Hold
 from qlop.text.line import Span, Tone, line
 

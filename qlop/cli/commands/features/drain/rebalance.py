@@ -15,8 +15,8 @@ from qlop.cli.order_options import EndOptions, OrderOptions
 from qlop.cli.progress import step_bar
 from qlop.cli.recovery import follow_order
 from qlop.features.drain.plan.rebalance import BUSY, NOTHING_TO_MOVE, hold_in
-from qlop.model.needs import Need, need_of
-from qlop.model.orders import Rebalance
+from qlop.model.orders.orders import Rebalance
+from qlop.model.status.needs import Need, need_of
 from qlop.render.order_progress import Stage, end_word
 from qlop.text.line import line
 

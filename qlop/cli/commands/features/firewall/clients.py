@@ -13,7 +13,7 @@ from qlop.model.features.balancer import Route
 from qlop.model.features.firewall import INTERNET, AccessStatus, contains, group_name, permits
 from qlop.model.guest.guest import GuestKind, GuestPlace
 from qlop.model.plan.plan import PlanInput
-from qlop.model.status import SubjectStatus
+from qlop.model.status.status import SubjectStatus
 from qlop.ports import ErrorKind, PortError, PveApi
 from qlop.pve.reads.guest_agent import GuestAgent
 from qlop.telemetry.clock import SystemClock

@@ -9,7 +9,7 @@ from qlop.cli.order_options import OrderOptions
 from qlop.cli.recovery import follow_order
 from qlop.cli.terminal import CommandError
 from qlop.model.ids import GuestName, ServiceName, VmId
-from qlop.model.orders import RESTART_WITHIN, Restart
+from qlop.model.orders.orders import RESTART_WITHIN, Restart
 
 Name = Annotated[
     str, typer.Argument(help="A running guest, or a service for all its running guests.")

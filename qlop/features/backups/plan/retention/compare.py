@@ -10,9 +10,9 @@ from datetime import datetime, timedelta
 from itertools import islice
 from zoneinfo import ZoneInfo
 
-from qlop.model.retention import Periods, RetentionPolicy, kept, kept_periods, periods_of
-from qlop.model.schedule import PAUSE_DAYS, PAUSE_START
-from qlop.model.windows import parse_cron
+from qlop.model.archives.retention import Periods, RetentionPolicy, kept, kept_periods, periods_of
+from qlop.model.times.schedule import PAUSE_DAYS, PAUSE_START
+from qlop.model.times.windows import parse_cron
 from qlop.rules.builder import schedule_times
 
 _WEEK, _MONTH, _YEAR = 7.0, 30.4, 365.25

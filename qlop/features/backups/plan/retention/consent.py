@@ -6,12 +6,12 @@ from datetime import datetime
 
 from qlop.features.backups.plan.retention import compare
 from qlop.model.action.action_id import action_name, approval_key
+from qlop.model.archives.retention import Kept, RetentionPolicy
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import VmId
-from qlop.model.orders import approval_id
+from qlop.model.messages.text import first_names
+from qlop.model.orders.orders import approval_id
 from qlop.model.plan.plan import Change, PlannedObject
-from qlop.model.retention import Kept, RetentionPolicy
-from qlop.model.text import first_names
 from qlop.model.units import counted
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import approvals

@@ -12,7 +12,7 @@ from datetime import UTC, datetime, time, timedelta
 from itertools import takewhile
 
 from qlop.features.backups.plan.retention.compare import RUNS_MAX, steps_of
-from qlop.model.retention import (
+from qlop.model.archives.retention import (
     Periods,
     Retention,
     RetentionPolicy,
@@ -20,7 +20,7 @@ from qlop.model.retention import (
     kept_periods,
     periods_of,
 )
-from qlop.model.schedule import PAUSE_START, Schedule
+from qlop.model.times.schedule import PAUSE_START, Schedule
 from qlop.rules.builder import schedule_times
 
 _START = datetime.combine(PAUSE_START, time(), UTC)

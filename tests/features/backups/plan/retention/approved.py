@@ -3,13 +3,13 @@
 from dataclasses import replace
 from datetime import timedelta
 
-from qlop.model.active_orders import orders_of
+from qlop.model.archives.retention import Kept, RetentionApproved, RetentionPolicy
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import History
 from qlop.model.ids import ObjectId, OrderId, VmId
-from qlop.model.orders import Approve
+from qlop.model.orders.active_orders import orders_of
+from qlop.model.orders.orders import Approve
 from qlop.model.plan.plan import PlanInput
-from qlop.model.retention import Kept, RetentionApproved, RetentionPolicy
 from qlop.planner import planner
 from tests import builders as b
 

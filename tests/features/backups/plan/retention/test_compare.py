@@ -9,10 +9,10 @@ from qlop.features.backups.plan.retention.compare import shortens
 from qlop.features.backups.plan.retention.consent import Affected, as_data_loss
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
+from qlop.model.archives.retention import Kept, Retention, RetentionPolicy, parse_retention
 from qlop.model.plan.plan import PlannedObject
-from qlop.model.retention import Kept, Retention, RetentionPolicy, parse_retention
-from qlop.model.schedule import cron_line, parse_schedule, pve_calendar_event
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.times.schedule import cron_line, parse_schedule, pve_calendar_event
 from qlop.rules.builder.plan_builder import PlanBuilder
 from tests import builders as b
 

@@ -7,6 +7,7 @@ import pytest
 
 from qlop.model.action.action import AddObject, EditObject, RemoveObject
 from qlop.model.action.action_id import action_id
+from qlop.model.archives.retention import Kept, Retention, RetentionApproved
 from qlop.model.desired.site_policy import Fuse, Policy
 from qlop.model.features.backups import BackupPolicy
 from qlop.model.guest.guest import Power
@@ -17,9 +18,8 @@ from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Reading, Unknown
-from qlop.model.retention import Kept, Retention, RetentionApproved
-from qlop.model.schedule import parse_schedule
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.times.schedule import parse_schedule
 from qlop.model.verdict import Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit

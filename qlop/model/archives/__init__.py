@@ -1,0 +1,1 @@
+"""PVE's archives of guests, the jobs that make them, and how long they are kept."""

@@ -1,0 +1,1 @@
+"""The parts of what qlop tells people: sentences, findings, and remedies that a test can run."""

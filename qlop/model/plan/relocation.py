@@ -1,0 +1,322 @@
+"""Answer how far the guests of a dead node have come, and which of their orders still count.
+
+A person confirms that a node is off (``NodeOff``), and root moves the configurations of its guests
+to other nodes. Each guest has a ``Relocate`` order, which lasts as long as the node may have newer
+data of it.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from typing import Final
+
+from qlop.model.action.action import MarkForReplacement
+from qlop.model.action.verb import Verb
+from qlop.model.guest import start_needs
+from qlop.model.guest.guest import Power
+from qlop.model.guest.lineage import Lineage
+from qlop.model.guest.means import Means
+from qlop.model.history.records import History
+from qlop.model.ids import NodeName, OrderId, StorageId, VmId
+from qlop.model.observed.replication import ReplicationJob
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.vmid_uses import VolumePlace
+from qlop.model.orders.active_orders import Orders, in_force
+from qlop.model.orders.orders import NO_END, NodeOff, Order, Relocate, Restore
+from qlop.model.plan.config_move import ConfigMove
+from qlop.model.plan.plan import PlanInput, PlannedAction
+from qlop.model.reading import Known
+
+BLOCK_LASTS: Final = timedelta(hours=1)
+"""For so long, root can paste the commands. Later, the confirmation may no longer be true."""
+_FIRST_REPORT: Final = timedelta(minutes=1)
+_UPTIME_LAG: Final = timedelta(seconds=15)
+_STARTS: Final = frozenset({"qmstart", "vzstart"})
+MIGRATIONS: Final = frozenset({"qmigrate", "vzmigrate"})
+
+
+def was_seen(source: PlanInput, order: NodeOff) -> bool:
+    """Return whether a node has been in the cluster after the confirmation. A boot is logged."""
+    since = order.at + source.cluster_ahead
+    logged_at = source.observed.logged_at.get(order.node, since)
+    return source.observed.is_online(order.node) or since < logged_at <= source.cluster_now
+
+
+def is_off(source: PlanInput, node: NodeName, since: datetime = NO_END) -> bool:
+    """Return whether a confirmation for a node counts, and has counted since this time."""
+    return any(
+        one.node == node and one.at <= since and not was_seen(source, one)
+        for one in source.orders.nodes_off
+    )
+
+
+def unproven(orders: Orders, history: History) -> Iterator[VmId]:
+    """Yield the guests whose nodes must be asked. After a move, PVE lists them as still running.
+
+    A guest that is starting is left out, because that call hangs while a container mounts its disk.
+    """
+    actions = (one.intended for one in history.inflight.values())
+    starting = {one.vmid for one in actions if one.verb is Verb.START}
+    for vmid, order in orders.relocations.items():
+        if vmid in starting:
+            continue
+        known = history.last_known.get(vmid)
+        if known is None or not (known.ran_after == order.id or _is_out_of_use(vmid, known.line)):
+            yield vmid
+
+
+def _is_out_of_use(vmid: VmId, line: Lineage) -> bool:
+    return any(turn.vmid != vmid for turn in line[-1:])
+
+
+def is_retired(source: PlanInput, guest: ObservedGuest) -> bool:
+    """Return whether a guest on a dead node was replaced earlier, so that it never starts again."""
+    known = source.history.last_known.get(guest.vmid)
+    return (
+        is_off(source, guest.node) and known is not None and _is_out_of_use(guest.vmid, known.line)
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class Relocation:
+    """The order for one guest, and what has become of it."""
+
+    source: PlanInput
+    order: Relocate
+
+    @property
+    def guest(self) -> ObservedGuest | None:
+        """Return the guest, None if it is gone, or if another one has its VMID."""
+        guest = self.source.observed.guests.get(self.order.vmid)
+        if guest is None or not isinstance(guest.config, Known):
+            return guest
+        return guest if self.order.hardware_id in {"", guest.config.value.hardware_id} else None
+
+    @property
+    def is_confirmed(self) -> bool:
+        """Return whether the confirmation with which the order was given still counts."""
+        return is_off(self.source, self.order.node, self.order.at)
+
+    @property
+    def is_moved(self) -> bool:
+        """Return whether the configuration is on another node."""
+        return self.guest is not None and self.guest.node != self.order.node
+
+    @property
+    def was_migrated(self) -> bool:
+        """Return whether the returned node has sent the guest away, together with its disks."""
+        order = self.order
+        return any(
+            (task.vmid, task.node) == (order.vmid, order.node)
+            and task.verb in MIGRATIONS
+            and task.started_at > order.at + self.source.cluster_ahead
+            for task in (self.source.observed.tasks if self.is_moved else ())
+        )
+
+    @property
+    def awaits_root(self) -> bool:
+        """Return whether root may paste the commands at any moment."""
+        is_recent = self.source.now < self.order.at + BLOCK_LASTS
+        return is_recent and self.guest is not None and not self.is_moved and self.is_confirmed
+
+    @property
+    def is_replaced(self) -> bool:
+        """Return whether another guest has taken over."""
+        guest, known = self.guest, self.source.history.last_known.get(self.order.vmid)
+        mark = guest.config.value.mark if guest and isinstance(guest.config, Known) else None
+        line = mark.line if mark is not None else known.line if known is not None else ()
+        return guest is None or _is_out_of_use(guest.vmid, line)
+
+    @property
+    def has_run(self) -> bool:
+        """Return whether the guest has run on another node. Its present data is then there."""
+        guest, known = self.guest, self.source.history.last_known.get(self.order.vmid)
+        if guest is None or not self.is_moved:
+            return False
+        return guest.power is Power.RUNNING or bool(known and known.ran_after == self.order.id)
+
+    @property
+    def awaits_start(self) -> bool:
+        """Return whether the guest has moved, and nothing has run in its place yet."""
+        return self.is_moved and not (self.has_run or self.is_replaced)
+
+    @property
+    def local_volumes(self) -> tuple[str, ...]:
+        """Return the disks that do not follow the configuration. The order has the expected ones."""
+        guest = self.guest
+        if guest is None or not isinstance(guest.config, Known):
+            return self.order.volumes
+        return self.source.observed.local_among(guest.config.value.disk_volumes)
+
+    @property
+    def is_as_agreed(self) -> bool:
+        """Return whether the guest has moved, with the disks and the confirmation of its plan."""
+        return self.is_moved and self.is_confirmed and self.local_volumes == self.order.volumes
+
+    @property
+    def may_be_replaced(self) -> bool:
+        """Return whether a new guest may take over now."""
+        is_ordered = self.order.means in {Means.BACKUP, Means.MANIFEST}
+        return is_ordered and self.is_as_agreed and self.awaits_start
+
+    @property
+    def is_node_back(self) -> bool:
+        """Return whether the node is online."""
+        return self.source.observed.is_online(self.order.node)
+
+    @property
+    def has_node_booted(self) -> bool | None:
+        """Return whether no old process can be left on the node, None if the node does not say."""
+        source, node = self.source, self.order.node
+        older = source.observed.guest_tasks.get(self.order.vmid)
+        if self.awaits_start and not isinstance(older, Known):
+            return None
+        starts = (  # It may have booted, started the guest, and lost its network before the move.
+            task.started_at + _UPTIME_LAG
+            for task in (
+                *source.observed.tasks,
+                *(older.value if isinstance(older, Known) else ()),
+            )
+            if (task.node, task.vmid) == (node, self.order.vmid) and task.verb in _STARTS
+        )
+        found = source.has_booted_since(node, max([self.order.at + source.cluster_ahead, *starts]))
+        is_booting = any(  # Until its first report, PVE may list the uptime from before.
+            (task.node, task.verb) == (node, "startall")
+            and source.cluster_now - task.started_at < _FIRST_REPORT
+            for task in source.observed.tasks
+        )
+        return found or (None if is_booting else found)
+
+    @property
+    def disabled_jobs(self) -> tuple[str, ...]:
+        """Return the replication jobs of the order that are disabled, or may be."""
+        found = self.source.observed.replication
+        if not isinstance(found, Known):
+            return self.order.jobs
+        jobs = found.value.get(self.order.vmid, ())
+        off = (one for one in jobs if not (one.is_enabled or one.is_being_removed))
+        return tuple(one.id for one in off if one.id in self.order.jobs)
+
+    @property
+    def harmful_jobs(self) -> tuple[ReplicationJob, ...]:
+        """Return the jobs that overwrite or delete the old disks as soon as the node is back."""
+        found = self.source.observed.replication
+        jobs = found.value.get(self.order.vmid, ()) if isinstance(found, Known) else ()
+        return tuple(
+            one
+            for one in (jobs if self.is_moved and self.old_volumes else ())
+            if one.target == self.order.node and (one.is_enabled or one.is_being_removed)
+        )
+
+    @property
+    def places(self) -> dict[str, VolumePlace]:
+        """Return where each old disk is."""
+        vmid, node = self.order.vmid, self.order.node
+        return {
+            one: VolumePlace(vmid=vmid, node=node, storage=StorageId(one.partition(":")[0]))
+            for one in self.order.volumes
+        }
+
+    @property
+    def old_volumes(self) -> tuple[str, ...]:
+        """Return the old disks that the node has, or may have."""
+        return tuple(
+            volume
+            for volume, place in self.places.items()
+            if not isinstance(listed := self.source.observed.target_volumes.get(place), Known)
+            or start_needs.is_among(volume, [one.volume for one in listed.value])
+        )
+
+    @property
+    def has_lost_disks(self) -> bool:
+        """Return whether the old disks are gone: the node was removed, or installed anew."""
+        has_left = self.order.node not in self.source.observed.nodes
+        return has_left or (bool(self.order.volumes) and not self.old_volumes)
+
+    def way_back(self, guest: ObservedGuest) -> ConfigMove:
+        """Return the move that joins the configuration with its old disks again."""
+        return ConfigMove(
+            vmid=guest.vmid, kind=guest.kind, node=guest.node, target=self.order.node
+        )
+
+    @property
+    def is_over(self) -> bool:
+        """Return whether nothing is left to do or to protect."""
+        order = self.order
+        has_left = order.node not in self.source.observed.nodes
+        if self.guest is None:
+            return has_left or order.vmid in self.source.observed.guests or not self.old_volumes
+        if self.was_migrated or (has_left and self.has_run):
+            return True
+        if self.is_replaced and order.means is not Means.SHARED:
+            return False
+        if not self.is_moved:
+            is_old = self.source.now >= order.at + BLOCK_LASTS
+            return is_old and not (self.is_confirmed or self.disabled_jobs)
+        has_disks = self.has_run or not self.local_volumes
+        is_given_up = bool(self.harmful_jobs) or not (self.old_volumes or self.disabled_jobs)
+        return has_disks and bool(self.has_node_booted) and is_given_up
+
+
+def relocation_of(source: PlanInput, vmid: VmId) -> Relocation | None:
+    """Return the relocation of a guest, None if it has none that still counts."""
+    order = source.orders.relocations.get(vmid)
+    found = Relocation(source, order) if order is not None else None
+    return found if found is not None and not found.is_over else None
+
+
+def is_agreed_replacement(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether an action only begins a confirmed replacement. It stops and deletes nothing."""
+    is_marking = isinstance(planned.action, MarkForReplacement)
+    found = relocation_of(source, planned.action.vmid) if is_marking else None
+    return found is not None and found.may_be_replaced
+
+
+def relocations(source: PlanInput) -> Iterator[Relocation]:
+    """Yield the relocations that still count, by VMID."""
+    return filter(None, (relocation_of(source, one) for one in sorted(source.orders.relocations)))
+
+
+def _open_swaps(source: PlanInput) -> Iterator[tuple[Restore, Relocation | None]]:
+    """Yield the swaps for a dead node whose old guest is still in use."""
+    for order in source.orders.restores.values():
+        if isinstance(order, Restore) and order.lost_with and order.replaces is not None:
+            found = relocation_of(source, order.replaces)
+            is_gone = order.replaces not in source.observed.guests
+            if not (is_gone or (found is not None and found.is_replaced)):
+                yield order, found
+
+
+def valid_orders(source: PlanInput) -> Orders:
+    """Return the orders in force. A swap for a dead node counts only after the move."""
+    orders = in_force(source.orders, source.now)
+    idle = {one.id for one, found in _open_swaps(source) if not (found and found.may_be_replaced)}
+    if not idle:
+        return orders
+    restores = {key: one for key, one in orders.restores.items() if one.id not in idle}
+    return replace(orders, restores=restores)
+
+
+def ended(source: PlanInput) -> dict[OrderId, str]:
+    """Return the orders that must never count again, each with the reason."""
+    observed, orders = source.observed, source.orders
+    if not (observed.complete and (orders.nodes_off or orders.relocations)):
+        return {}
+    found: list[tuple[Order, str]] = []
+    used = {*observed.nodes, *(one.node for one in orders.relocations.values())}
+    for off in orders.nodes_off:
+        if was_seen(source, off):
+            found.append((off, "the node was seen again"))
+        elif off.node not in used:
+            found.append((off, "the node has left the cluster"))
+    found += (
+        (order, "the guest keeps its own disks")
+        for order, one in _open_swaps(source)
+        if one is None or one.has_run or not one.is_confirmed
+    )
+    found += (
+        (order, "nothing is left to do for the guest")
+        for order in orders.relocations.values()
+        if Relocation(source, order).is_over
+    )
+    return {order.id: reason for order, reason in found}

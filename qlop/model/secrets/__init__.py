@@ -1,0 +1,1 @@
+"""References to secrets, and the masking of their values in any text."""

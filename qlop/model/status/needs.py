@@ -1,0 +1,176 @@
+"""Decide whether a hold or a problem needs a person, or ends by itself.
+
+The status, the page, the log, ``qlop plan`` and the notifications all ask here. Only what needs a
+person is a warning, or notifies. ``waits.py`` measures how long a wait has lasted.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from enum import Enum
+from typing import Final
+
+from qlop.model.features.backups import BackupState
+from qlop.model.features.drain import DrainState
+from qlop.model.features.dumps import DumpStatus
+from qlop.model.features.risks import RiskKind
+from qlop.model.features.survive import SurviveState
+from qlop.model.guest.health import Condition
+from qlop.model.messages.finding import Severity
+from qlop.model.verdict import Held, Hold
+
+
+class Need(Enum):
+    """What a hold or a problem needs, the most urgent first."""
+
+    PERSON = "person"
+    WAITS = "waits"
+    """It ends by itself."""
+    INTENDED = "intended"
+    """It waits because a person has said so, and may last."""
+    INFO = "info"
+    """Nothing waits, and nothing has to be done."""
+
+
+@dataclass(frozen=True, slots=True)
+class Rule:
+    """A row of the table. A wait needs a person after ``patience``."""
+
+    need: Need
+    patience: timedelta | None = None
+    is_failure: bool = False
+    """Its time goes on during new attempts, so that a repeated failure is noticed."""
+    follows: bool = False
+    """It waits for another subject. Its time starts again while that one explains the wait."""
+
+
+_SOON: Final = timedelta(minutes=10)
+_PERSON, _INTENDED, _INFO = Rule(Need.PERSON), Rule(Need.INTENDED), Rule(Need.INFO)
+_MOMENT = Rule(Need.WAITS, _SOON)
+_FAILURE = Rule(Need.WAITS, _SOON, is_failure=True)
+_HOUR = Rule(Need.WAITS, timedelta(hours=1))
+_QUEUE = Rule(Need.WAITS, timedelta(hours=2), follows=True)
+_WORK = Rule(Need.WAITS, timedelta(hours=12))
+"""A backup, a migration or a first copy of large disks takes hours."""
+
+_NEEDING_A_PERSON: Final = (
+    Hold.NO_QUORUM, Hold.NODE_OFFLINE, Hold.CLOCK_DIFFERS, Hold.DENIED, Hold.AUDIT,
+    Hold.NODE_RETURNED,
+    # Identity
+    Hold.NOT_OURS, Hold.ADOPTION, Hold.HALF_MADE, Hold.MISSING, Hold.JOURNAL_INCOMPLETE,
+    Hold.IDENTITY_MISMATCH, Hold.POSSIBLE_DUPLICATE, Hold.CLUSTER_RENAMED, Hold.DUPLICATE_MARK,
+    Hold.IS_TEMPLATE,
+    # Decisions
+    Hold.APPROVAL, Hold.FUSE, Hold.BACKUP_NEEDED, Hold.BACKUPS_AT_RISK, Hold.PROTECTED,
+    Hold.ADDRESS_IN_USE, Hold.RUNS_QLOP, Hold.HA_MANAGED, Hold.REPLACEMENT, Hold.DRAIN,
+    Hold.INTERRUPTION_NEEDED, Hold.DATA_LOSS, Hold.UNSUPPORTED_CHANGE, Hold.RESTORE_UNPROVEN,
+    # Something is missing.
+    Hold.NO_FREE_VMID, Hold.NO_NODE, Hold.NO_CAPACITY, Hold.NO_STORAGE, Hold.NO_TEMPLATE,
+    Hold.NO_DEVICE, Hold.NO_BRIDGE, Hold.NO_POOL, Hold.NO_SNAPSHOT, Hold.SECRET_UNUSABLE,
+    Hold.FIREWALL_OFF, Hold.LOAD_TEST_BLOCKED,
+    # Something has failed, and qlop does not try again.
+    Hold.ROLLOUT_STALLED, Hold.LOAD_BALANCER, Hold.LOAD_TEST_FAILED, Hold.REVISION_BAD,
+    Hold.RUN_FAILED, Hold.SOFTWARE_DRIFT, Hold.UNHEALTHY, Hold.ACCESS_WRONG,
+)  # fmt: skip
+
+State = Hold | BackupState | SurviveState | DrainState | Condition | Severity | RiskKind
+
+TABLE: Final[Mapping[State, Rule]] = {
+    **dict.fromkeys(_NEEDING_A_PERSON, _PERSON),
+    Hold.OBSERVATION_INCOMPLETE: _MOMENT,
+    Hold.CONFIG_UNREAD: _MOMENT,
+    Hold.POWER_UNKNOWN: _MOMENT,
+    Hold.LOCKED: _MOMENT,
+    Hold.BACKOFF: _FAILURE,
+    Hold.GUEST_UNREACHABLE: _FAILURE,
+    Hold.HEALTH_UNKNOWN: _FAILURE,
+    Hold.AMBIGUOUS: _HOUR,
+    Hold.HEALING: _HOUR,
+    Hold.KEEPING: Rule(Need.WAITS, timedelta(hours=2)),
+    Hold.REMOVAL_UNCONFIRMED: _HOUR,
+    Hold.BUDGET: _QUEUE,
+    Hold.DEPENDENCY: _QUEUE,
+    Hold.IN_FLIGHT: _WORK,
+    Hold.TASK_RUNNING: _WORK,
+    Hold.VERIFYING: _WORK,
+    Hold.LOAD_TEST: _WORK,
+    Hold.ROLLOUT: Rule(Need.WAITS),  # Without progress, the planner makes it ROLLOUT_STALLED.
+    Hold.WINDOW: _INTENDED,
+    Hold.SUSPENDED: _INTENDED,
+    Hold.FROZEN: _INTENDED,
+    Hold.TOMBSTONED: _INTENDED,
+    Hold.ORPHANED: _INFO,
+    BackupState.LATE: _PERSON,
+    BackupState.DAMAGED: _PERSON,
+    BackupState.SMALL: _PERSON,
+    BackupState.AT_RISK: _PERSON,
+    BackupState.UNKNOWN: _MOMENT,
+    BackupState.HELD: _MOMENT,
+    BackupState.MISSING: Rule(Need.WAITS, timedelta(days=1)),  # The first one is made at night.
+    BackupState.GOOD: _INFO,
+    BackupState.UNDECLARED: _INFO,
+    SurviveState.BROKEN: _PERSON,
+    SurviveState.LATE: _PERSON,
+    SurviveState.UNKNOWN: _MOMENT,
+    SurviveState.PREPARING: _WORK,
+    SurviveState.READY: _INFO,
+    DrainState.BLOCKED: _PERSON,
+    DrainState.DRAINING: Rule(Need.WAITS),  # The hold of each guest has its own time.
+    DrainState.RETURNING: Rule(Need.WAITS),
+    DrainState.UNKNOWN: Rule(Need.WAITS),
+    DrainState.DRAINED: _INTENDED,
+    Condition.UNKNOWN: _MOMENT,  # The time runs while the guest is in ``Status.unseen``.
+    Condition.UNHEALTHY: Rule(Need.WAITS),  # It is an outage, unless the guest is starting.
+    Condition.HEALTHY: _INFO,
+    Severity.ERROR: _PERSON,
+    Severity.WARNING: _PERSON,
+    Severity.INFO: _INFO,
+    RiskKind.NO_RECENT_BACKUP: _PERSON,
+    RiskKind.KEY_MISSING: _PERSON,
+    RiskKind.DAMAGED: _PERSON,
+    RiskKind.NO_JOB: _PERSON,
+    RiskKind.JOB_WITHOUT_BACKUP: _PERSON,
+    RiskKind.SAME_NODE: _PERSON,
+    RiskKind.BESIDE_BACKUP: _PERSON,
+    RiskKind.BACKUP_UNKNOWN: Rule(Need.WAITS, timedelta(days=1)),  # Some servers are off by day.
+    # People choose these on purpose, or another problem names the cause.
+    RiskKind.JOB_UNKNOWN: _INFO,
+    RiskKind.SCHEDULE_UNKNOWN: _INFO,
+    RiskKind.DISK_LEFT_OUT: _INFO,
+    RiskKind.NO_START: _INFO,
+    RiskKind.STAYS_DOWN: _INFO,
+    RiskKind.FAILOVER_UNKNOWN: _INFO,
+    RiskKind.UNREAD: _INFO,
+    RiskKind.STOPPED_WITHOUT_BACKUP: _INFO,
+}
+
+
+def rule_of(found: Held | State) -> Rule:
+    """Return the row of the table. A hold may know more about its end than its reason says."""
+    if not isinstance(found, Held):
+        return TABLE[found]
+    if found.is_refused:
+        return _INTENDED
+    if found.is_stuck or found.is_outage:
+        return _PERSON
+    if found.is_intended:
+        return _INFO
+    return _WORK if found.is_routine or found.has_task else TABLE[found.reason]
+
+
+def need_of(found: Held | State, *, is_late: bool = False) -> Need:
+    """Return what a hold or a state needs. ``is_late``: it has lasted longer than its patience."""
+    need = rule_of(found).need
+    return Need.PERSON if is_late and need is Need.WAITS else need
+
+
+def need_of_dump(dump: DumpStatus, now: datetime) -> Need:
+    """Return what the dumps of a server need. A dump that is being made gets twice the time."""
+    if dump.problem or dump.small or dump.unread or (dump.missing_bytes and not dump.doing):
+        return Need.PERSON
+    if dump.verified_at is None:
+        return Need.WAITS if dump.doing else Need.PERSON
+    age = now - dump.verified_at
+    if age <= dump.max_data_loss:
+        return Need.INFO
+    return Need.WAITS if dump.doing and age <= 2 * dump.max_data_loss else Need.PERSON

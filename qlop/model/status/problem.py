@@ -1,0 +1,174 @@
+"""Describe a problem: something that is down, needs a person, or waits.
+
+``render/problems`` makes the list of them. Each channel only filters that list.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime
+from enum import Enum, IntEnum
+from typing import Final
+
+from qlop.model.ids import OrderId
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.orders import Accept
+from qlop.model.plan.plan import Planned
+from qlop.model.status.needs import Need
+from qlop.model.status.outage import Outage
+from qlop.model.status.topic import Topic
+from qlop.model.verdict import Hold
+
+DOWN: Final = "down/"
+"""The beginning of the key of an outage. All other problems are under "needs you" in the status."""
+NOTE: Final = "note/"
+"""The beginning of the key of news that is about a limit of qlop, and not about its work."""
+
+
+class Delay(IntEnum):
+    """How long a problem must last before it is sent, as a multiple of ``notify.delay``."""
+
+    NONE = 0
+    SHORT = 1
+    CHANGE = 3
+    """During a move or a swap, the rules of PVE HA follow the guest."""
+    SLOW = 10
+    """Users don't notice the problem yet."""
+
+
+class Proof(Enum):
+    """What must be known before a problem that is no longer visible has ended."""
+
+    NONE = "none"
+    CLUSTER = "cluster"
+    """The cluster was read."""
+    WORKING = "working"
+    """The guest runs and is healthy, or should not run any more."""
+    ROUTE = "route"
+    """The route is converged, or was removed."""
+    VERDICT = "verdict"
+    COPY = "copy"
+    """As ``VERDICT``, for a temporary guest. If qlop gives that up, nothing was resolved."""
+    BACKUP = "backup"
+    DUMP = "dump"
+    """A newer dump was verified."""
+    GATEWAY = "gateway"
+    """The VPN or WAF has reported that it works."""
+    SURVIVE = "survive"
+    """The guest is ready for the death of its node."""
+    WATCHED = "watched"
+    """A guest without health checks runs, and its agent answers if it was silent."""
+    RISK = "risk"
+    """The guest runs, and its backups and jobs were read."""
+    SPACE = "space"
+    """The storage or the file systems were read, and are clearly below the limit."""
+    STORAGE = "storage"
+    """All nodes are online, and the storage is active."""
+    POOL = "pool"
+    """The node of the ZFS pool is still in the cluster, and no longer reports its damage."""
+    NODES = "nodes"
+    """All nodes are online."""
+
+
+class Doubt(Enum):
+    """Why a guest that is not down may still not work. The values are words of the headline."""
+
+    LEFT_OFF = "Stopped in PVE"
+    STATE = "State unknown"
+    HEALTH = "Health unknown"
+    NOT_HEALTHY = "Not healthy"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Problem:
+    """A problem of ``subjects``, which are guests, services, nodes, storages or objects."""
+
+    key: str
+    """It stays the same while the texts change. Notifications store it, so it must never be
+    renamed. Of several problems with one key, only the first is sent."""
+    code: str
+    """The kind of problem, in the metrics and in JSON."""
+    subjects: tuple[str, ...] = ()
+    need: Need = Need.PERSON
+    title: str = ""
+    """A sentence that names the subject. Each problem that needs a person has one."""
+    message: str = ""
+    """The text beside the subjects in the status, and below the title in a notification."""
+    remedy: str = ""
+    lasting_remedy: str = ""
+    """The remedy for a notification, if ``remedy`` could mean another change when that is read."""
+    details: tuple[str, ...] = ()
+    """Lines that only the whole status shows."""
+    since: datetime | None = None
+
+    topic: Topic = Topic.HOLDS
+    delay: Delay = Delay.SLOW
+    proof: Proof = Proof.CLUSTER
+    is_request: bool = False
+    """It asks for an approval, so its notification is useless after the decision."""
+    level: int = 0
+    """How bad it is. It is sent again when it reaches a higher level than was sent."""
+    near_level: int = 0
+    """A higher level that it has not clearly left. A return to that one is nothing new."""
+    is_unknown: bool = False
+    """It only says that qlop can't see. It is not sent while an earlier problem of its subject
+    waits for the same proof."""
+    is_news: bool = False
+    """It tells of something that has happened, so it is sent although nobody is needed."""
+
+    part_of: tuple[str, ...] = ()
+    """The ``names`` of problems that are sent instead. The list keeps only those that
+    it has, so nothing stays unsent for the sake of a problem that does not exist."""
+    has_own_row: bool = True
+    """If False, the status leaves it out as long as it is part of another problem."""
+
+    outage: Outage | None = None
+    doubt: Doubt | None = None
+    fails_probe: bool = False
+    """``/cluster-ok`` fails. The problem then has an ``outage`` or a ``doubt``."""
+
+    risk: str = ""
+    """The name under which a person can accept it, empty if nobody can."""
+    accepted_as: str = ""
+    """The subject of a managed guest before its adoption. Its accepted risks stay accepted."""
+    other_names: tuple[str, ...] = ()
+    """What a person may type for the subject."""
+    accepted: Accept | None = None
+
+    hold: Hold | None = None
+    finding: Finding | None = None
+    request: Planned | None = None
+    order: OrderId | None = None
+    """The order that the remedy ends."""
+
+    @property
+    def subject(self) -> str:
+        """Return the first subject, empty if the problem is about the cluster or qlop."""
+        return self.subjects[0] if self.subjects else ""
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """Return the names by which another problem can be a part of this one."""
+        return self.key, self.code, *([hold_name(self.hold)] if self.hold else [])
+
+    @property
+    def needs_person(self) -> bool:
+        """Return whether the status has it as down, or under "needs you"."""
+        return self.need is Need.PERSON
+
+    @property
+    def is_alarm(self) -> bool:
+        """Return whether notifications and the general alert tell of it."""
+        return self.need is Need.PERSON and not self.part_of
+
+    @property
+    def is_shown(self) -> bool:
+        """Return whether the status has a note for it."""
+        return self.need is not Need.INFO and (self.has_own_row or not self.part_of)
+
+
+def hold_name(reason: Hold) -> str:
+    """Return the name that all holds with a reason share."""
+    return f"hold {reason.value}"
+
+
+Problems = Iterator[Problem]

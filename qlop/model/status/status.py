@@ -1,0 +1,301 @@
+"""Describe the status that the daemon publishes after each cycle."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+
+from qlop.model.desired.commit import Commit
+from qlop.model.desired.state import Exporter
+from qlop.model.evidence import Facts
+from qlop.model.features.backups import BackupStatus
+from qlop.model.features.drain import NodeDrain, NodeFailure
+from qlop.model.features.dumps import DumpStatus
+from qlop.model.features.firewall import AccessStatus
+from qlop.model.features.gateways import GatewayStatus
+from qlop.model.features.oversight import WatchReport
+from qlop.model.features.restore_tests import RestoreTested
+from qlop.model.features.risks import RiskReport
+from qlop.model.features.survive import SurviveStatus
+from qlop.model.guest.build_mark import template_in_name
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.health import Condition, Health
+from qlop.model.history.by_hand import Watched
+from qlop.model.history.deed import Deed
+from qlop.model.history.records import Inflight, ObjectIntended
+from qlop.model.ids import CycleId, GuestName, NodeName, ObjectId, Revision, ServiceName, VmId
+from qlop.model.messages.finding import Finding
+from qlop.model.observed.unmanaged import Unmanaged
+from qlop.model.observed.usage import Usage
+from qlop.model.orders.orders import Order
+from qlop.model.plan.keeping import Keeping
+from qlop.model.plan.plan import Planned, TrippedFuse
+from qlop.model.status.event import Event, EventKind
+from qlop.model.times.windows import Opening
+from qlop.model.verdict import Converged, Verdict
+
+STANDBY_NOT_READY = "standby-not-ready"
+ONLY_WATCHES = (
+    "This qlop only watches, and changes nothing. To manage guests, run `qlop setup NODE`"
+)
+NOTIFICATION_FAILED = "notification-failed"
+"""The code of the findings about notifications that can't be sent or saved."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SubjectStatus:
+    """The status of a guest: where it is, and the verdict of the planner."""
+
+    name: GuestName
+    service: ServiceName
+    vmid: VmId | None
+    node: NodeName | None
+    power: Power | None
+    """None if the guest does not exist."""
+    verdict: Verdict
+    warnings: tuple[str, ...] = ()
+    """Differences that are reported and not corrected (``changes: report``)."""
+    stray_changes: str = field(default="", repr=False)
+    """The warning about pending values that no manifest names, with the command to discard them."""
+    has_pending: bool = False
+    """PVE has new values for the guest that take effect with its next boot."""
+    inflight: Inflight | None = None
+    health: Health | None = None
+    """None if the guest has no health checks, or was not checked yet."""
+    has_checks: bool = False
+    index: int | None = None
+    """The number of the guest in its service. None if unknown."""
+    kind: GuestKind | None = None
+    """None if the guest does not exist."""
+    is_in_backup: bool = False
+    has_backup_task: bool = False
+    """The backup that has locked the guest is still running."""
+    has_failed_restore_test: bool = False
+    exporters: tuple[Exporter, ...] = ()
+    orphan: bool = False
+    """The guest is managed, but in no manifest."""
+    is_in_service: bool = False
+    """The manifest says that the guest runs, and the guest is not waiting for its first start."""
+    was_deleted: bool = False
+    """The guest has run, and somebody has deleted it."""
+    is_interrupted: bool = False
+    """A backup or a change by qlop is under way, so the guest may be stopped for a short time."""
+    is_kept: bool = False
+    """The guest is retired, or another guest has taken its place. It is only kept."""
+    is_left_off: bool = False
+    """A person has shut the guest down in PVE, and qlop leaves it off. That is no outage."""
+    off_until: datetime | None = None
+    """The end of the suspension under which the guest is left off, None without one."""
+    waits_for_node: Inflight | None = None
+    """An action whose node is dead. It makes no progress, so it is not in ``inflight``."""
+
+    @property
+    def is_ready(self) -> bool:
+        """Return whether the guest matches its manifest."""
+        return isinstance(self.verdict, Converged)
+
+    @property
+    def scraped(self) -> tuple[Exporter, ...]:
+        """Return the exporters that should answer. A guest that has stopped keeps them."""
+        return self.exporters if self.is_in_service and self.vmid is not None else ()
+
+    @property
+    def is_working(self) -> bool:
+        """Return whether the guest runs, and is healthy if it is checked."""
+        health = self.health
+        is_healthy = health.condition is Condition.HEALTHY if health else not self.has_checks
+        return self.power is Power.RUNNING and is_healthy
+
+    @property
+    def is_unhealthy(self) -> bool:
+        """Return whether the guest runs, and one of its health checks has failed."""
+        condition = self.health.condition if self.health is not None else None
+        is_idle = self.inflight is None and self.power is Power.RUNNING
+        return is_idle and condition is Condition.UNHEALTHY
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ObjectStatus:
+    """The status of an object of the cluster."""
+
+    name: ObjectId
+    verdict: Verdict
+    inflight: Inflight[ObjectIntended] | None = None
+    built_at: datetime | None = None
+    """When the current version of a template was built."""
+    waits_for_node: Inflight[ObjectIntended] | None = None
+    """As for a guest."""
+
+    @property
+    def is_ready(self) -> bool:
+        """Return whether the object matches its manifest."""
+        return isinstance(self.verdict, Converged)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeStatus:
+    """The status of a node, with the memory that is promised to its guests.
+
+    ``seen`` is False if this cycle could not read the node. The values are then the last known.
+    """
+
+    name: NodeName
+    online: bool
+    guests: int
+    memory_bytes: int
+    memory_promised_bytes: int
+    seen: bool = True
+    has_just_booted: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Wait:
+    """How long a hold or a problem has lasted."""
+
+    since: datetime
+    is_late: bool = False
+    """It should have ended by itself, and now needs a person."""
+    is_start_known: bool = True
+    """False if it may have begun before ``since``."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Status:
+    """The status at the end of a cycle.
+
+    ``observed_at`` and ``reconciled_at`` are the times of the last *successful* observation and
+    cycle, None if there was none. ``stalled`` says why nothing can be changed (no quorum, no
+    lease, no valid revision, audit), empty if nothing prevents it. ``findings`` are those of
+    the newest manifests, valid or not; ``revision`` is the active one.
+    """
+
+    at: datetime
+    cycle: CycleId
+    revision: Revision | None
+    observed_at: datetime | None
+    reconciled_at: datetime | None
+    leading: bool
+    stalled: str
+    quorate: bool
+    nodes: tuple[NodeStatus, ...]
+    subjects: tuple[SubjectStatus, ...]
+    unmanaged: tuple[Unmanaged, ...]
+    findings: tuple[Finding, ...]
+    gaps: tuple[str, ...]
+    orders: tuple[Order, ...] = ()
+    keeping: Mapping[GuestName, Keeping] = field(default_factory=dict, repr=False)
+    by_hand: tuple[Watched, ...] = field(default=(), repr=False)
+    """The guests that people have changed in PVE."""
+    deeds: tuple[Deed, ...] | None = field(default=None, compare=False, repr=False)
+    """What qlop has done, oldest first. None if the journal was not read, or is empty."""
+    restore_tests: tuple[RestoreTested, ...] = field(default=(), compare=False)
+    """The last restore test of each guest that says something about its backup."""
+    awaiting_approval: tuple[Planned, ...] = ()
+    fuses: tuple[TrippedFuse, ...] = ()
+    """Changes to many guests at once, held until somebody acknowledges them."""
+    windows: tuple[Opening, ...] = ()
+    """When the named windows of the cluster are open. Approvals can refer to them."""
+    unknown: tuple[Unmanaged, ...] = ()
+    """Guests with an unknown owner, because their configuration could not be read."""
+    cluster_ahead: timedelta = timedelta()
+    """How far the cluster's clock is ahead of this machine's clock. 0 if they agree."""
+    skipped: int = 0
+    """Number of unreadable entries in PVE's lists."""
+    objects: tuple[ObjectStatus, ...] = ()
+    unhealthy: frozenset[GuestName] = frozenset()
+    """Guests that were reported as unhealthy, and have not been healthy since."""
+    access: tuple[AccessStatus, ...] = ()
+    drains: tuple[NodeDrain, ...] = ()
+    node_failures: tuple[NodeFailure, ...] = ()
+    """What would happen if each node failed. Empty if this is unknown."""
+    survive: tuple[SurviveStatus, ...] = ()
+    """The guests with ``survive``, ``ha`` or ``replication``."""
+    risks: RiskReport | None = None
+    """The risks of all guests. Only the daemon and ``qlop status`` look for them."""
+    waits: Mapping[str, Wait] = field(default_factory=dict, compare=False)
+    """The holds and problems, by the keys of ``waits.py``. One that is not listed is new."""
+    balance: str = ""
+    rebalanced: GuestName | None = None
+    """The guest that moves to balance the nodes."""
+    gateways: tuple[GatewayStatus, ...] = ()
+    dumps: tuple[DumpStatus, ...] = ()
+    backups: tuple[BackupStatus, ...] = ()
+    """The backups of each guest. Empty if no manifest declares any."""
+    usage: Usage = field(default_factory=Usage, compare=False, repr=False)
+    commit: Commit | None = None
+    """The commit with the active manifests, None if they come from a directory."""
+    zone: str = "UTC"
+    """The time zone of the site."""
+    acting: bool = True
+    """False if qlop only observes and plans (``--dry-run``), or only watches."""
+    fuse_limit: int | None = None
+    """The lowest limit of the fuse for the interruptions that wait for an approval."""
+    has_lost_quorum: bool = False
+    """PVE has reported that there is no quorum. ``quorate`` is also False if this is unknown."""
+    facts: Facts = field(default_factory=Facts, compare=False, repr=False)
+    unseen: frozenset[GuestName] = frozenset()
+    """Guests that should work, and were not seen working in time."""
+    watched: WatchReport | None = field(default=None, repr=False)
+    """Unmanaged guests that are down, VMs that hang, and ZFS pools. Only a daemon knows them."""
+    only_watches: bool = False
+    """The daemon runs with ``--watch``. Its ``revision`` is empty, and all guests are unmanaged."""
+
+    @property
+    def is_read(self) -> bool:
+        """Return whether this cycle has read the whole cluster, and the cluster has a quorum."""
+        return self.quorate and self.reconciled_at == self.at
+
+    @property
+    def has_no_manifests(self) -> bool:
+        """Return whether the directory or repository of the manifests is missing or empty."""
+        codes = {"manifests-none", "manifests-missing"}
+        return self.revision is None and any(one.code in codes for one in self.findings)
+
+    def guest_named(self, name: str) -> SubjectStatus | None:
+        """Return the status of a guest, None if there is no such guest."""
+        return next((subject for subject in self.subjects if subject.name == name), None)
+
+    @property
+    def everything(self) -> tuple[SubjectStatus | ObjectStatus, ...]:
+        """Return the status of all guests and objects."""
+        return (*self.subjects, *self.objects)
+
+    @property
+    def is_unreachable(self) -> bool:
+        """Return whether no guest answers its health checks."""
+        return any(
+            subject.health is not None and subject.health.no_guest_answers
+            for subject in self.subjects
+        )
+
+    @property
+    def wanted(self) -> int:
+        """Return the number of guests, without kept ones and the VMs in which templates are built."""
+        return sum(not (one.is_kept or template_in_name(one.name)) for one in self.subjects)
+
+    @property
+    def ready(self) -> int:
+        """Return how many guests match their manifests."""
+        return sum(subject.is_ready for subject in self.subjects)
+
+
+BEFORE_FIRST_CYCLE = Status(
+    at=datetime(1970, 1, 1, tzinfo=UTC),
+    cycle=CycleId(""),
+    revision=None,
+    observed_at=None,
+    reconciled_at=None,
+    leading=False,
+    stalled="",
+    quorate=False,
+    nodes=(),
+    subjects=(),
+    unmanaged=(),
+    findings=(),
+    gaps=(),
+)
+"""The status of a daemon that knows nothing yet."""
+
+
+def event_in(after: Status, kind: EventKind, subject: str, message: str) -> Event:
+    """Return an event of the cycle that has made the status ``after``."""
+    return Event(at=after.at, cycle=after.cycle, kind=kind, subject=subject, message=message)

@@ -1,0 +1,156 @@
+"""Describe the data that the web server shows, and the requests that it passes to the daemon.
+
+A command that reads only the journal builds a view too. It should not wait for the classes of
+plans and statuses, so they are imported where they are used.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Protocol
+
+from qlop.model.times.local_time import with_local_times
+
+if TYPE_CHECKING:
+    from qlop.model.desired.manifest_files import SourceTree
+    from qlop.model.desired.offer import Edits
+    from qlop.model.features.dumps import DumpStatus, DumpWork
+    from qlop.model.history.selection import Records
+    from qlop.model.ids import GuestName, VmId
+    from qlop.model.observed.state import ObservedGuest
+    from qlop.model.observed.usage import UsageSeries
+    from qlop.model.orders.orders import Head, Order, Restore
+    from qlop.model.plan.plan import Plan, PlanInput
+    from qlop.model.plan.preview import Preview, Review
+    from qlop.model.reading import Known, Unknown
+    from qlop.model.status.event import Event
+    from qlop.model.status.fleet_report import FleetStatus
+    from qlop.model.status.guest_names import Named
+    from qlop.model.status.service_uptime import ServiceUptime
+    from qlop.model.status.status import Status, SubjectStatus
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OfferedRestore:
+    """The order that would restore a missing guest, and what a person has to know before."""
+
+    order: Restore
+    taken_at: datetime
+    warnings: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class View:
+    """The state of the daemon at one moment."""
+
+    now: datetime
+    started_at: datetime
+    """When the daemon has started, or last tried to get the lease."""
+    waits_for: str
+    """The reason why the daemon waits with its first cycle, empty if it does not wait."""
+    interval: timedelta
+    """The time between cycles without requests."""
+    status: Status | None
+    """The status of the last cycle, None before the first one."""
+    source: PlanInput | None
+    """The input of the last plan, None if there is no plan."""
+    plan: Plan | None
+    dumps: tuple[DumpStatus, ...]
+    """The dumps of each database server."""
+    events: tuple[Event, ...]
+    """The last events, oldest first."""
+    journal_error: str
+    """Why the journal can't be written, empty if it can."""
+    records: Records
+    """Reads the journal, oldest record first."""
+    orders: Callable[[], Sequence[Order]]
+    """Reads all orders, oldest first. Raises ``PortError`` if this fails."""
+    order_book: Callable[[], str]
+    """Returns the identity of the order book (``journal.orderbook.identity``)."""
+    metrics: Callable[[], bytes]
+    """Returns the metrics in the text format 0.0.4 of Prometheus."""
+    fleet: FleetStatus | None = None
+    """The reports of all clusters, None if this daemon is not part of a fleet."""
+    dump_work: DumpWork | None = None
+    """None if this daemon takes no dumps."""
+    cycle_error: str = ""
+    """The type of the error that has ended the last cycle, empty if that cycle has finished."""
+    uptime: ServiceUptime | None = None
+    """None if no daemon counts it."""
+    pve_url: str = ""
+    """The web interface of PVE, on an endpoint that answers if there is one."""
+    found_address: Callable[[VmId], str] = lambda _: ""
+    """Returns the address of a guest with DHCP, if its health checks have needed it."""
+    compare: Callable[[View, SubjectStatus], object] = lambda _view, _guest: None
+    """Returns the manifest of a guest beside its values in PVE. This needs the planner's rules."""
+
+    @property
+    def zone(self) -> str | None:
+        """Return the time zone of the site, None before valid manifests were read."""
+        return self.status.zone if self.status and self.status.revision is not None else None
+
+    def named(self, text: str) -> Named:
+        """Return the guest or service that a person means.
+
+        Raises:
+            AmbiguousNameError: if the text fits several.
+        """
+        from qlop.model.status.guest_names import resolve  # noqa: PLC0415
+
+        return resolve(text, self.source, self.plan)
+
+    def local(self, text: str) -> str:
+        """Return a message with its times in the time zone of the site."""
+        return with_local_times(text, self.zone or "UTC", self.now)
+
+
+class Control(Protocol):
+    """The requests that the daemon accepts."""
+
+    def view(self) -> View:
+        """Return the current state of the daemon."""
+
+    def trigger(self) -> None:
+        """Request a cycle that reads the manifests. Do not wait for it."""
+
+    def fetch(self) -> None:
+        """Fetch the git repository of the manifests soon. Do not wait for it."""
+
+    async def give(self, orders: Sequence[Order]) -> None:
+        """Store all ``orders`` and request a cycle.
+
+        Raises:
+            PortError: if they can't be stored. Then none is.
+        """
+
+    def offer_restore(self, head: Head, name: GuestName) -> OfferedRestore:
+        """Return the order that would restore a missing guest. It is not stored.
+
+        Raises:
+            CommandError: if the guest can't be restored.
+        """
+
+    async def preview(self, tree: SourceTree, review: Review) -> Preview:
+        """Return the plan for other manifests, with the last observation of the cluster.
+
+        Raises:
+            PortError: if these manifests need data that was not read.
+        """
+
+    @property
+    def edits(self) -> Edits:
+        """Return what edits the manifests for people."""
+
+    async def manifests_at(self, revision: str) -> SourceTree:
+        """Return the manifests of a branch, tag or commit. Empty means the newest commit.
+
+        Raises:
+            PortError: if the manifests do not come from git.
+        """
+
+    async def usage_series(
+        self, guest: ObservedGuest, period: str
+    ) -> Known[UsageSeries] | Unknown:
+        """Read the statistics of a guest from PVE."""

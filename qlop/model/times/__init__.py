@@ -1,0 +1,1 @@
+"""Times as people write them, schedules, maintenance windows, and how long things last."""
