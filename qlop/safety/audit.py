@@ -24,40 +24,40 @@ from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, Precondition
 from qlop.model.reading import Known
 from qlop.model.verdict import Act, Held, Hold, SubjectVerdict
-from qlop.safety import renames
-from qlop.safety.addresses import check_addresses
-from qlop.safety.backups import check_deleted_copies, check_retentions
-from qlop.safety.balancer import check_balancers
-from qlop.safety.budgets import check_budgets, check_rollbacks
-from qlop.safety.creations import check_creations
-from qlop.safety.dead_nodes import check_relocations
-from qlop.safety.disk_data import check_disk_data, is_approved_loss
-from qlop.safety.drain import check_drains, moves_included_guest
-from qlop.safety.files import check_files
-from qlop.safety.finding import broken, refused
-from qlop.safety.firewall import check_first_starts
-from qlop.safety.guest_running_qlop import check_own_guest
-from qlop.safety.ha_guests import check_ha_guests
-from qlop.safety.healing import check_healing
-from qlop.safety.identity import check_duplicates, only_marks
-from qlop.safety.lineage import check_lines
-from qlop.safety.managed_guests import known_config
-from qlop.safety.node_resources import check_node_limits
-from qlop.safety.objects import check_objects
-from qlop.safety.old_state import check_old_state
-from qlop.safety.orders import check_fuse, check_orders
-from qlop.safety.replacements import check_replacements, is_predecessor
-from qlop.safety.restore_tests import check_copies, check_load_test, removes_remains
-from qlop.safety.restores import overwrites_nothing
-from qlop.safety.software import check_runs
-from qlop.safety.templates import (
+from qlop.safety.changes.guest_running_qlop import check_own_guest
+from qlop.safety.changes.ha_guests import check_ha_guests
+from qlop.safety.changes.node_resources import check_node_limits
+from qlop.safety.changes.user_data import check_user_data
+from qlop.safety.changes.writes import check_notes
+from qlop.safety.consent.budgets import check_budgets, check_rollbacks
+from qlop.safety.consent.orders import check_fuse, check_orders
+from qlop.safety.data.dead_nodes import check_relocations
+from qlop.safety.data.disk_data import check_disk_data, is_approved_loss
+from qlop.safety.data.old_state import check_old_state
+from qlop.safety.data.replacements import check_replacements, is_predecessor
+from qlop.safety.features.backups import check_deleted_copies, check_retentions
+from qlop.safety.features.balancer import check_balancers
+from qlop.safety.features.drain import check_drains, moves_included_guest
+from qlop.safety.features.files import check_files
+from qlop.safety.features.firewall import check_first_starts
+from qlop.safety.features.healing import check_healing
+from qlop.safety.features.objects import check_objects
+from qlop.safety.features.restore_tests import check_copies, check_load_test, removes_remains
+from qlop.safety.features.software import check_runs
+from qlop.safety.features.templates import (
     check_followers,
     check_templates,
     is_on_template,
     with_followers_consent,
 )
-from qlop.safety.user_data import check_user_data
-from qlop.safety.writes import check_notes
+from qlop.safety.finding import broken, refused
+from qlop.safety.identity import renames
+from qlop.safety.identity.addresses import check_addresses
+from qlop.safety.identity.creations import check_creations
+from qlop.safety.identity.identity import check_duplicates, only_marks
+from qlop.safety.identity.lineage import check_lines
+from qlop.safety.identity.restores import overwrites_nothing
+from qlop.safety.managed_guests import known_config
 
 Name = TypeVar("Name", GuestName, ObjectId)
 

@@ -17,7 +17,7 @@ MODULES = sorted(
 )
 FILES = """
     model/features/NAME model/history/folds/NAME manifest/schema/features/NAME manifest/features/NAME
-    pve/calls/NAME pve/parsers/parse_NAME safety/NAME cli/doctor/NAME
+    pve/calls/NAME pve/parsers/parse_NAME safety/features/NAME cli/doctor/NAME
 """
 FILES_OR_FOLDERS = """
     features/NAME/plan features/NAME/run features/NAME/show manifest/generated/NAME

@@ -12,7 +12,7 @@ from qlop.ports import ErrorKind, PveCall
 from tests.executor.executor_harness import Harness, result_of
 from tests.executor.fake_cluster import FakeCluster, VirtualClock, refusing
 from tests.executor.planned import GUEST_VERBS, cluster_for, planned
-from tests.safety.test_drain import BEGIN
+from tests.safety.features.test_drain import BEGIN
 
 PVE1, PVE2 = NodeName("pve1"), NodeName("pve2")
 

@@ -35,7 +35,7 @@ from qlop.model.plan.plan import Plan, ProposedAction
 from qlop.model.verdict import Hold
 from qlop.rules.builder import approvals
 from qlop.rules.builder.proposal import in_sequence
-from qlop.safety.orders import is_approved
+from qlop.safety.consent.orders import is_approved
 from tests import builders as b
 from tests.planner import planning
 

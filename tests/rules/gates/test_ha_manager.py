@@ -14,8 +14,8 @@ from qlop.planner.planner import plan
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import ha_move, replication_targets
 from tests import builders as b
+from tests.safety.changes.test_ha_guests import in_ha
 from tests.safety.one_action import seen
-from tests.safety.test_ha_guests import in_ha
 
 JOB = ReplicationJob(id="10000-0", vmid=b.WEB_VMID, target=b.PVE2, schedule="*/1", synced_at=b.NOW)
 

@@ -1,0 +1,1 @@
+"""Check that no plan loses data without an order."""

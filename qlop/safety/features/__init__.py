@@ -1,0 +1,1 @@
+"""The safety rules of each feature."""

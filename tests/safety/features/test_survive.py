@@ -1,0 +1,113 @@
+"""The audit refuses PVE HA without data, and changes to the objects of others."""
+
+from dataclasses import replace
+
+import pytest
+
+from qlop.model.action.action import AddObject, EditObject, RemoveObject
+from qlop.model.action.action_id import action_id
+from qlop.model.cluster.cluster_object import ObservedObject, ObservedObjects, is_ours, mark_text
+from qlop.model.guest.guest import Power
+from qlop.model.observed.replication import ReplicationJob
+from qlop.model.plan.plan import PlannedObject
+from qlop.model.reading import Known
+from qlop.model.subject import SURVIVE_KINDS, parse_subject
+from qlop.safety.features.survive import check_survive
+from tests import builders as b
+
+
+def own(name, **options):
+    subject = parse_subject(name)
+    return ObservedObject(
+        subject=subject, options={"comment": mark_text(b.CLUSTER, subject), **options}
+    )
+
+
+def rule(nodes, **options):
+    given = {"type": "node-affinity", "resources": "vm:10000", "strict": "1", **options}
+    return own("ha-rule/qlop-10000", nodes=nodes, **given)
+
+
+JOB, IGNORED = own("replication/10000-0"), own("ha/vm:10000", state="ignored")
+STARTED, BOTH = own("ha/vm:10000", state="started"), rule("pve1,pve2")
+VM = b.guest(config=b.config(b.mark(), disks=[b.disk(volume=f"{b.LOCAL}:vm-10000-disk-0")]))
+
+
+def codes(kind, found, *others, synced=True, guest=VM, **options):
+    """Return the findings of an action on ``found``, with a job to pve2 and the ``others``."""
+    is_new = kind is AddObject
+    there = [*others, *([] if is_new else [found])]
+    job = ReplicationJob(
+        id="10000-0",
+        vmid=10000,
+        target="pve2",
+        schedule="*/1",
+        synced_at=b.NOW if synced else None,
+    )
+    observed = replace(
+        b.observed(guest, stores=[replace(one, plugin="zfspool") for one in b.storages()]),
+        replication=Known({10000: (job,)}),
+        objects={
+            listed: ObservedObjects(
+                read_at=b.NOW,
+                found=Known({o.subject.object_id: o for o in there if o.subject.kind is listed}),
+            )
+            for listed in SURVIVE_KINDS
+        },
+    )
+    action = kind(about=found.subject, options=found.options if is_new else options)
+    planned = PlannedObject(
+        id=action_id(action), action=action, reason="", found=None if is_new else found
+    )
+    findings = check_survive(
+        b.plan_input(b.desired(b.desired_guest()), observed), planned, {b.CLUSTER}
+    )
+    return " ".join(one.code.removeprefix("audit-") for one in findings)
+
+
+def test_rule_allows_only_nodes_with_a_complete_copy():
+    assert codes(AddObject, BOTH) == ""
+    assert codes(AddObject, BOTH, synced=False) == "no-data"
+    assert codes(AddObject, rule("pve1,pve2,pve3")) == "no-data"
+    assert codes(AddObject, rule("pve1,pve2", strict="0")) == "no-data"
+
+
+@pytest.mark.parametrize("rules", [(), (rule("pve1,pve2", errors="x"),), (rule("pve1,pve3"),)])
+def test_resource_is_only_active_with_a_rule_in_force(rules):
+    assert codes(AddObject, IGNORED, *rules) == ""
+    assert codes(EditObject, IGNORED, *rules, state="started") == "no-data"
+    assert codes(EditObject, IGNORED, BOTH, state="started") == ""
+
+
+def test_resource_gets_the_power_of_its_guest():
+    assert codes(EditObject, IGNORED, BOTH, state="stopped") == "power"
+    stopped = replace(VM, power=Power.STOPPED)
+    assert codes(EditObject, IGNORED, BOTH, guest=stopped, state="started") == "power"
+
+
+def test_removal_is_in_reverse_order():
+    assert codes(RemoveObject, JOB, STARTED, BOTH) == "no-data"
+    assert codes(RemoveObject, JOB, STARTED, rule("pve1")) == ""
+    assert codes(RemoveObject, BOTH, STARTED) == "no-data"
+    assert codes(RemoveObject, BOTH) == ""
+
+
+def test_running_guest_leaves_ha_only_with_an_approval():
+    assert codes(RemoveObject, STARTED) == "unapproved"
+    assert codes(RemoveObject, STARTED, guest=replace(VM, power=Power.STOPPED)) == ""
+
+
+def test_only_own_objects_of_own_guests_are_changed():
+    foreign = replace(JOB, options={})
+    assert codes(RemoveObject, foreign) == "not-ours"
+    assert codes(EditObject, foreign, **JOB.options) == "not-ours"
+    assert codes(AddObject, foreign) == "unsigned"
+    assert codes(AddObject, JOB, guest=b.guest(config=b.config())) == "not-ours"
+
+
+def test_group_stays_ours_when_pve_9_makes_a_rule_of_it():
+    group = own("ha-group/qlop-10000")
+    assert is_ours(
+        replace(group, subject=parse_subject("ha-rule/ha-group-qlop-10000")), {b.CLUSTER}
+    )
+    assert not is_ours(replace(group, subject=parse_subject("ha-rule/other")), {b.CLUSTER})
