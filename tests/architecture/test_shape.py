@@ -1,5 +1,6 @@
 """Each feature has the same places, and its files have its name."""
 
+import ast
 import re
 from pathlib import Path
 
@@ -69,3 +70,14 @@ def test_commands_of_a_feature_are_in_its_place(feature):
 
 def test_architecture_page_names_each_place():
     assert [one for one in (FILES + FILES_OR_FOLDERS).split() if one not in PAGE] == []
+
+
+def test_each_large_package_says_why_it_exists():
+    def is_large(folder):
+        return sum(file.read_text().count("\n") for file in folder.rglob("*.py")) > 2_500
+
+    large = [file for file in QLOP.rglob("__init__.py") if is_large(file.parent)]
+    texts = {file: ast.get_docstring(ast.parse(file.read_text())) for file in large}
+
+    assert large
+    assert [file for file, text in texts.items() if "\n\n" not in text] == []

@@ -1,1 +1,5 @@
-"""Who may reach a service (``allowFrom``), and the probes that prove it."""
+"""Who may reach a service (``allowFrom``), and the probes that prove it.
+
+A wrong rule cuts users off, and PVE has no transaction for rules. So rules are written in versions,
+and each change is a trial that can go back to the last version.
+"""
