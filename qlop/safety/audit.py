@@ -57,7 +57,7 @@ from qlop.safety.identity.creations import check_creations
 from qlop.safety.identity.identity import check_duplicates, only_marks
 from qlop.safety.identity.lineage import check_lines
 from qlop.safety.identity.restores import overwrites_nothing
-from qlop.safety.managed_guests import known_config
+from qlop.safety.managed_guests import is_on_template, known_config
 
 Name = TypeVar("Name", GuestName, ObjectId)
 
