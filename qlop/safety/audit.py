@@ -47,7 +47,6 @@ from qlop.safety.features.software import check_runs
 from qlop.safety.features.templates import (
     check_followers,
     check_templates,
-    is_on_template,
     with_followers_consent,
 )
 from qlop.safety.finding import broken, refused
