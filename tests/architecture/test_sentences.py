@@ -10,7 +10,7 @@ from tests.architecture import syntax
 
 _SENTENCE = re.compile(
     r"(?:\b|_)(message|remedy|reason|hint|summary|headline|detail|advice|why|problem|what"
-    r"|(?:problem|note|finding|risk)\.(?:text|title)|str\(error\)|(?<=_)(?<!read_)text\(.*\))"
+    r"|(?:problem|note|finding|risk)\.(?:text|title)|str\(error\)|(?<=_)(?<!read_)(?<!stored_)text\(.*\))"
     r"(\.lower\(\))?$"
 )
 _METHODS = re.compile(r"remove(pre|suf)fix|(starts|ends)with|r?(partition|split|find)|replace")

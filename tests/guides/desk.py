@@ -38,7 +38,7 @@ from qlop.pve.http.endpoints import Endpoints
 from qlop.sources.git_mirror import GitMirror
 from qlop.sources.write.git_writer import GitWriter
 from qlop.text import wrap
-from qlop.web import local_socket
+from qlop.web import journal_threads, local_socket
 from qlop.wiring import manifest_sources
 from tests.e2e.served import free_port
 from tests.laws.blindness.blind_api import BlindApi
@@ -53,6 +53,7 @@ TYPING_S = 10.0
 """The time that a person needs for the next command."""
 _REAL_WORK = (
     (asyncio, "to_thread"),
+    (journal_threads, "run"),
     (GitMirror, "fetch"),
     (GitMirror, "keep"),
     (GitMirror, "ask"),

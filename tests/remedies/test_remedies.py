@@ -445,7 +445,7 @@ IN_THE_LAW_OF_EDITS = {
 
 IN_FAULT_TRIALS = (
     "placement/find_template: pct unlock",
-    "dead_nodes: pvesh delete",
+    "stranded_actions: pvesh delete",
     "restore/missing: qm unlock",
 )
 """``tests/faults`` runs them after a clone was killed, or a node died during a task."""
