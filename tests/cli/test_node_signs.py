@@ -131,6 +131,7 @@ def _unmanaged(number, address):
     return GuestSpec(vmid=2000 + number, node="pve1", running=True, config=config)
 
 
+@pytest.mark.real
 def test_served_first_endpoint_with_a_hundred_unmanaged_guests(tmp_path, monkeypatch):
     guests = [_unmanaged(number, f"10.0.0.{number}/24") for number in range(1, 101)]
     with (
