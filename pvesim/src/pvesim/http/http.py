@@ -165,6 +165,7 @@ class Connection(asyncio.Protocol):
         """Close the connection at once."""
         if self._transport is not None:
             self._transport.abort()
+            self._transport = None  # In Python 3.11, a second abort of TLS can fail.
 
     def drop(self) -> None:
         """Close the connection at once, and cancel its running call."""

@@ -84,6 +84,7 @@ class Listener:
         except OSError as error:  # The client has no compatible TLS version, or has disconnected.
             connection.connection_lost(error)
         except asyncio.CancelledError:
+            connection.abort()  # After a complete handshake, asyncio would wait for the client.
             connection.connection_lost(None)
             raise
 
