@@ -133,6 +133,8 @@ def _unmanaged(number, address):
 
 @pytest.mark.real
 def test_served_first_endpoint_with_a_hundred_unmanaged_guests(tmp_path, monkeypatch):
+    for limit in ("CONNECT_S", "STATUS_S"):  # This process also plays all 500 ports.
+        monkeypatch.setattr(f"qlop.cli.recovery.node_signs.{limit}", 60)
     guests = [_unmanaged(number, f"10.0.0.{number}/24") for number in range(1, 101)]
     with (
         served.serve_site(tmp_path, served.spec(*guests, _unmanaged(0, "dhcp"))) as site,
