@@ -8,6 +8,7 @@ from qlop.model.guest.health import GOOD, Answer, Reply
 from qlop.ports import PortError
 from qlop.remote import login
 from qlop.settings.connections import ProbeSshSettings
+from qlop.system import silence
 
 _SHUT = ("refused", "timed out", "no route to host")
 """Errors that come from the way to the target. Others are problems of the SSH server."""
@@ -49,9 +50,8 @@ async def _connects(
 ) -> bool | None:
     """Return whether the connection is accepted, None if there is no answer."""
     try:
-        await asyncio.wait_for(
-            connection.create_connection(asyncssh.SSHTCPSession[bytes], *target), timeout_s
-        )
+        async with silence.timeout(timeout_s):
+            await connection.create_connection(asyncssh.SSHTCPSession[bytes], *target)
     except TimeoutError:
         return None
     except asyncssh.ChannelOpenError as error:

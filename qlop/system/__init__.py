@@ -1,1 +1,1 @@
-"""What qlop needs from its machine: files, processes, encryption and HTTP."""
+"""What qlop needs from its machine: files, processes, timers, encryption and HTTP."""

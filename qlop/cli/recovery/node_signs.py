@@ -17,6 +17,7 @@ from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_members import Members, parse_members
 from qlop.settings.settings import Settings
 from qlop.settings.values import Address
+from qlop.system import silence
 from qlop.wiring import reading
 
 __all__ = ["Signs", "ask"]
@@ -61,7 +62,7 @@ async def _status(settings: Settings, endpoint: Address) -> Members | None:
     single = settings.model_copy(update={"api": settings.api.model_copy(update=only)})
     with reading.open_api(single, None) as api:
         try:
-            async with asyncio.timeout(STATUS_S):
+            async with silence.timeout(STATUS_S):
                 found = parse_members(await api.call(read_calls.cluster_status()))
         except (PortError, TimeoutError):
             return None

@@ -13,6 +13,7 @@ from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.health import Answer, Check, NetworkCheck, Reply, TcpCheck, check_text
 from qlop.ports import Prober
+from qlop.system import silence
 
 CONNECTIONS_MAX: Final = 512
 """Half of the usual limit of open files."""
@@ -47,7 +48,7 @@ async def connect(prober: Prober, targets: Iterable[Target], timeout_s: float) -
 
     async def answer(address: str, port: int) -> Answer:
         try:
-            async with limit, asyncio.timeout(timeout_s):
+            async with limit, silence.timeout(timeout_s):
                 return await prober.probe(address, TcpCheck(port=port))
         except TimeoutError:
             return Answer(reply=Reply.SILENT)

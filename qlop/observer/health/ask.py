@@ -30,6 +30,7 @@ from qlop.ports import ErrorKind, Json, PortError, Prober, PveApi, PveCall
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_agent import parse_addresses
 from qlop.secrets.store import SecretStore
+from qlop.system import silence
 
 PVE_TIMEOUT_S = 15.0
 """PVE's own timeout for an agent is three seconds. A busy node needs more time."""
@@ -158,7 +159,7 @@ class CheckRunner:
                 return await self._copy_prober(checked).probe(address, check)
         async with self._probes:
             try:
-                async with asyncio.timeout(check.timeout.total_seconds()):
+                async with silence.timeout(check.timeout.total_seconds()):
                     return await self._prober.probe(address, check)
             except TimeoutError:
                 text = f"{address} does not answer in {check.timeout.total_seconds():g} s"

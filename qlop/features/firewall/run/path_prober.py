@@ -1,6 +1,5 @@
 """Try TCP connections from real places: this machine, a VM, or an SSH server."""
 
-import asyncio
 import socket
 from dataclasses import dataclass, replace
 from datetime import timedelta
@@ -13,6 +12,7 @@ from qlop.ports import Clock, PathProber, Prober, PveApi
 from qlop.pve.reads.guest_prober import GuestProber
 from qlop.remote import tcp_probe
 from qlop.settings.connections import ProbeSshSettings, SimulatedNetworkSettings
+from qlop.system import silence
 
 TEXT_MAX = 300
 
@@ -44,9 +44,8 @@ class SiteProber(PathProber):
             answer = await in_guest.connect(path.address, check)
         else:
             try:
-                answer = await asyncio.wait_for(
-                    self.own.probe(path.address, check), self.timeout_s
-                )
+                async with silence.timeout(self.timeout_s):
+                    answer = await self.own.probe(path.address, check)
             except TimeoutError:
                 answer = Answer(reply=Reply.SILENT, text="no answer")
         return replace(answer, text="".join(filter(str.isprintable, answer.text[:TEXT_MAX])))
