@@ -3,7 +3,8 @@
 from qlop.features.gateways.show import gateways, vpn
 from qlop.features.gateways.show.gateways import findings_of
 from qlop.model.features.gateways import GatewayKind, GatewayStatus
-from qlop.model.status.problem import Delay, Problem, Problems, Proof
+from qlop.model.guest.guest import Power
+from qlop.model.status.problem import DOWN, Delay, Problem, Problems, Proof
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
 from qlop.model.status.view import View
@@ -12,8 +13,10 @@ from qlop.text.route import Answer, NoAnswerError, Routes
 
 
 def problems(status: Status) -> Problems:
-    """Yield the warnings of each gateway."""
+    """Yield the warnings of each gateway. If its guest does not run, the outage says what to do."""
     for gateway in status.gateways:
+        guest = status.guest_named(gateway.guest)
+        outage = () if guest and guest.power is Power.RUNNING else (f"{DOWN}{gateway.guest}",)
         for found in findings_of(gateway, status.at):
             yield Problem(
                 key=f"{found.code}/{gateway.guest}",
@@ -25,6 +28,8 @@ def problems(status: Status) -> Problems:
                 topic=Topic.OUTAGES,
                 delay=Delay.SHORT,
                 proof=Proof.GATEWAY,
+                part_of=outage if found.code == gateways.FAILING else (),
+                has_own_row=False,
                 finding=found,
             )
 
