@@ -45,6 +45,8 @@ def changes(
         named = view.named(typed)
         name, lines = named.name, note_lines(named)
     found = entries(view, name, begin)
+    if name is not None and not found:
+        lines += _about_unknown_name(view, name)
     if begin is not None and not found:
         return [], [*lines, line.line(f"No changes since {utc_text(begin)}.")]
     shown = found if is_whole else history_folding.folded(found)
@@ -53,3 +55,18 @@ def changes(
     if len(shown) < len(found):
         lines.append(line.line(line.Span("To see each backup, add --all.", line.Tone.DIM)))
     return [*history.history_document(found)], lines
+
+
+def _about_unknown_name(view: View, name: str) -> list[line.Line]:
+    """Return a warning, because an empty history may come from a typing error."""
+    from qlop.text.subject_names import hint, known_names  # noqa: PLC0415 - it loads plans
+
+    if view.source is None or view.plan is None:
+        return []
+    known = known_names(view.source, view.plan)
+    if name in known or name in view.source.observed.nodes:
+        return []
+    warning = line.Span(
+        f"qlop manages no guest or service {line.printable(name)}.", line.Tone.WARN
+    )
+    return [line.line(warning), line.line(f"  {hint(name, known)}")]

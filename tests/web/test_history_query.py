@@ -108,6 +108,16 @@ def test_since_without_entries_says_why(since, status, text):
     assert text in answer.text
 
 
+@pytest.mark.parametrize("since", [None, "1h"])
+def test_mistyped_name_does_not_look_like_a_guest_without_changes(since):
+    def text(name, **more):
+        return plain(history_query.changes(replace(view_of([]), **more), name, since)[1])
+
+    assert re.search("no guest or service spkk.*\n.*spk", text("spkk"))
+    assert text("spk").startswith("No changes")
+    assert text("spk", source=None, plan=None) == text("spk")
+
+
 def test_command_without_a_daemon_folds_and_selects(tmp_path, capsys):
     old = [replace(one, at=one.at.replace(year=2020)) for one in WEEK]
     (config := tmp_path / "qlop.yaml").write_text(f"journal: {written(tmp_path, old)}\n")
