@@ -76,9 +76,10 @@ def check_services(services: Sequence[Converted], known: frozenset[str]) -> Iter
     yield from _check_guest_names(services)
     yield from _check_unique_values(services)
     yield from _check_templates(services)
+    invalid = known - {one.service.name for one in services}
     for tested in (one for one in services if one.service.load_test is not None):
         guests = (guest for one in services for guest in one.guests)
-        yield from check_runner(tested.origins, tested.service, guests)
+        yield from check_runner(tested.origins, tested.service, guests, invalid)
     yield from _check_references(services, known)
     yield from _check_placement(services)
     yield from _check_dependencies(services)

@@ -112,7 +112,7 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
     plain = _services(entries, cluster, spec, memory, secrets)
     site = Site(cluster=spec, entries=entries, services=plain, secrets=secrets)
     services = firewall.with_addresses(replace(site, services=kinds.add_generated_files(site)))
-    findings.extend(firewall.check_probes(site))
+    findings.extend(firewall.check_probes(site, known - services.keys()))
     if sum(len(converted.guests) for converted in services.values()) > MAX_GUESTS:
         findings.append(_too_much(f"more than {MAX_GUESTS} guests in all manifests"))
     for converted in services.values():

@@ -1,30 +1,33 @@
 """The example manifests of the hospital are valid, and fit on the cluster without its largest node."""
 
+import re
 from pathlib import Path
 
 import pytest
 
 from qlop.manifest.load import load
-from qlop.model.desired.manifest_files import SourceFile, SourceTree
+from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import CloneSource, Desired
 from qlop.model.guest.guest import GuestKind
 from qlop.model.units import GIB
+from tests.manifest.trees import file
 
 ROOT = Path(__file__).parents[2] / "desired-state"
 NODES_GIB = {"pve1": 24, "pve2": 32, "pve3": 24}
 
 
+FILES = {
+    path.relative_to(ROOT).as_posix(): path.read_bytes() for path in sorted(ROOT.rglob("*.*"))
+}
+
+
+def _load(files):
+    return load(SourceTree(root=str(ROOT), files=tuple(file(files[path], path) for path in files)))
+
+
 @pytest.fixture(scope="module")
 def hospital() -> Desired:
-    files = tuple(
-        SourceFile(
-            path=path.relative_to(ROOT).as_posix(),
-            content=path.read_bytes(),
-            size_bytes=path.stat().st_size,
-        )
-        for path in ROOT.rglob("*.*")
-    )
-    result = load(SourceTree(root=str(ROOT), files=files))
+    result = _load(FILES)
     assert result.findings == ()
     assert result.desired is not None
     return result.desired
@@ -67,3 +70,15 @@ def test_all_vms_are_clones(hospital: Desired) -> None:
     sources = {guest.source for guest in hospital.guests.values() if guest.kind is GuestKind.VM}
 
     assert all(isinstance(source, CloneSource) for source in sources)
+
+
+@pytest.mark.parametrize(
+    ("path", "at"),
+    [(path, spec.end()) for path in FILES for spec in re.finditer(rb"(?m)^spec:\n", FILES[path])],
+)
+def test_one_typing_error_gives_one_finding(path, at):
+    edited = FILES[path][:at] + b"  memroy: 1GiB\n" + FILES[path][at:]
+
+    assert [one.message for one in _load({**FILES, path: edited}).findings] == [
+        "unknown key memroy"
+    ]

@@ -1,6 +1,6 @@
 """Convert and check ``allowFrom``, and the named networks that it uses."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from qlop.manifest.convert.converted import Converted
@@ -26,6 +26,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import HttpCheck, TcpCheck
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.messages.finding import Finding
+from qlop.model.orders.renames import may_be_guest_of
 
 # Convert ``allowFrom`` of one service. The addresses are added when all services are known.
 
@@ -124,11 +125,13 @@ def with_addresses(site: Site) -> dict[str, Converted]:
     }
 
 
-def check_probes(site: Site) -> Iterator[Finding]:
-    """Yield the probes of networks that are not managed VMs."""
+def check_probes(site: Site, invalid: Collection[str]) -> Iterator[Finding]:
+    """Yield the probes of networks that are not managed VMs. ``invalid`` services have errors."""
     for position, network in enumerate((site.cluster and site.cluster.networks) or ()):
         name = network.probe.guest if network.probe is not None else None
-        if name is not None and not any(
+        if name is None or may_be_guest_of(invalid, name):
+            continue
+        if not any(
             name in one.service.guests and all(guest.kind is GuestKind.VM for guest in one.guests)
             for one in site.services.values()
         ):

@@ -15,6 +15,7 @@ from qlop.model.features.load_tests import DesiredLoadTest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import GuestName
 from qlop.model.messages.finding import Finding
+from qlop.model.orders.renames import may_be_guest_of
 
 # Convert the load test of a service, with all defaults.
 
@@ -96,11 +97,17 @@ def _check_values(origins: ValueOrigins, part: LoadTest) -> Iterator[Finding]:
 
 
 def check_runner(
-    origins: ValueOrigins, service: DesiredService, guests: Iterable[DesiredGuest]
+    origins: ValueOrigins,
+    service: DesiredService,
+    guests: Iterable[DesiredGuest],
+    invalid: Iterable[str],
 ) -> Iterator[Finding]:
-    """Yield an error if the runner of a test in production is not a VM of another service."""
+    """Yield an error if the runner of a test in production is not a VM of another service.
+
+    The guests of ``invalid`` services are not known.
+    """
     name = service.load_test.runner if service.load_test is not None else None
-    if name is None:
+    if name is None or may_be_guest_of(invalid, name):
         return
     runner = next((guest for guest in guests if guest.name == name), None)
     if runner is None or runner.kind is not GuestKind.VM or runner.service == service.name:

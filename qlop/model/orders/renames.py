@@ -47,6 +47,11 @@ def is_named_after(service: ServiceName, guest: str) -> bool:
     return re.fullmatch(rf"{re.escape(service)}(-[0-9]+)?(@.+)?", guest) is not None
 
 
+def may_be_guest_of(services: Iterable[str], guest: str) -> bool:
+    """Return whether a guest of one of these services can have this name."""
+    return any(is_named_after(ServiceName(one), guest) for one in services)
+
+
 def new_guest(rename: Rename, name: str) -> GuestName:
     """Return the name of a guest after a rename."""
     if name in rename.namesakes or not is_named_after(rename.old, name):

@@ -257,3 +257,18 @@ def test_changed_secret_in_a_file_needs_a_new_test() -> None:
         revisions.append(replace(web, load_test=TEST).tested_revision)
 
     assert revisions[0] == revisions[1] != revisions[2]
+
+
+@pytest.mark.parametrize(
+    ("runner", "codes"),
+    [("k6", []), ("k6-2", []), ("k7", ["unknown-guest"])],
+)
+def test_error_in_the_manifest_of_the_runner_is_reported_once(runner, codes):
+    tested = service(f"{VM}loadTest: {{production: true, runner: {runner}}}\n")
+
+    findings = loaded(tested, service(f"{VM}memroy: 1GiB\n", "k6")).findings
+
+    assert [one.code for one in findings if one.code.startswith("unknown")] == [
+        *codes,
+        "unknown-key",
+    ]
