@@ -99,7 +99,7 @@ function surviveCard({ state, message, remedy }, outage) {
   return card(t("If its node dies"), ...surviveWords(state), html`<p><${Message} text=${message} /></p><${Remedy} text=${remedy} isMinor=${outage} />`);
 }
 
-// The daemon reads its whole journal for this list. So it is asked again only after a change.
+// The daemon reads its journal for this list. So it is asked again only after a change.
 class Changes extends Component {
   componentDidMount() {
     this.load();
