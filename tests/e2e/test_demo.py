@@ -113,3 +113,43 @@ def test_signal_stops_the_demo_and_its_daemon_and_keeps_only_edited_manifests(
     assert (demo.returncode, daemons(tmp_path)) == (0, [])
     assert (f"Your edited manifests are kept in {manifests}" in errors.replace("\n", "")) is edited
     assert list(home.glob("*")) == ([manifests] if edited else [])
+
+
+SIGNAL_AT_THE_START = """
+import runpy, signal, subprocess
+
+class Interrupted(subprocess.Popen):
+    def __init__(self, words, *more, **options):
+        super().__init__(words, *more, **options)
+        if "--config" in words:
+            signal.raise_signal(signal.{name})
+
+signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job ignores it.
+subprocess.Popen = Interrupted
+runpy.run_module("qlop", run_name="__main__")
+"""
+
+
+@pytest.mark.parametrize(
+    ("name", "options", "code"),
+    [("SIGTERM", (), 0), ("SIGINT", (), 0), ("SIGHUP", ("--once",), 130)],
+)
+def test_signal_at_the_start_of_the_daemon_leaves_nothing_behind(tmp_path, name, options, code):
+    done = subprocess.run(
+        [
+            sys.executable,
+            "-c",
+            SIGNAL_AT_THE_START.format(name=name),
+            "demo",
+            "--port",
+            "0",
+            *options,
+        ],
+        cwd=ROOT,
+        env={**os.environ, "XDG_RUNTIME_DIR": str(tmp_path), "TMPDIR": str(tmp_path)},
+        capture_output=True,
+        check=False,
+        timeout=TIMEOUT_S,
+    )
+
+    assert (done.returncode, daemons(tmp_path), [*tmp_path.glob("qlop-demo-*")]) == (code, [], [])

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import yaml
 
+from qlop.cli.demo import demo_signals
 from qlop.cli.shipped_files import shipped_file
 from qlop.cli.terminal import CommandError
 
@@ -144,12 +145,11 @@ def _alertmanager_config(changes: Changes) -> object:
 
 @contextmanager
 def _process(command: list[str], log: Path) -> Iterator[subprocess.Popen[bytes]]:
-    with log.open("ab") as output:
-        process = subprocess.Popen(  # noqa: S603  # constant commands
-            command, cwd=log.parent, stdin=subprocess.DEVNULL, stdout=output, stderr=output
-        )
-    try:
+    with ExitStack() as at_end:
+        with log.open("ab") as output, demo_signals.delayed():
+            process = subprocess.Popen(  # noqa: S603  # constant commands
+                command, cwd=log.parent, stdin=subprocess.DEVNULL, stdout=output, stderr=output
+            )
+            at_end.callback(process.wait)
+            at_end.callback(process.kill)  # Both servers recover their data after this.
         yield process
-    finally:
-        process.kill()  # Both servers recover their data after this.
-        process.wait()

@@ -11,7 +11,7 @@ import sys
 import tempfile
 from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from pathlib import Path
@@ -21,7 +21,7 @@ import yaml
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from qlop.cli import daemon_client, order_options, simulator, terminal
-from qlop.cli.demo import demo_cluster, demo_monitoring, demo_network
+from qlop.cli.demo import demo_cluster, demo_monitoring, demo_network, demo_signals
 from qlop.cli.demo.demo_monitoring import Changes, Monitoring
 from qlop.cli.demo.demo_story import REASON
 from qlop.cli.terminal import CommandError
@@ -195,25 +195,28 @@ def _daemon(
         "log": {"format": "json", "audit_socket": os.devnull},
     }
     config.write_text(yaml.safe_dump(settings, sort_keys=False), encoding="utf-8")
-    with (directory / "daemon.log").open("ab") as log:
-        # In a new session the daemon does not receive Ctrl-C. The demo stops it in an orderly way.
-        process = subprocess.Popen(  # noqa: S603  # our own program
-            [sys.executable, "-m", "qlop", "run", "--config", str(config)],
-            env=workers.environment(),
-            stdin=subprocess.DEVNULL,
-            stdout=log,
-            stderr=log,
-            start_new_session=True,
-        )
-    try:
+    with ExitStack() as at_end:
+        with (directory / "daemon.log").open("ab") as log, demo_signals.delayed():
+            # In a new session the daemon does not receive Ctrl-C. The demo stops it in an orderly way.
+            process = subprocess.Popen(  # noqa: S603  # our own program
+                [sys.executable, "-m", "qlop", "run", "--config", str(config)],
+                env=workers.environment(),
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
+            at_end.callback(_stop, process)
         yield process
-    finally:
-        process.send_signal(signal.SIGTERM)
-        try:
-            process.wait(STOP_S)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            process.wait()
+
+
+def _stop(process: subprocess.Popen[bytes]) -> None:
+    process.send_signal(signal.SIGTERM)
+    try:
+        process.wait(STOP_S)
+    except subprocess.TimeoutExpired:
+        process.kill()
+        process.wait()
 
 
 def free_port(wanted: int) -> int:

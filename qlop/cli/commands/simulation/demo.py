@@ -1,7 +1,7 @@
 """``qlop demo``: run qlop on a simulated cluster, live."""
 
-import signal
 import time
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Annotated
@@ -10,7 +10,7 @@ import typer
 
 from qlop.cli import daemon_client, options, terminal
 from qlop.cli.daemon_client import DaemonReply
-from qlop.cli.demo import demo_setup
+from qlop.cli.demo import demo_setup, demo_signals
 from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_story import Story
 from qlop.cli.demo.demo_view import DemoStatus, View, event_key, parse_status, view_for
@@ -93,17 +93,21 @@ def demo(
 
     Manifests that you edit are kept when the demonstration ends.
     """
-    for number in (signal.SIGTERM, signal.SIGHUP):  # A closed terminal sends SIGHUP.
-        signal.signal(number, _interrupt)
-    with demo_setup.set_up(
-        manifests=desired_state,
-        home=directory,
-        port=port,
-        speed=speed,
-        monitoring=monitoring,
-        real=real,
-        keep=keep or directory is not None,
-    ) as setup:
+    demo_signals.install()
+    # Without --once, a signal is the normal end, also during the start.
+    normal_ends = () if once else (KeyboardInterrupt,)
+    with (
+        suppress(*normal_ends),
+        demo_setup.set_up(
+            manifests=desired_state,
+            home=directory,
+            port=port,
+            speed=speed,
+            monitoring=monitoring,
+            real=real,
+            keep=keep or directory is not None,
+        ) as setup,
+    ):
         with view_for(terminal.console(), setup) as view:
             try:
                 code, text = _run(setup, view, once=once)
@@ -111,11 +115,7 @@ def demo(
                 return 0
         _show_result(setup, code, text)
         return code
-
-
-def _interrupt(_signal: int, _frame: object) -> None:
-    """Do the same as Ctrl-C, which also stops the daemon and the simulated cluster."""
-    raise KeyboardInterrupt
+    return 0
 
 
 def _run(setup: DemoSetup, view: View, *, once: bool) -> tuple[int, str]:

@@ -1,0 +1,32 @@
+"""End the demo at a signal as at Ctrl-C, which also stops its daemon and its cluster."""
+
+import signal
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+_LIKE_CTRL_C: Final = (signal.SIGTERM, signal.SIGHUP)
+"""A closed terminal sends SIGHUP."""
+
+
+def install() -> None:
+    """Let the signals raise ``KeyboardInterrupt``."""
+    for number in _LIKE_CTRL_C:
+        signal.signal(number, signal.default_int_handler)
+
+
+@contextmanager
+def delayed() -> Iterator[None]:
+    """Handle the signals after the block. Nobody could stop a process whose start they interrupt."""
+    received: list[int] = []
+    handlers = {
+        number: signal.signal(number, lambda number, _: received.append(number))
+        for number in (signal.SIGINT, *_LIKE_CTRL_C)
+    }
+    try:
+        yield
+    finally:
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
+        for one in received:
+            signal.raise_signal(one)
