@@ -2,7 +2,7 @@
 
 qlop acts on silence: a guest is unhealthy, a port is shut, a node is dead. But while qlop's own
 process is busy or paused, it can't read an answer, and ``asyncio.timeout`` would end as soon as the
-process runs again. So the time is counted in steps, and a pause of any length uses up only one.
+process runs again. So the time is counted in steps, and even a long pause counts as one step.
 """
 
 import asyncio

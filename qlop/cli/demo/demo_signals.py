@@ -1,4 +1,4 @@
-"""End the demo at a signal as at Ctrl-C, which also stops its daemon and its cluster."""
+"""Treat SIGTERM and SIGHUP like Ctrl-C, so that the demo stops its daemon and its cluster."""
 
 import signal
 from collections.abc import Iterator
@@ -17,7 +17,10 @@ def install() -> None:
 
 @contextmanager
 def delayed() -> Iterator[None]:
-    """Handle the signals after the block. Nobody could stop a process whose start they interrupt."""
+    """Handle signals only after the block.
+
+    If a signal interrupts the start of a process, the demo never gets its id, and can't stop it.
+    """
     received: list[int] = []
     handlers = {
         number: signal.signal(number, lambda number, _: received.append(number))

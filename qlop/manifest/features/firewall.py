@@ -126,7 +126,10 @@ def with_addresses(site: Site) -> dict[str, Converted]:
 
 
 def check_probes(site: Site, invalid: Collection[str]) -> Iterator[Finding]:
-    """Yield the probes of networks that are not managed VMs. ``invalid`` services have errors."""
+    """Yield an error for each network whose probe is not a managed VM.
+
+    The guests of ``invalid`` services are not known.
+    """
     for position, network in enumerate((site.cluster and site.cluster.networks) or ()):
         name = network.probe.guest if network.probe is not None else None
         if name is None or may_be_guest_of(invalid, name):
