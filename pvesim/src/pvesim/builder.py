@@ -7,11 +7,13 @@ from dataclasses import replace
 from pvesim.cluster_spec import GIB, ClusterSpec, GuestSpec, SpecError, StorageSpec, VolumeSpec
 from pvesim.core.access import AclEntry, Token, User
 from pvesim.core.engine import World
+from pvesim.core.ha_state import Service
 from pvesim.core.pbs_state import BackupServer
 from pvesim.core.software import Os, Software, Unit
 from pvesim.core.state import Guest, Kind, Node, Pool, Replication, Storage, Volume
 from pvesim.guests import drives, from_file, power, status, units
 from pvesim.ha import crm as ha_crm
+from pvesim.ha import requests as ha_requests
 from pvesim.lxc import options as lxc_options
 from pvesim.lxc import pending as lxc_pending
 from pvesim.messages import ApiError
@@ -20,10 +22,22 @@ from pvesim.qemu import disks as qemu_disks
 from pvesim.qemu import options as qemu_options
 from pvesim.replication import copies
 from pvesim.replication import run as replication_run
+from pvesim.shell import packages
 from pvesim.storage import volumes
 
 _BOOTED_BEFORE_S = 86_400.0
 """The nodes have been up for a day when the simulation begins."""
+
+_WINDOWS = {
+    "id": "mswindows",
+    "name": "Microsoft Windows",
+    "pretty-name": "Windows Server 2019 Standard",
+    "version": "Microsoft Windows Server 2019",
+    "version-id": "2019",
+}
+"""What the agent of a VM with a Windows ``ostype`` reports."""
+
+_NOT_IN_WINDOWS = frozenset({"sh", "bash", "apt-get", "systemctl", "chpasswd"})
 
 
 def build(spec: ClusterSpec, *, seed: int, now: float) -> World:
@@ -57,6 +71,8 @@ def build(spec: ClusterSpec, *, seed: int, now: float) -> World:
     _add_access(world)
     for guest in spec.guests:
         _add_guest(world, guest)
+    for job_id, job in spec.backup_jobs.items():
+        world.jobs[job_id] = {"enabled": "1", **job}
     see = functools.partial(status.see, world)
     for index, name in enumerate(world.nodes):
         world.pushed_at[name] = now
@@ -157,12 +173,17 @@ def _add_guest(world: World, spec: GuestSpec) -> None:
     else:
         _configure_ct(world, guest, config)
     _install(world, guest, spec)
+    for name, age_days in spec.snapshots.items():
+        _add_snapshot(world, guest, name, age_days)
     if is_template:
         _make_base(world, guest)
     if spec.running:
         guest.run = power.process(
             world, guest, started_at=world.now - 3_600, booted_at=world.now - 3_500
         )
+        guest.run.addresses = power.installed(world, guest).addresses
+    if spec.ha:
+        _add_to_ha(world, guest)
     if spec.pool:
         world.pools[spec.pool].guests.add(spec.vmid)
         world.access.vm_pool[spec.vmid] = spec.pool
@@ -171,6 +192,25 @@ def _add_guest(world: World, spec: GuestSpec) -> None:
     guest.version = world.vmlist_version
     guest.keep()
     guest.seen = status.see(world, guest)
+
+
+def _add_snapshot(world: World, guest: Guest, name: str, age_days: float) -> None:
+    taken_at = world.stamp() - round(age_days * 86_400)
+    guest.snapshots[name] = {**guest.config, "snaptime": str(taken_at), "description": ""}
+    guest.config["parent"] = name
+    for key, value in guest.config.items():
+        if not (drives.is_drive(key) or drives.is_mount(key)) or drives.is_cdrom(value):
+            continue
+        volume = volumes.find(world, drives.parse(value).get("file", ""), guest.node)
+        if volume is not None:
+            volume.snapshots[name] = volume.software
+
+
+def _add_to_ha(world: World, guest: Guest) -> None:
+    sid = f"{'vm' if guest.kind is Kind.QEMU else 'ct'}:{guest.vmid}"
+    state = "started" if guest.is_running else "stopped"
+    world.ha.services[sid] = Service(sid=sid, node=guest.node, options={"state": state})
+    ha_requests.ensure_ticking(world)
 
 
 def _replicate(world: World, guest: Guest, spec: GuestSpec) -> None:
@@ -225,6 +265,12 @@ def _install(world: World, guest: Guest, spec: GuestSpec) -> None:
 
 def _software(spec: GuestSpec) -> Software:
     software = Software(os=Os(spec.os))
+    if spec.config.get("ostype", "").startswith("w"):
+        software = replace(software, release=_WINDOWS, missing=_NOT_IN_WINDOWS)
+    if spec.address:
+        software = replace(software, addresses={"eth0": spec.address})
+    if spec.updates:
+        software = replace(software, files={packages.UPDATES: " ".join(spec.updates).encode()})
     if not spec.services:
         return software
     found = (

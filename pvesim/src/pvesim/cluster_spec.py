@@ -5,8 +5,10 @@ cluster by its name. ``fleet()`` returns a cluster of any size for benchmarks. `
 description from YAML. The simulator never changes a description.
 """
 
+import functools
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields, replace
+from importlib import resources
 from typing import Any, TypeVar, cast
 
 import yaml
@@ -169,6 +171,15 @@ class GuestSpec:
     listens on every port."""
     replicated_to: Sequence[str] = ()
     """The targets of its replication jobs, which have PVE's default schedule."""
+    ha: bool = False
+    """Whether it is a resource of PVE HA."""
+    address: str = ""
+    """The address that a person has set inside a VM, such as ``10.10.20.11/24``. PVE does not
+    know it."""
+    snapshots: Mapping[str, float] = field(default_factory=dict)
+    """The age of each snapshot in days, the oldest first."""
+    updates: Sequence[str] = ()
+    """The packages for which ``apt-get`` finds newer versions."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -214,6 +225,8 @@ class ClusterSpec:
     """Whether another machine votes too."""
     cpu_models: Sequence[str] = ()
     """The names of the custom CPU models. A VM uses one as ``custom-NAME``."""
+    backup_jobs: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    """The options of each job of ``/cluster/backup``, by its id."""
 
     @property
     def is_9_2(self) -> bool:
@@ -383,11 +396,18 @@ def _two_nodes() -> ClusterSpec:
     return replace(spec, qdevice=True)
 
 
+@functools.cache
+def _inherited() -> ClusterSpec:
+    """Return three nodes with guests, jobs, replication and HA that people have made by hand."""
+    return load(resources.files("pvesim").joinpath("inherited.yaml").read_text(encoding="utf-8"))
+
+
 DEFAULT_SITE = "hospital"
 SITES: Mapping[str, Callable[[], ClusterSpec]] = {
     DEFAULT_SITE: hospital,
     "zfs": _zfs,
     "two-nodes": _two_nodes,
+    "inherited": _inherited,
 }
 
 
@@ -400,6 +420,32 @@ def site(name: str) -> ClusterSpec:
     if name not in SITES:
         raise SpecError(f"The site '{name}' is unknown. Choose from: {', '.join(SITES)}.")
     return SITES[name]()
+
+
+def only(spec: ClusterSpec, *names: str) -> ClusterSpec:
+    """Return a cluster with only these of its guests. Backup jobs lose the other VMIDs.
+
+    Raises:
+        SpecError: no guest has one of the names.
+    """
+    named = {_name_of(guest): guest for guest in spec.guests}
+    for name in names:
+        if name not in named:
+            raise SpecError(f"The guest '{name}' is unknown. Choose from: {', '.join(named)}.")
+    guests = tuple(guest for guest in spec.guests if _name_of(guest) in names)
+    vmids = {str(guest.vmid) for guest in guests}
+    jobs = {}
+    for job_id, job in spec.backup_jobs.items():
+        saved = [vmid for vmid in job.get("vmid", "").split(",") if vmid in vmids]
+        if "vmid" not in job:
+            jobs[job_id] = job
+        elif saved:
+            jobs[job_id] = {**job, "vmid": ",".join(saved)}
+    return replace(spec, guests=guests, backup_jobs=jobs)
+
+
+def _name_of(guest: GuestSpec) -> str:
+    return guest.config.get("name") or guest.config.get("hostname") or str(guest.vmid)
 
 
 def fleet(nodes: int, guests: int) -> ClusterSpec:
@@ -507,6 +553,8 @@ def from_mapping(raw: Mapping[str, Any]) -> ClusterSpec:
             given[key] = (*given[key], *items) if key in _ADDED else items
         elif key == "timing":
             given[key] = _build(Timing, value, key)
+        elif key == "backup_jobs":
+            given[key] = _backup_jobs(value)
         elif key in given:
             given[key] = value
         else:
@@ -514,6 +562,17 @@ def from_mapping(raw: Mapping[str, Any]) -> ClusterSpec:
     added = (_build(StorageSpec, item, "more_storages") for item in more_storages)
     given["storages"] = (*given["storages"], *added)
     return ClusterSpec(**given)
+
+
+def _backup_jobs(value: Any) -> dict[str, dict[str, str]]:
+    if not isinstance(value, dict):
+        raise SpecError("backup_jobs: write a mapping from the id of each job to its options")
+    jobs = {}
+    for job_id, job in value.items():
+        if not isinstance(job, dict) or "schedule" not in job:
+            raise SpecError(f'backup_jobs: {job_id} needs a schedule, such as schedule: "21:00"')
+        jobs[str(job_id)] = {key: _text(option) for key, option in job.items()}
+    return jobs
 
 
 def _build(kind: type[T], value: Any, where: str) -> T:

@@ -12,7 +12,7 @@ from pvesim.schema.params import ARRAY_SEPARATOR
 from pvesim.storage import volumes
 from tests.virtual_time import BEGAN
 
-SITES = tuple(one for one in cluster_spec.SITES if one != cluster_spec.DEFAULT_SITE)
+SITES = ("zfs", "two-nodes")
 NODE = "pve1"
 FIRST = 10000
 """Guests with a lower VMID belong to others."""

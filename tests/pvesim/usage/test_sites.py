@@ -86,3 +86,39 @@ import os, pathlib, sys
 from pvesim.serve import running
 sys.exit(len(running.find(pathlib.Path(os.environ[running.DIRECTORY_VARIABLE])).endpoints))
 """
+
+
+def test_inherited_site_has_the_work_of_its_team() -> None:
+    lab = Lab(cluster_spec.site("inherited"))
+
+    lab.later(1000)
+
+    resources = lab.get("/cluster/resources", type="vm")
+    assert {row["name"] for row in resources if row.get("hastate") == "started"} == {
+        "erp-db",
+        "pacs",
+    }
+    assert [job["id"] for job in lab.get("/cluster/replication")] == ["103-0", "106-0", "123-0"]
+    assert len(lab.get("/cluster/backup")) == 2
+    snapshots = lab.get("/nodes/pve2/qemu/110/snapshot")
+    assert [row["name"] for row in snapshots] == ["before-upgrade", "works", "current"]
+    assert lab.get("/nodes/pve1/qemu/101/agent/get-osinfo")["result"]["id"] == "mswindows"
+
+
+def test_address_inside_a_vm_lasts_over_a_reboot() -> None:
+    lab = Lab(cluster_spec.only(cluster_spec.site("inherited"), "erp-app"))
+
+    for _ in range(2):
+        cards = lab.get("/nodes/pve2/qemu/104/agent/network-get-interfaces")["result"]
+        assert cards[1]["ip-addresses"][0]["ip-address"] == "10.10.20.104"
+        assert lab.do("POST", "/nodes/pve2/qemu/104/status/reboot") == "OK"
+        lab.later(60)
+
+
+def test_part_of_a_site_keeps_only_the_jobs_of_its_guests() -> None:
+    spec = cluster_spec.only(cluster_spec.site("inherited"), "erp-app", "wiki")
+
+    assert [guest.vmid for guest in spec.guests] == [104, 121]
+    assert [job["vmid"] for job in spec.backup_jobs.values()] == ["104,121"]
+    with pytest.raises(SpecError, match="The guest 'erp' is unknown"):
+        cluster_spec.only(spec, "erp")

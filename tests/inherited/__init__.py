@@ -1,0 +1,1 @@
+"""Tests on the site ``inherited``, whose guests people have built by hand."""

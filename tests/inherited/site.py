@@ -1,0 +1,172 @@
+"""Enter the site ``inherited`` as its team does: with the token of setup, import and adopt.
+
+    with adopted(tmp_path, "erp-app", "wiki") as site:
+        site.add("erp-app", "health: [{tcp: 443}]")
+        site.do("guest 104 crash-app", wait_s=120)
+        assert site.guest("erp-app").is_running
+
+The daemon, its commands, git and the notifications are real, and time is virtual. Mark such a test
+with ``real`` and ``slow``. ``pvesim/src/pvesim/inherited.yaml`` describes the guests.
+"""
+
+import contextlib
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+import pytest
+import yaml
+
+from pvesim import cluster_spec
+from pvesim.accidents import colleague, commands
+from pvesim.accidents.colleague import Step
+from pvesim.cluster import Cluster
+from pvesim.cluster_spec import ClusterSpec
+from pvesim.core.state import Guest, Task
+from qlop.model.status.view import View
+from qlop.notify.notifier import Notifier
+from qlop.render import pveum
+from qlop.sources.write.git_writer import GitWriter
+from tests.e2e.served import free_port
+from tests.guides.desk import _without_time
+from tests.guides.office import Office
+from tests.guides.test_daily import GRANTS, MONDAY_S
+from tests.scenarios import setup_token
+from tests.simulated import node_commands
+from tests.virtual_time import BEGAN
+
+_SINCE_BACKUP_S = 35 * 60
+"""The simulation begins this long before the test, so that the nightly job has run."""
+
+
+class InheritedSite(Office):
+    """``messages`` has the text of each notification since the adoption."""
+
+    def guest(self, name: str) -> Guest:
+        """Return what pvesim holds. Tests judge by this, and not by an output of qlop."""
+        for guest in self.cluster.world.guests.values():
+            if name in (guest.config.get("name"), guest.config.get("hostname")):
+                return guest
+        raise AssertionError(f"no guest is called {name}")
+
+    def tasks(self, name: str) -> list[Task]:
+        """Return the tasks that qlop has started for a guest, the oldest first."""
+        vmid = str(self.guest(name).vmid)
+        tasks = self.cluster.world.tasks.values()
+        return [task for task in tasks if task.id == vmid and pveum.CALLER in task.upid]
+
+    def view(self) -> View:
+        return self._daemon.view()
+
+    def told(self, text: str) -> list[str]:
+        """Return the notifications that contain a text."""
+        return [message for message in self.messages if text in " ".join(message.split())]
+
+    def do(self, accident: str, wait_s: float = 0) -> None:
+        """Run a command of ``pvesim do``."""
+        commands.do(self.cluster, accident, self.now().timestamp())
+        self.sleep_through(wait_s)
+
+    def as_root(self, script: str, node: str = "pve1", wait_s: float = 30) -> None:
+        node_commands.run(self.cluster, script, node)
+        self.sleep_through(wait_s)
+
+    def in_gui(self, name: str, method: str, path: str = "", /, **params: str) -> None:
+        """Let a colleague act on a guest: ``in_gui("wiki", "PUT", "/config", memory="2048")``."""
+        step = Step(method=method, path=colleague.path_of(self.guest(name)) + path, params=params)
+        colleague.act(self.cluster, "budi@pve", [step])
+        self.wait(10)
+
+    def manifest(self, name: str) -> Path:
+        """Return the file of a service, or of the ``cluster``, in the clone."""
+        return self.clone / f"{name}.yaml"
+
+    def add(self, name: str, text: str) -> None:
+        """Merge YAML into the ``spec`` of a manifest, and push it. ``key: null`` removes a key."""
+        self.type("git pull -q")
+        document = yaml.safe_load(self.manifest(name).read_text())
+        document["spec"] = _merged(document["spec"], yaml.safe_load(text))
+        self.manifest(name).write_text(yaml.safe_dump(document, sort_keys=False))
+        self.push(f"Edit {name}")
+
+    def push(self, subject: str) -> None:
+        """Commit all files of the clone."""
+        self.type(f"git add -A && git commit -qm '{subject}' && git pull -q -r && git push -q")
+
+    def revert(self) -> None:
+        """Revert the newest commit of the clone."""
+        self.type("git revert --no-edit HEAD >/dev/null && git pull -q -r && git push -q")
+
+
+def _merged(old: dict, new: dict) -> dict:
+    merged = dict(old)
+    for key, value in new.items():
+        if value is None:
+            merged.pop(key, None)
+        elif isinstance(value, dict) and isinstance(old.get(key), dict):
+            merged[key] = _merged(old[key], value)
+        else:
+            merged[key] = value
+    return merged
+
+
+def part(*names: str) -> ClusterSpec:
+    """Return the site with only these guests. Without names, it has all."""
+    spec = cluster_spec.site("inherited")
+    return cluster_spec.only(spec, *names) if names else spec
+
+
+@contextlib.contextmanager
+def set_up(
+    root: Path, spec: ClusterSpec, *, privileges: Iterable[str] = ()
+) -> Iterator[InheritedSite]:
+    """Yield qlop's machine with a token and an empty repository, on Monday at 01:00 UTC.
+
+    ``privileges`` names features of ``model/cluster/privileges.py`` that the token gets too.
+    """
+    now = BEGAN.timestamp() + MONDAY_S
+    with_token = setup_token.set_up(spec, {}, privileges)
+    cluster = Cluster(with_token, seed=1, now=now - _SINCE_BACKUP_S)
+    for line in pveum.setup_commands(GRANTS, pveum.CALLER):
+        if "/mapping/dir" in line:  # The lease.
+            node_commands.run(cluster, line)
+    cluster.advance(now)
+    site = InheritedSite(cluster, root)
+    with site.opened(), pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Notifier.__init__, "__defaults__", (site.receive,))
+        patch.setattr(GitWriter, "check", _without_time(GitWriter.check))
+        patch.setenv("QLOP_NOTIFY_URLS", "json://127.0.0.1:1/")
+        try:
+            yield site
+        finally:
+            site.stop_daemon()
+
+
+@contextlib.contextmanager
+def adopted(
+    root: Path,
+    *names: str,
+    spec: ClusterSpec | None = None,
+    privileges: Iterable[str] = (),
+    keeps: bool = False,
+    settings: str = "",
+) -> Iterator[InheritedSite]:
+    """Yield the site with these guests, or all, after their adoption by a running daemon.
+
+    With ``keeps``, qlop may write to git, and commits changes by hand. ``settings`` is more YAML
+    for the file of settings.
+    """
+    with set_up(root, spec or part(*names), privileges=privileges) as site:
+        site.type("qlop import --all --cluster hospital --out .")
+        if keeps:
+            cluster = site.manifest("cluster")
+            cluster.write_text(cluster.read_text().replace("byHand: ask", "byHand: keep"))
+            settings += "\nkeep: {write: true}"
+        site.type("git add . && git commit -qm 'Import all guests' && git push -qu origin HEAD")
+        with (root / "qlop.yaml").open("a") as file:
+            file.write(f"git: {{url: {root}/cluster.git, interval: 1h}}\n")
+            file.write(f"web: {{listen: '127.0.0.1:{free_port()}'}}\n{settings}\n")
+        site.start_daemon()
+        site.type("qlop adopt --all")
+        site.wait(60)
+        site.messages.clear()
+        yield site
