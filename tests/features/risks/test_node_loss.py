@@ -142,3 +142,14 @@ def test_command_of_the_outage_brings_back_the_guests_that_were_promised(office)
 
     back = {one.name for one in after.subjects if one.power is Power.RUNNING}
     assert back == {one.name for one in calm.risks.losses if one.is_restorable}, shown
+
+
+def test_guest_in_ha_loses_what_its_replica_lacks_although_its_backup_is_newer(office):
+    office.root_runs("ha-manager add vm:101", "pvesh set /cluster/replication/101-0 --disable 1")
+    office.wait(7200)
+    office.root_runs(
+        "pvesh create /nodes/pve3/vzdump --vmid 101,102,103 --storage nas",
+    )
+
+    assert losses(office)["lis"] == "since-replica"
+    assert "At worst, lis loses the data since the last replica, 2h" in office.text()

@@ -8,7 +8,7 @@ from qlop.model.features.oversight import DamagedPool, Trouble, TroubledGuest, U
 from qlop.model.guest.guest import GuestKind
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.status.needs import Need
-from qlop.model.status.outage import Cause, Outage
+from qlop.model.status.outage import Cause, Outage, restore_command
 from qlop.model.status.problem import DOWN, NOTE, Delay, Doubt, Problem, Problems, Proof
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
@@ -126,7 +126,7 @@ def _outage(guest: TroubledGuest, name: str, status: Status) -> Problem:
             cause=Cause.ON_OFFLINE_NODE,
             message=f"Guest {name} is on node {guest.node}, which is offline.",
             detail="",
-            remedy=f"Bring node {guest.node} back. If it is dead, restore the guest in PVE.",
+            remedy=_offline_remedy(guest, status),
         )
     # A guest that stays off after the return of its node is sent again, with its own remedy.
     is_with_node = (
@@ -152,6 +152,16 @@ def _outage(guest: TroubledGuest, name: str, status: Status) -> Problem:
         risk="silent-agent" if hangs else "stays-off",
         other_names=(guest.name, str(guest.vmid)),
     )
+
+
+def _offline_remedy(guest: TroubledGuest, status: Status) -> Remedy:
+    warning = (
+        f"Bring node {guest.node} back. If it is dead, do not just restore the guest in PVE: the"
+        " node would start the old guest at its next boot, and two copies would run. "
+    )
+    if status.only_watches:
+        return Remedy(warning, "Follow docs/emergencies.md#an-unmanaged-guest-on-a-dead-node.")
+    return Remedy(warning, restore_command(guest.node), " shows the safe commands.")
 
 
 def _remedy(guest: TroubledGuest) -> Remedy:

@@ -13,11 +13,15 @@ from qlop.model.observed.replication import REPLICATES
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.rules.changes import power
 from qlop.rules.dead_node import means
 from qlop.rules.ownership.marks import config_of
 
 _Answer = tuple[Loss, datetime | None, str]
 """The kind of loss, the time of the replica or backup, and a detail."""
+
+_UNREAD: _Answer = (Loss.UNKNOWN, None, "its replication was not read")
+_BACKUP_UNUSED = "PVE HA does not use its newer backup"
 
 
 def losses(
@@ -67,14 +71,24 @@ def _answer(
         return Loss.POWER_CUT, None, ""
     jobs = means.replicas(guest.vmid, guest.node, seen.hardware, observed)
     usable = [job for node, job in jobs.items() if observed.is_online(node)]
-    copied_at = max((job.synced_at for job in usable if job.synced_at), default=None)
+    times = [job.synced_at for job in usable if job.synced_at]
     saved_at, left_out = data.backup_without_node(guest)
+    is_unread = not all(job.has_state for job in usable)
+    is_unread |= _may_have_unread_job(guest, seen, observed)
+    if power.is_ha_managed(guest):
+        # PVE HA starts any replica, however old it is, and never takes a backup.
+        if is_unread:
+            return _UNREAD
+        if times:
+            has_newer_backup = saved_at is not None and saved_at > min(times)
+            return Loss.SINCE_REPLICA, min(times), _BACKUP_UNUSED if has_newer_backup else ""
+    copied_at = max(times, default=None)
     if copied_at and means.prefers_replica(copied_at, saved_at, left_out):
         return Loss.SINCE_REPLICA, copied_at, ""
     if saved_at:
         return Loss.SINCE_BACKUP, saved_at, f"and all of {', '.join(left_out)}" if left_out else ""
-    if not all(job.has_state for job in usable) or _may_have_unread_job(guest, seen, observed):
-        return Loss.UNKNOWN, None, "its replication was not read"
+    if is_unread:
+        return _UNREAD
     doubt = data.doubt_about_backups(guest)
     return Loss.UNKNOWN if doubt else Loss.EVERYTHING, None, doubt
 

@@ -1,6 +1,7 @@
 """Say what guests would lose with their node, and which command brings them back."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from datetime import timedelta
 from typing import Final
 
 from qlop.model.features.risks import GuestLoss, Loss
@@ -19,6 +20,9 @@ WORDS: Final = {
 }
 """Each text follows "loses"."""
 
+_STALE: Final = timedelta(hours=1)
+"""People expect a younger replica, because PVE copies every 15 minutes by default."""
+
 
 def by_loss(losses: Sequence[GuestLoss]) -> dict[Loss, list[GuestLoss]]:
     """Return the guests with each kind of loss, the worst first."""
@@ -32,8 +36,25 @@ def worst_text(losses: Sequence[GuestLoss]) -> str:
     if not groups:
         return ""
     kind, guests = next(iter(groups.items()))
+    if kind in {Loss.SINCE_BACKUP, Loss.SINCE_REPLICA} and (stale := _stale_replica(groups)):
+        return f"At worst, {stale.name} loses {WORDS[Loss.SINCE_REPLICA]}, {detail_of(stale)}."
     names = first_names([one.name for one in guests], 2 if len(guests) == 2 else 1)
     return f"At worst, {names} {'loses' if len(guests) == 1 else 'lose'} {WORDS[kind]}."
+
+
+def _stale_replica(groups: Mapping[Loss, Sequence[GuestLoss]]) -> GuestLoss | None:
+    """Return the guest with the oldest replica, if people would not expect so large a loss."""
+    copied = groups.get(Loss.SINCE_REPLICA, ())
+    oldest = max(copied, key=_age, default=None)
+    if oldest is None or _age(oldest) < _STALE:
+        return None
+    if any(_age(guest) > _age(oldest) for guest in groups.get(Loss.SINCE_BACKUP, ())):
+        return None
+    return oldest
+
+
+def _age(guest: GuestLoss) -> timedelta:
+    return guest.age or timedelta()
 
 
 def detail_of(guest: GuestLoss) -> str:
