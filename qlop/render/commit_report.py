@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
-from qlop.model.desired.commit import Commit
+from qlop.model.desired.commit import SHORT_ID_LENGTH, Commit
 from qlop.model.guest.impact import Impact
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.downtime import interruptions
@@ -67,6 +67,8 @@ class CommitReport:
     attempts: tuple[Attempt, ...]
     zone: str = "UTC"
     """The time zone of the site."""
+    follows: str = ""
+    """The id of the commit that was in force before, empty if it is unknown."""
 
 
 def report(
@@ -102,6 +104,7 @@ def report(
         guests=guests,
         attempts=attempts,
         zone=status.zone if status is not None else "UTC",
+        follows=active.follows,
     )
 
 
@@ -230,14 +233,23 @@ def report_markdown(found: CommitReport) -> str:
         lines += [*markdown_table(("guest", "measured downtime", "now", "not complete"), rows), ""]
     else:
         lines += ["No guest was changed.", ""]
-    # A merge commit requires -m 1, and other commits accept it.
-    lines += [f"To undo this commit: `git revert -m 1 {found.commit.short_id}`", ""]
+    lines += [_undo_text(found), ""]
     if found.attempts:
         shown = [
             one for entry in found.attempts for one in history.entry_lines(entry, now=_end(found))
         ]
         lines += folded("All actions", plain(shown)[:DETAILS_LENGTH_MAX])
     return with_local_times("\n".join(lines).rstrip() + "\n", found.zone, found.active_at)
+
+
+def _undo_text(found: CommitReport) -> str:
+    """Return the revert of all that came into force. A rebase or a push may bring many commits."""
+    if not found.follows:
+        # A merge commit requires -m 1, and other commits accept it.
+        return f"To undo this commit: `git revert -m 1 {found.commit.short_id}`"
+    # After `git pull`, the first parent of a merge is the new side, so -m 1 would undo the old one.
+    commits = f"{found.follows[:SHORT_ID_LENGTH]}..{found.commit.short_id}"
+    return f"To undo these changes: `git revert --no-merges {commits}`"
 
 
 def _end(found: CommitReport) -> datetime:

@@ -30,6 +30,10 @@ class ForgeError(Exception):
     """The server does not answer, or refuses the request."""
 
 
+class ForgeDownError(ForgeError):
+    """The server does not answer, so the settings may be right."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PullRequest:
     """A pull request. ``head`` is the id of its newest commit."""
@@ -104,8 +108,12 @@ class Forge:
         try:
             tls = client_context(self._ca_file)
             answer = await HTTP.send(method, url, tls=tls, headers=headers, body=body)
-        except (http_client.HttpError, OSError) as error:
+        except (http_client.UntrustedError, http_client.InvalidRequestError, OSError) as error:
             raise ForgeError(str(error)) from error
+        except http_client.HttpError as error:
+            raise ForgeDownError(str(error)) from error
+        if answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            raise ForgeDownError(f"{method} {path}: HTTP {answer.status} {answer.reason}")
         if answer.status == HTTPStatus.NOT_FOUND and method == "GET" and "/" in path:
             return None
         if answer.status not in {HTTPStatus.OK, HTTPStatus.CREATED, HTTPStatus.NO_CONTENT}:

@@ -35,6 +35,7 @@ _HINTS: Final = {
     "Authentication failed": "Check git.token_file and git.user: the server refuses the token",
     "certificate": "Set git.ca_file to the CA certificate of the server, and check the clock of"
     " this machine",
+    "returned error: 301": "The repository has moved. Write its new address into git.url",
     "No space left": "Free space on the disk of qlop",
     "Could not resolve host": "Check the name in git.url, and the DNS server",
     "not found": "Check git.url, and whether the token or key may read the repository",

@@ -4,13 +4,14 @@ Nobody can edit these files by mistake, and half a checkout does not exist.
 """
 
 import posixpath
+import tempfile
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
-from qlop.model.desired.commit import BEHIND, Commit
+from qlop.model.desired.commit import BEHIND, QLOP_ADDRESS, Commit
 from qlop.model.desired.manifest_files import (
     MAX_FILE_BYTES,
     MAX_FILES,
@@ -37,6 +38,7 @@ TEXT_MAX: Final = 200
 _LAST_SECOND: Final = 2**36
 
 _LINK, _SUBMODULE = "120000", "160000"
+_UPDATE: Final = "To see the impact of a merge, update the branch first."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,6 +52,8 @@ class GitSource:
     """Whether the repository belongs to the user who runs a command, and not to the daemon."""
     base: str | Unknown = ""
     """The revision into which this one would be merged, if any."""
+    variables: Mapping[str, str] = field(default_factory=dict)
+    """More of git's environment."""
 
     @property
     def name(self) -> str:
@@ -67,28 +71,52 @@ class _Entry:
 
 
 def load(source: GitSource) -> SourceTree:
-    """Return the manifests of the commit. The rules are the same as for a directory."""
+    """Return the manifests of the commit, or of its merge into ``source.base``.
+
+    The rules are the same as for a directory.
+    """
     try:
         commit = commit_of(source)
-        tree = _load(source, commit)
-        return replace(tree, commit=commit, findings=(*tree.findings, *_behind(source, commit)))
+        return replace(_as_merged(source, commit), commit=commit)
     except GitError as error:
         return refused(source, error)
 
 
-def _behind(source: GitSource, commit: Commit) -> Iterator[Finding]:
-    """Yield a warning if the base has changes of the manifests that a commit lacks."""
-    hint = "To see the impact of a merge, update the branch first."
-    if isinstance(source.base, Unknown):
-        text = f"It is unknown whether this revision lacks newer manifests: {source.base.reason}"
-        yield Finding.warning(BEHIND, sentence(text), hint=hint)
-    elif source.base and (names := _lacking(source, source.base, commit)):
-        yield Finding.warning(
-            BEHIND,
-            f"This revision lacks newer changes of {counted(len(names), 'file')}. The plan undoes"
-            " them, but a merge keeps them.",
-            hint=hint,
-        )
+def _as_merged(source: GitSource, commit: Commit) -> SourceTree:
+    """Return the result of a merge. If there is none, return the commit itself with a warning."""
+    base = source.base
+    if isinstance(base, Unknown):
+        text = f"It is unknown whether this revision lacks newer manifests: {base.reason}"
+        return _with_warning(source, commit, sentence(text))
+    names = _lacking(source, base, commit) if base else set()
+    if not names:
+        return _load(source, commit, commit.id)
+    lacks = f"This revision lacks newer changes of {counted(len(names), 'file')}"
+    if not _git(source, "rev-list", "--max-count=1", commit.id, f"^{base}"):
+        # An earlier commit has nothing to merge. A person asks what a return to it would do.
+        return _with_warning(source, commit, f"{lacks}. The plan undoes them.", hint="")
+    with tempfile.TemporaryDirectory(prefix="qlop-merge-") as objects:
+        scratch = _writing_to(source, objects)
+        try:
+            merged = _git(scratch, "merge-tree", "--write-tree", base, commit.id)
+        except GitError:  # A conflict, or a git older than 2.38.
+            text = f"{lacks}, and git can't merge the two. So the plan undoes these changes."
+            return _with_warning(source, commit, text)
+        return _load(scratch, commit, merged.decode().strip())
+
+
+def _with_warning(source: GitSource, commit: Commit, text: str, hint: str = _UPDATE) -> SourceTree:
+    tree = _load(source, commit, commit.id)
+    return replace(tree, findings=(*tree.findings, Finding.warning(BEHIND, text, hint=hint)))
+
+
+def _writing_to(source: GitSource, objects: str) -> GitSource:
+    """Return a source whose new objects go to a folder. Root must leave no file in a user's clone."""
+    own = _git(source, "rev-parse", "--path-format=absolute", "--git-path", "objects")
+    information = Path(objects, "info")
+    information.mkdir()
+    (information / "alternates").write_bytes(own)
+    return replace(source, variables={"GIT_OBJECT_DIRECTORY": objects})
 
 
 def _lacking(source: GitSource, base: str, commit: Commit) -> set[bytes]:
@@ -130,9 +158,10 @@ def commit_of(source: GitSource) -> Commit:
             message = f"The local copy of the repository can't be read: {error}."
         raise GitError(message, "qlop tries again every minute", code=NOT_FETCHED) from error
     commit = found.decode().strip()
-    form = "--format=%an%x00%at%x00%s"
+    form = "--format=%ce%x00%an%x00%at%x00%s"
     shown = _git(source, "show", "-s", "--no-show-signature", "--encoding=UTF-8", form, commit)
-    return parse_commit(commit, shown)
+    committer, _, shown = shown.partition(b"\0")
+    return replace(parse_commit(commit, shown), is_by_qlop=committer == QLOP_ADDRESS.encode())
 
 
 def parse_commit(commit: str, shown: bytes) -> Commit:
@@ -144,19 +173,17 @@ def parse_commit(commit: str, shown: bytes) -> Commit:
     return Commit(id=commit, author=author, at=time, subject=subject)
 
 
-def _load(source: GitSource, commit: Commit) -> SourceTree:
+def _load(source: GitSource, commit: Commit, tree: str) -> SourceTree:
     name = f"{source.name} at commit {commit.short_id}"
     try:
-        listed = _git(
-            source, "ls-tree", "--full-tree", "-r", "-z", "-l", f"{commit.id}:{source.path}"
-        )
+        listed = _git(source, "ls-tree", "--full-tree", "-r", "-z", "-l", f"{tree}:{source.path}")
     except GitError:
         message = f"Commit {commit.short_id} has no directory {source.path}"
         hint = "correct the setting git.path, or restore the directory"
         return files.refused(name, "manifests-missing", message, hint)
     entries = _entries(listed)
     if any(map(files.is_read, entries)):
-        entries = {**entries, **_shared(source, commit)}
+        entries = {**entries, **_shared(source, tree)}
     problems = [*_links(source, entries)]
     manifests = {
         path: entry
@@ -194,12 +221,12 @@ def _lookalikes(source: GitSource, entries: Mapping[str, _Entry]) -> tuple[Findi
     return tuple(lookalikes.warnings(sizes, {path: contents[blobs[path]] for path in blobs}))
 
 
-def _shared(source: GitSource, commit: Commit) -> Mapping[str, _Entry]:
+def _shared(source: GitSource, tree: str) -> Mapping[str, _Entry]:
     """Return the files that many clusters share, with paths from the directory of this cluster."""
     root = _root(source)
     if not files.includes_shared(root):
         return {}
-    parent = f"{commit.id}:{'../' if source.is_of_user else root.parent}"
+    parent = f"{tree}:{'../' if source.is_of_user else root.parent}"
     name = posixpath.basename(files.SHARED)
     listed = _git(source, "ls-tree", "--full-tree", "-r", "-z", "-l", parent, name)
     return {f"../{path}": entry for path, entry in _entries(listed).items()}
@@ -263,6 +290,7 @@ def _git(source: GitSource, *arguments: str, sent: str = "") -> bytes:
     environment = (
         git_command.of_user() if source.is_of_user else git_command.isolated(configuration)
     )
+    environment |= source.variables
     return git_command.read(
         [*place, *arguments], environment, deadline_s=READ_S, sent=sent.encode("ascii")
     )

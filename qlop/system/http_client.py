@@ -4,7 +4,9 @@ Only ``stream`` follows redirects, because they could carry a credential to anot
 """
 
 import asyncio
+import errno
 import io
+import os
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
@@ -136,9 +138,16 @@ def _own_errors(timeout_s: float) -> Iterator[None]:
         raise HttpError(f"no answer within {timeout_s:g} s") from None
     except aiohttp.ClientConnectorCertificateError as error:
         raise UntrustedError(str(error)) from None
-    except aiohttp.ClientConnectorError as error:  # It names only the host and the port.
-        raise HttpError(str(error)) from None
+    except aiohttp.ClientConnectorError as error:  # Its own text shows a Python object.
+        raise HttpError(f"Cannot connect to {error.host}:{error.port}: {_reason(error)}") from None
     except (aiohttp.NonHttpUrlClientError, ValueError):
         raise InvalidRequestError("the URL or a header is invalid") from None
     except (aiohttp.ClientError, OSError) as error:
         raise HttpError(f"no valid answer: {type(error).__name__}") from None
+
+
+def _reason(error: OSError) -> str:
+    """Return the system's words for an error. asyncio says only that its call has failed."""
+    if error.errno in errno.errorcode and "Connect call failed" in str(error.strerror):
+        return os.strerror(error.errno or 0)
+    return error.strerror or type(error).__name__

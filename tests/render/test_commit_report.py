@@ -125,3 +125,9 @@ def test_commit_without_consequences_is_complete_at_once() -> None:
 
 def test_unknown_commit_has_no_report() -> None:
     assert report([active(0, FIRST, SIMRS)], "cccc", None) is None
+
+
+def test_revert_covers_all_commits_since_the_one_in_force() -> None:
+    found = of(replace(active(0, SECOND, SIMRS), follows=FIRST.id), commit=SECOND)
+
+    assert "`git revert --no-merges aaaaaaaaaa..bbbbbbbbbb`" in report_markdown(found)

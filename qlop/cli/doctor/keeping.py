@@ -33,6 +33,12 @@ async def check(settings: Settings, desired: Desired) -> CheckResult:
             await writers.unrestricted(settings, Path(directory)).check()
     except WriteError as error:
         return warning(f"{_NOT_KEPT} {error}", error.hint)
+    if settings.git is not None and settings.git.url.startswith("https://"):
+        # Gitea checks the right to write only in a hook, which a dry run does not reach.
+        return passed(
+            f"The git server accepts qlop's token for {place}. Only a real push shows whether"
+            " qlop may write to it."
+        )
     limit = " Only a real push shows whether the branch is protected." if settings.git else ""
     return passed(f"qlop has write access to {place}, to keep changes from the GUI.{limit}")
 

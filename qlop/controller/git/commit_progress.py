@@ -27,11 +27,24 @@ def new_records(
     """
     if commit is not None and commit.id != history.commit:
         services = (*changed_services(before, now), *_newly_pruned(before, now, status))
-        yield CommitActive(at=status.at, commit=commit, services=tuple(dict.fromkeys(services)))
+        if commit.is_by_qlop:
+            services = _without_waiting(services, history)
+        unique = tuple(dict.fromkeys(services))
+        yield CommitActive(at=status.at, commit=commit, services=unique, follows=history.commit)
     elif not status.stalled:
         for active in history.incomplete_commits.values():
             if is_complete(active, status):
                 yield CommitDone(at=status.at, commit=active.commit)
+
+
+def _without_waiting(
+    services: tuple[ServiceName, ...], history: History
+) -> tuple[ServiceName, ...]:
+    """Return the services in which no change of an earlier commit waits."""
+    waiting = set[ServiceName]()
+    for earlier in history.incomplete_commits.values():
+        waiting.update(earlier.services)
+    return tuple(name for name in services if name not in waiting)
 
 
 def changed_services(before: Desired | None, now: Desired) -> tuple[ServiceName, ...]:

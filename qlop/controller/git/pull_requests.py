@@ -14,7 +14,7 @@ from qlop.model.messages.finding import Finding, Severity
 from qlop.model.status.status import Status
 from qlop.ports import PortError
 from qlop.render.commit_report import CommitReport, report, report_markdown
-from qlop.sources.forge import Comment, Forge, ForgeError, PullRequest
+from qlop.sources.forge import Comment, Forge, ForgeDownError, ForgeError, PullRequest
 
 REPORTED_FOR: Final = timedelta(days=7)
 """How long the results of a commit are added to its comment."""
@@ -37,6 +37,7 @@ class PullRequestComments:
     reports: Callable[[], Awaitable[Iterable[CommitReport]]]
     """Returns the reports of the last commits."""
     problem: str = ""
+    _is_server_down: bool = False
     _finished: set[str] = field(default_factory=set)
     """Commits whose comment is complete, or that have no pull request."""
     _requested: asyncio.Event = field(default_factory=asyncio.Event)
@@ -47,6 +48,8 @@ class PullRequestComments:
             return ()
         message = f"qlop can't comment on pull requests: {self.problem}"
         hint = "Check git.comments_url and git.comments_token"
+        if self._is_server_down:
+            hint = "Check that the git server works. qlop tries again by itself"
         severity, code = Severity.WARNING, "git-comments"
         return (Finding(severity=severity, code=code, message=message, hint=hint),)
 
@@ -78,6 +81,7 @@ class PullRequestComments:
             if not self.problem:
                 log.warning("pull requests not commented", error=str(error))
             self.problem = str(error)
+            self._is_server_down = isinstance(error, ForgeDownError)
         else:
             self.problem = ""
 

@@ -7,6 +7,8 @@ SHORT_ID_LENGTH = 10
 """The number of digits of a commit id that people see."""
 BEHIND = "git-behind"
 """The code of the warning about a revision that lacks newer commits with manifests."""
+QLOP_ADDRESS = "qlop@qlop.invalid"
+"""The address of the committer in qlop's own commits."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -17,6 +19,8 @@ class Commit:
     author: str
     at: datetime
     subject: str
+    is_by_qlop: bool = False
+    """The commit describes what people have done in PVE, so it asks for no change."""
 
     @property
     def short_id(self) -> str:

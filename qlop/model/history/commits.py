@@ -1,7 +1,8 @@
 """Record which commit was in force, and when its changes were complete.
 
 A change belongs to the last commit before it that changed its service. So a commit is complete even
-if another one follows before a maintenance window opens.
+if another one follows before a maintenance window opens. A commit of qlop itself takes over
+no service whose change still waits.
 """
 
 from dataclasses import dataclass, field, replace
@@ -20,6 +21,8 @@ class CommitActive:
     at: datetime
     commit: Commit
     services: tuple[ServiceName, ...]
+    follows: str = ""
+    """The id of the commit that was in force before, empty if it is unknown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

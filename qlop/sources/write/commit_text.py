@@ -3,9 +3,10 @@
 import re
 from typing import Final
 
+from qlop.model.desired.commit import QLOP_ADDRESS
 from qlop.model.desired.manifest_edit import ManifestEdit
 
-COMMITTER: Final = "qlop <qlop@qlop.invalid>"
+COMMITTER: Final = f"qlop <{QLOP_ADDRESS}>"
 NAME_MAX: Final = 100
 LINE_MAX: Final = 200
 LINES_MAX: Final = 100

@@ -20,9 +20,23 @@ _NO_RIGHT: Final = re.compile(
     r"permission denied|permission to \S+ denied|insufficient permission|read[- ]only"
     r"|write access|not authorized|not allowed to (upload|push code to this project)"
     r"|authentication failed|could not read username|(returned error:|HTTP) 40[13]"
-    r"|unable to create temporary object directory|unable to migrate objects|archived",
+    r"|unable to create temporary object directory|unable to migrate objects",
     re.IGNORECASE,
 )
+_NOT_KEPT: Final = "If that rule must stay, turn keep.write off."
+_LASTING: Final = {
+    # No list of allowed keys lifts the first two rules of Gitea and Forgejo.
+    "protected from unverified commit": "qlop does not sign its commits. On the git server, let"
+    f" this branch accept unsigned commits. {_NOT_KEPT}",
+    "protected from changing file": "On the git server, remove the manifests from the protected"
+    f" files of this branch. {_NOT_KEPT}",
+    "archived": "The repository is archived. Unarchive it, or write another one into git.url.",
+    "returned error: 301": "The repository has moved. Write its new address into git.url.",
+    "ssh key has expired": "Create a new key for git.key_file, and add it to the git server.",
+    "project you were looking for could not be found": "Check git.url, and whether qlop's key or"
+    " token has access to the repository.",
+}
+"""What a person can do about refusals that more rights for qlop would not end."""
 _LOCK: Final = re.compile(r"'([\w./ -]+\.lock)': File exists")
 _REJECTED: Final = re.compile(r"\[remote rejected\].*?\((.*)\)")
 _DECORATION: Final = re.compile(
@@ -44,6 +58,9 @@ def explained(error: GitError, git: GitSettings, verb: str = "push to") -> Write
         return WriteError(message, hint, is_refusal=False)
     if _OUTAGE.search(said):
         return WriteError(message, error.hint, is_refusal=False)
+    for words, hint in _LASTING.items():
+        if words in said.lower():
+            return WriteError(message, hint, is_refusal=True)
     if rejected and "checked out" in rejected[1]:
         message = f"The {git.ref_text} is checked out in {git.url}, so git accepts no push to it."
         hint = "Set git.url to a bare repository, or name this folder in desired_state instead."

@@ -101,3 +101,18 @@ def test_changed_services_are_found() -> None:
     assert changed_services(desired, desired) == ()
     assert changed_services(desired, without) == (first,)
     assert changed_services(None, desired) == tuple(desired.services)
+
+
+@pytest.mark.parametrize("is_by_qlop", [True, False])
+def test_only_a_persons_commit_takes_over_a_waiting_change(*, is_by_qlop: bool) -> None:
+    desired = worlds.INPUT.desired
+    waiting = next(iter(desired.services))
+    history = fold([replace(ACTIVE, services=(waiting,))])
+    commit = replace(COMMIT, id="b" * 40, is_by_qlop=is_by_qlop)
+
+    (record,) = new_records(
+        history=history, commit=commit, before=None, now=desired, status=worlds.STATUS
+    )
+
+    assert (waiting in record.services) is not is_by_qlop
+    assert record.follows == COMMIT.id

@@ -15,6 +15,7 @@ from qlop.model.ids import ServiceName
 from qlop.ports import ErrorKind, PortError
 from qlop.render.commit_report import CommitReport
 from qlop.sources.forge import Forge, PullRequest
+from tests.e2e.served import free_port
 from tests.pve.http.https_server import Answer, Server, make_certificate, serving
 from tests.render import worlds
 from tests.sources.forgejo import REPOSITORY, TOKEN, Forgejo
@@ -155,6 +156,17 @@ def test_refused_comments_are_a_warning(site: Site, answer: Answer, text: str) -
     site.server.script = script
     site.update()
     assert site.comments.findings() == ()
+
+
+def test_server_that_is_down_is_not_blamed_on_the_settings(site: Site) -> None:
+    port = free_port()
+    site.comments.forge = Forge(f"https://127.0.0.1:{port}/{REPOSITORY}", SecretStr(TOKEN))
+
+    site.update()
+
+    (warning,) = site.comments.findings()
+    assert warning.message.endswith(f"Cannot connect to 127.0.0.1:{port}: Connection refused")
+    assert "git server works" in warning.hint
 
 
 def test_mark_of_the_comment_is_secret_and_only_for_one_pull_request() -> None:

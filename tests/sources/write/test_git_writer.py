@@ -245,3 +245,23 @@ def test_kill_after_each_step_leads_to_one_commit(clone: Clone, tmp_path: Path) 
             break
     assert len(calls.read_text().splitlines()) == step - 1 > 5
     assert "PVE" not in calls.read_text()
+
+
+@pytest.mark.parametrize(
+    ("form", "reason", "advice"),
+    [
+        (HOOK, "branch main is protected from unverified commit 1a", "accept unsigned commits"),
+        (HOOK, "branch main is protected from changing file a.yaml", "protected files"),
+        (SSH, "Repo: it/cluster is archived", "Unarchive it"),
+        (SSH, "Your SSH key has expired", "Create a new key"),
+        (SSH, "The project you were looking for could not be found", "Check git.url"),
+        ("fatal: {}", "The requested URL returned error: 301", "new address"),
+    ],
+)
+def test_lasting_refusal_has_its_own_advice(form: str, reason: str, advice: str) -> None:
+    settings = GitSettings(url="https://git.example.org/a")
+
+    error = push_errors.explained(GitError("failed", output=form.format(reason)), settings)
+
+    assert error.is_refusal
+    assert advice in error.hint
