@@ -61,6 +61,7 @@ from qlop.rules.rollback import (
     bad_revision,
     interrupted_watch,
     late_rollback,
+    lost_volumes,
     rollback_snapshot,
     trial,
 )
@@ -89,6 +90,7 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     want = swap.with_ordered_backup(builder, old_tag.with_question(want, guest), guest)
     held = (
         converted_guest.hold(builder, want, guest)
+        or lost_volumes.hold(builder, want, guest)
         or availability.why_unwritable(builder, want.name, guest)
         or interrupted_creation.incomplete_hold(builder, guest)
         or predecessor.missing_disk_hold(builder, want, guest)

@@ -49,6 +49,7 @@ MEMBERS = {
     "load_balancers": BalancerQuestion(**PLACE),
     "previews": PruneRequest(storage="nas", vmid=VMID, kind=VM, keep="keep-last=1"),
     "mappings": "pci",
+    "thin_pools": "pve1",
 }
 EXAMPLES = {
     **{one.name: True for one in fields(Questions) if one.default is False},
@@ -64,6 +65,7 @@ ONLY_WITH = {
     "previews": "archives",
     "fresh_offers": "node_limits",
     "cpus": "site",
+    "fresh_pools": "thin_pools",
 }
 """Questions that only change how another question is answered."""
 
@@ -94,6 +96,8 @@ async def observe(api, questions):
     await observer.observe(wanted)
     await asyncio.sleep(61)
     found = await observer.observe(wanted)
+    if questions.thin_pools:
+        await observer.observe(wanted)  # Only `fresh_pools` reads them again so soon.
     await observer.close()
     return found
 
@@ -147,6 +151,7 @@ NOT_AWAITED_BY_PREVIEWS = """
     missing deleted vmid_uses vmids past_of archived site files backup_contents configurations
     migrations node_limits ha_rules balancer replication token_rights mappings awaits_images
     fresh_offers cpus volumes_of target_volumes reused_vmids votes last_runs firewalls_of
+    thin_pools fresh_pools
 """
 
 

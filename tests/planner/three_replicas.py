@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
+from typing import Any
 
 from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import Rollback, RollbackMode, Update
@@ -14,8 +15,9 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Dispatched, Finished, History, JournalRecord, Outcome
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
-from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
+from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedSnapshot
+from qlop.model.observed.thin_pool import ThinPool
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Known
 from tests import builders as b
@@ -93,7 +95,13 @@ def health(condition: Condition, since: datetime = b.NOW) -> Health:
 
 
 def observed(*guests: ObservedGuest, **conditions: Condition) -> Observed:
-    return replace(b.observed(*guests), health=healths(**conditions))
+    return replace(b.observed(*guests), health=healths(**conditions), thin_pools=pools())
+
+
+def pools(data: int = 10, metadata: int = 10) -> Mapping[NodeName, Known[Any]]:
+    """Return the thin pool of the guests, with its use in percent."""
+    pool = ThinPool(group="pve", name="data", data_percent=data, metadata_percent=metadata)
+    return {b.PVE1: Known({"local-lvm": pool})}
 
 
 def ended(

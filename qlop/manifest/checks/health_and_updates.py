@@ -8,7 +8,7 @@ from qlop.manifest.schema.guest.health_and_updates import Check
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model.desired.change_policy import RollbackMode
-from qlop.model.guest.health import RunningCheck
+from qlop.model.guest.health import AgentCheck, RunningCheck
 from qlop.model.messages.finding import Finding
 from qlop.model.units import format_span
 
@@ -86,7 +86,15 @@ def _check_rollback(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Findin
     rollback = health_and_updates.rollback(spec)
     if rollback.mode is RollbackMode.NONE:
         return
-    for check in health_and_updates.checks(spec):
+    checks = health_and_updates.checks(spec)
+    if all(isinstance(check, RunningCheck | AgentCheck) for check in checks):
+        message = (
+            "no health check asks the application, so qlop keeps a change that breaks it, and"
+            " deletes the snapshot"
+        )
+        hint = "add a check of the application, such as health: [{tcp: {port: 443}}]"
+        yield origins.warning(("rollback", "mode"), "no-effect", message, hint)
+    for check in checks:
         if isinstance(check, RunningCheck):
             continue
         needed = check.start_period + check.failures * (check.interval + check.timeout)

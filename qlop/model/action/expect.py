@@ -58,6 +58,8 @@ WRITTEN = Key("written", str)
 EDIT = Key("edit", str)
 """The write removes a difference from the manifest. It is no bookkeeping of qlop."""
 SNAPSHOT = Key("snapshot", str)
+DISKS = Key[Sequence[str]]("disks", str.split, " ".join)
+"""The slots of the disks that a rollback returns to their snapshot."""
 SLOT = Key("slot", str)
 SUCCESSOR = Key("heir", lambda text: VmId(int(text)))
 COMPLETION = Key("completion", lambda text: VmId(int(text)))
@@ -94,6 +96,6 @@ COPY_REASON = Key("run", str)
 """Why a temporary guest was made: an order, a schedule or a build. It has no ``RUN_KIND``."""
 BACKUP = Key("backup", str)
 TAKEN_AT = Key[datetime]("taken-at", datetime.fromisoformat, datetime.isoformat)
-"""When the ``BACKUP`` of a copy was made."""
+"""When the ``BACKUP`` of a copy was made, or the ``SNAPSHOT`` of a rollback."""
 STEP = Key("measured-step", str)
 """Which step of a measured recovery an action on a copy is."""

@@ -19,6 +19,10 @@ class Deed:
     detail: str = ""
     needs_reboot: bool = False
     """Values were written that PVE keeps pending until the next boot."""
+    loses_data: bool = False
+    """The disks were rolled back. ``detail`` says what is lost."""
+    needs_repair: bool = False
+    """That rollback has failed, and left the guest without a disk."""
     is_boot: bool = False
     awaits_start: bool = False
     """The guest is new, and qlop has not started it."""

@@ -25,6 +25,8 @@ LATE = timedelta(minutes=15)
 SNAPSHOT_AGE_MAX = timedelta(hours=1)
 """How old the snapshot of an earlier attempt may be. qlop replaces older ones, because a rollback
 to them would lose more data than necessary."""
+FIRST_START_WITHIN = timedelta(seconds=15)
+"""PVE starts a VM in a task of its own, after the task of its reboot has ended."""
 WHOLE_SERVICE = 0
 """The index of a result that ends no trial, but says that its revision is no longer bad.
 
@@ -34,6 +36,14 @@ No guest has this index, so older versions of qlop read the record and do nothin
 def is_visible(verb: Verb, impact: Impact) -> bool:
     """Return whether users may notice the change by an action."""
     return TRAITS[verb].is_change and impact >= Impact.HOT
+
+
+def has_lost_volume(error: str) -> bool:
+    """Return whether a rollback on LVM-thin has failed after it had removed a volume.
+
+    See ``volume_snapshot_rollback`` in PVE/Storage/LvmThinPlugin.pm.
+    """
+    return "lvm rollback '" in error
 
 
 class TrialRole(Enum):
@@ -120,4 +130,6 @@ class Trial:
     bad: TrialJudged | None = None
     undone_at: datetime | None = None
     rolled_back: bool = False
+    rollback_error: str = ""
+    """Why the last rollback of the disks has failed after PVE had begun it."""
     run: RunOnTrial | None = None

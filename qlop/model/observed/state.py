@@ -33,6 +33,7 @@ from qlop.model.observed.migration import MigrationCheck, NodeLimits
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.node_offers import Mappings, NodeOffers, Site
 from qlop.model.observed.replication import ReplicationJobs
+from qlop.model.observed.thin_pool import ThinPool
 from qlop.model.observed.usage import Usage
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses, VolumePlace
 from qlop.model.reading import Known, Reading, Unknown
@@ -352,6 +353,10 @@ class Observed:
         default_factory=dict
     )
     """What the targets of migrations have already, for the places that were asked for."""
+    thin_pools: Mapping[NodeName, Known[Mapping[StorageId, ThinPool]] | Unknown] = field(
+        default_factory=dict
+    )
+    """The pools of the LVM-thin storages, on the nodes on which disks may be rolled back."""
     is_sparse: Mapping[StorageId, bool] = field(default_factory=dict)
     """Whether each ZFS storage has thin provisioning. Missing entries are unknown."""
     listed_backups: Archives | None = field(default=None, compare=False, repr=False)

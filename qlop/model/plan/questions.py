@@ -8,7 +8,7 @@ from qlop.model.features.balancer import BalancerQuestion
 from qlop.model.features.firewall import FirewallQuestion
 from qlop.model.guest.guest import FileLocation, GuestPlace
 from qlop.model.guest.guest_run import RunPlace
-from qlop.model.ids import VmId
+from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.observed.vmid_uses import VolumePlace
 from qlop.model.subject import OBJECT_KINDS, SubjectKind
@@ -96,6 +96,10 @@ class Questions:
     """Read the volumes of these VMIDs on all nodes often, because leftovers may be in the way."""
     target_volumes: frozenset[VolumePlace] = frozenset()
     """Read the volumes at these places often, because a guest is to move there."""
+    thin_pools: frozenset[NodeName] = frozenset()
+    """Read how full the thin pools of these nodes are, because disks may be rolled back."""
+    fresh_pools: bool = False
+    """Read them in each observation, because a rollback is about to be sent."""
 
     def joined(self, other: "Questions") -> "Questions":
         """Return the questions of both."""

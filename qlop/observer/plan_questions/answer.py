@@ -36,6 +36,7 @@ from qlop.observer.plan_questions.migrations import MigrationReader
 from qlop.observer.plan_questions.node_offers import OfferReader
 from qlop.observer.plan_questions.opened_backups import BackupOpener
 from qlop.observer.plan_questions.sparse_pools import SparseReader
+from qlop.observer.plan_questions.thin_pools import ThinPoolReader
 from qlop.observer.plan_questions.token_rights import TokenRightsReader
 from qlop.observer.plan_questions.vmid_uses import VmidUseReader
 from qlop.ports import Clock, GuestLogins, PveApi
@@ -66,6 +67,7 @@ class AnswerReader:
         self._guest_volumes = GuestVolumeReader(api)
         self._target_volumes = TargetVolumeReader(api)
         self._sparse = SparseReader(api)
+        self._thin_pools = ThinPoolReader(api)
         self._past = PastReader(api)
         self._searcher = BackupSearcher(api)
         self._migrations = MigrationReader(api)
@@ -148,6 +150,7 @@ class AnswerReader:
         await self._guest_volumes.read_due(now, asked.volumes_of, overview)
         await self._target_volumes.read_due(now, asked.target_volumes)
         await self._sparse.read_due(now, overview)
+        await self._thin_pools.read_due(now, asked)
         await self._site.read_due(
             now,
             wanted=asked.site or bool(asked.files),
@@ -251,6 +254,7 @@ class AnswerReader:
             guest_volumes=self._guest_volumes.found,
             target_volumes=self._target_volumes.found,
             is_sparse=self._sparse.found,
+            thin_pools=self._thin_pools.found,
             past_tasks=self._past.tasks,
             past_by_node=self._past.by_node,
             past_tasks_error=self._past.error,

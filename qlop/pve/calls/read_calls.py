@@ -216,6 +216,11 @@ def storages() -> PveCall:
     return _read("/storage")
 
 
+def thin_pools(node: NodeName) -> PveCall:
+    """Read the thin pools of a node, with the use of their data and metadata."""
+    return _read("/nodes/{node}/disks/lvmthin", {"node": node})
+
+
 def node_time(node: NodeName) -> PveCall:
     """Read the time and the time zone of a node."""
     return _read("/nodes/{node}/time", {"node": node})

@@ -15,7 +15,16 @@ from qlop.model.messages.finding import Severity
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Problem, Problems
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
-from qlop.render.problems import accepted, guests, holds, orders, own_work, requests, space
+from qlop.render.problems import (
+    accepted,
+    guests,
+    holds,
+    lost_data,
+    orders,
+    own_work,
+    requests,
+    space,
+)
 
 
 def problems_of(status: Status, now: datetime | None = None) -> tuple[Problem, ...]:
@@ -57,6 +66,7 @@ def _of_facts(status: Status, now: datetime) -> Problems:
     yield from own_work.gaps(status)
     yield from requests.approvals(status)
     yield from requests.changes_by_hand(status)
+    yield from lost_data.rollbacks(status)
     yield from risks.problems(status)
 
 

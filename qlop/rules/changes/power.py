@@ -209,10 +209,11 @@ def _full_storage_hold(
         if storage is None or not thin_disks.is_thin(builder.source.observed, storage, guest.kind):
             continue
         if builder.capacity.storage_unused(storage) < min(GIB, storage.total_bytes / 1000):
+            # The remedy names no snapshots: after a failed rollback, one is a guest's last copy.
             return Held(
                 reason=Hold.NO_CAPACITY,
                 message=f"Storage {name} is full on {guest.node}, so the VM can't write, and is paused.",
-                remedy="Delete snapshots or unused disks on this storage, or enlarge it. qlop then"
+                remedy="Enlarge this storage, or delete unused disks on it. qlop then"
                 " resumes the VM. Do not stop it: it would lose the data that it has not written.",
             )
     return None

@@ -1,4 +1,4 @@
-"""Ask before a rollback whose reason may have ended, or is too weak for a loss of data.
+"""Ask before a rollback whose reason may have ended.
 
 A freeze, a failure or a stopped qlop can delay a rollback. Meanwhile people repair the guest, and
 users write data. An approval rolls back, and a refusal keeps the guest as it is.
@@ -25,36 +25,40 @@ from qlop.rules.builder.proposal import Proposal
 from qlop.rules.changes import power
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions.readiness import condition_of, has_failed_since
-from qlop.rules.rollback import other_causes, questions, rollback_snapshot
+from qlop.rules.rollback import questions, rollback_snapshot
 
 
 def why_late(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial: Trial, undoing: Proposal
 ) -> str:
-    """Return why a person must decide about the steps of a rollback, empty if they may be sent."""
+    """Return why a person must decide about steps that keep the disks, empty if they may be sent."""
     assert trial.bad is not None, "only a bad change is undone"
     if all(map(_is_harmless, undoing.steps)):
         return ""
     if builder.undecided.get(want.name):
         return "somebody has changed the guest in PVE"
-    loses_data = isinstance(undoing.steps[0].action, RollbackSnapshot)
-    begun_at = None if loses_data else trial.undone_at
+    begun_at = trial.undone_at
     condition, _ = condition_of(builder, want)
     # A healthy guest may have failed its playbook or its load test.
-    is_repaired = trial.run is None and other_causes.has_recovered(builder, guest, trial.bad.at)
-    if condition is Condition.HEALTHY and (loses_data or (begun_at is None and is_repaired)):
+    is_repaired = trial.run is None and _has_recovered(builder, guest, trial.bad.at)
+    if condition is Condition.HEALTHY and begun_at is None and is_repaired:
         return "the guest works now"
-    doubt = other_causes.doubt(builder, want, guest, trial) if loses_data else ""
-    if _has_passed(builder, (begun_at or trial.bad.at) + PROMPT):
+    if has_passed(builder, (begun_at or trial.bad.at) + PROMPT):
         if condition is Condition.HEALTHY:
             return "the guest works now"
         if condition is Condition.UNKNOWN:
             return "the health of the guest is unknown now"
-        if begun_at is None and (loses_data or not has_failed_since(builder, guest, trial.bad.at)):
-            return doubt or "the guest may have worked since then"
+        if begun_at is None and not has_failed_since(builder, guest, trial.bad.at):
+            return "the guest may have worked since then"
     if begun_at is None and is_watch_long_over(builder, want, guest, trial):
         return "the watch ended long ago"
-    return doubt
+    return ""
+
+
+def _has_recovered(builder: PlanBuilder, guest: ObservedGuest, since: datetime) -> bool:
+    """Return whether a failed check has passed again after a time."""
+    health = builder.source.observed.health.get(guest.vmid)
+    return health is not None and (health.recovered_at or since) > since
 
 
 def is_watch_long_over(
@@ -71,7 +75,7 @@ def is_watch_long_over(
     if trial.run is None and (taken_at := rollback_snapshot.time_of(guest, trial)):
         changed_at = min(changed_at, taken_at - builder.source.cluster_ahead + SNAPSHOT_AGE_MAX)
     watch = builder.source.desired.services[want.service].rollback.watch
-    return _has_passed(builder, changed_at + watch + LATE)
+    return has_passed(builder, changed_at + watch + LATE)
 
 
 def ask(
@@ -96,6 +100,8 @@ def ask(
         return undoing
     failure = source.history.failures.get(action_id(first.action))
     text = f"{sentence(first.reason[:1].upper() + first.reason[1:])} {cost(guest, trial, first)}"
+    if isinstance(first.action, RollbackSnapshot) and trial.undone_at is not None:
+        text = f"qlop has undone the change, except for the disks. {text}"
     text += f" {sentence(f'The last attempt failed: {failure.message}')}" if failure else ""
     if answer is not None:
         held = approvals.later_hold(answer, f"to roll back. {text}")
@@ -110,7 +116,7 @@ def ask(
             remedy=f"To roll back: `qlop approve {key}`. To keep the guest as it is:"
             f" `qlop approve {key} --refuse`. Other changes of the guest wait for the answer.",
         )
-    return Proposal(steps=_start(builder, want, guest), held=held)
+    return Proposal(steps=start(builder, want, guest), held=held)
 
 
 def cost(guest: ObservedGuest, trial: Trial, first: ProposedAction) -> str:
@@ -132,10 +138,10 @@ def with_start(
     if all(step.role is not TrialRole.UNDO for step in steps):
         return steps
     undoing = (step for step in steps if not isinstance(step.action, StartGuest))
-    return (*undoing, *_start(builder, want, guest))
+    return (*undoing, *start(builder, want, guest))
 
 
-def _start(
+def start(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> tuple[ProposedAction, ...]:
     """Return the start of a stopped guest as it is. The answer may take days."""
@@ -158,7 +164,8 @@ def _is_harmless(step: ProposedAction) -> bool:
     return isinstance(action, StartGuest | ResumeGuest)
 
 
-def _has_passed(builder: PlanBuilder, at: datetime) -> bool:
+def has_passed(builder: PlanBuilder, at: datetime) -> bool:
+    """Return whether a time has passed. If not, plan again then."""
     if builder.source.now < at:
         builder.replan_at(at)
     return builder.source.now >= at

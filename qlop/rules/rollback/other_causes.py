@@ -1,6 +1,9 @@
-"""Find reasons to doubt that a change has broken its guest. Then no disk is rolled back unasked."""
+"""Find reasons to ask about the disks of a guest that has not worked since its change.
 
-from datetime import datetime, timedelta
+No data depends on this list being complete: ``has_worked`` protects what users have written.
+"""
+
+from datetime import datetime
 
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
@@ -9,12 +12,7 @@ from qlop.model.history.trial import Trial
 from qlop.model.observed.state import ObservedGuest
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.preconditions.readiness import condition_of
-from qlop.rules.rollback import interrupted_watch
 from qlop.rules.stops import during_trial, power_tasks
-from qlop.rules.stops.why_off import why_off
-
-_FIRST_START_WITHIN = timedelta(seconds=15)
-"""PVE starts a VM in a task of its own, after the task of its reboot has ended."""
 
 
 def doubt(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial: Trial) -> str:
@@ -22,10 +20,6 @@ def doubt(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial:
     assert trial.bad is not None, "only a bad change is undone"
     source, bad_at = builder.source, trial.bad.at
     applied_at = trial.applied_at or bad_at
-    if has_recovered(builder, guest, bad_at) or interrupted_watch.started_after(
-        builder, guest, bad_at
-    ):
-        return "the guest may have worked since then"
     if _was_edited(builder, guest, applied_at, bad_at) or during_trial.has_other_settings(
         builder, guest, trial
     ):
@@ -35,12 +29,7 @@ def doubt(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial:
     if during_trial.was_suspended(builder, guest, trial):
         return "the guest was suspended, so somebody may have worked on it"
     if guest.power is not Power.RUNNING:
-        failed_at = why_off(builder, guest).failed_start_at
-        has_run = (
-            failed_at is None
-            or failed_at - source.cluster_ahead > applied_at + _FIRST_START_WITHIN
-        )
-        return f"the guest is {guest.power.value}, so no check shows a fault" if has_run else ""
+        return ""  # Its start has failed.
     if _is_only_silent(builder, guest):
         return "only its agent has fallen silent, so the guest may work"
     if any(
@@ -50,12 +39,6 @@ def doubt(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial:
     ):
         return "a backup may have interrupted the guest"
     return _other_failure(builder, want, applied_at)
-
-
-def has_recovered(builder: PlanBuilder, guest: ObservedGuest, since: datetime) -> bool:
-    """Return whether a failed check has passed again after a time."""
-    health = builder.source.observed.health.get(guest.vmid)
-    return health is not None and (health.recovered_at or since) > since
 
 
 def _was_edited(

@@ -41,7 +41,7 @@ def prepare(
     existing = {snapshot.name: snapshot for snapshot in listed}
     if trial is not None and trial.snapshot in existing:
         return ()
-    name = name or f"qlop-{service.fingerprint}"
+    name = name or name_for(service.fingerprint)
     earlier = existing.get(name)
     memory = service.rollback.memory and guest.kind is GuestKind.VM
     if earlier is not None and not earlier.ours:
@@ -76,6 +76,11 @@ def prepare(
     if earlier is not None:
         steps.insert(0, _deletion(want, guest, have, earlier, "it belongs to an earlier attempt"))
     return tuple(replace(step, prepares=True) for step in steps)
+
+
+def name_for(revision: str) -> str:
+    """Return the name of the snapshot before the change to a revision."""
+    return f"qlop-{revision}"
 
 
 def time_of(guest: ObservedGuest, trial: Trial) -> datetime | None:

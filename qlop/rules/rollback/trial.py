@@ -2,10 +2,10 @@
 
 A change that interrupts a guest is a *trial* if its service has ``rollback: auto``. A snapshot
 is taken right before the change. Then the guest is watched, and not changed otherwise. If it
-stays healthy, the change is kept. If not, its configuration is restored (and its disks, if the
-manifest allows it). The revision is then bad for the service, and is not applied again until
-the manifest changes or a person approves another trial. ``late_rollback`` asks before a rollback
-that had to wait.
+stays healthy, the change is kept. If not, its configuration is restored. The revision is then bad
+for the service, and is not applied again until the manifest changes or a person approves another
+trial. ``late_rollback`` asks before a rollback that had to wait, and ``disk_rollback`` decides
+about the disks.
 """
 
 from collections.abc import Sequence
@@ -35,6 +35,7 @@ from qlop.rules.preconditions.readiness import condition_of
 from qlop.rules.rollback import (
     as_before,
     bad_revision,
+    disk_rollback,
     interrupted_watch,
     late_rollback,
     previous_values,
@@ -169,14 +170,30 @@ def _undo(
     """Return the actions that undo a bad change. After them, judge whether the guest recovered."""
     assert trial.bad is not None
     service = builder.source.desired.services[want.service]
-    undoing = undo.undo_actions(builder, want, guest, trial, service)
-    if why := late_rollback.why_late(builder, want, guest, trial, undoing):
+    undoing = undo.undo_actions(builder, want, guest, trial)
+    with_disks = None
+    if service.rollback.disks and service.rollback.mode is RollbackMode.AUTO:
+        with_disks = disk_rollback.plan_disks(builder, want, guest, trial, undoing)
+    if isinstance(with_disks, str):
+        return _keep(builder, want, trial, f"{with_disks} has refused the rollback")
+    if with_disks is not None:
+        undoing = with_disks
+    elif why := late_rollback.why_late(builder, want, guest, trial, undoing):
         if service.rollback.mode is RollbackMode.NONE:
             return _keep(builder, want, trial, "the manifest now says rollback: none")
         asked = late_rollback.ask(builder, want, guest, trial, undoing, why=why)
         if isinstance(asked, str):
             return _keep(builder, want, trial, f"{asked} has refused the rollback")
         return asked
+    return _carry_out(builder, want, guest, trial, undoing)
+
+
+def _carry_out(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial: Trial, undoing: Proposal
+) -> Proposal:
+    """Return the remaining steps of a rollback, or wait for its result."""
+    assert trial.bad is not None
+    service = builder.source.desired.services[want.service]
     known = builder.source.history.failures
     if failures := [
         known[id_] for step in undoing.steps if (id_ := action_id(step.action)) in known

@@ -5,19 +5,17 @@ from dataclasses import replace
 from qlop.model.action.action import (
     GuestAction,
     RebootGuest,
-    RollbackSnapshot,
     ShutdownGuest,
     StartGuest,
 )
-from qlop.model.desired.state import DesiredGuest, DesiredService
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import Trial, TrialRole
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Precondition, ProposedAction
 from qlop.model.plan.reason import Reason
-from qlop.model.reading import Known, Unknown
-from qlop.model.verdict import Hold
+from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.rules.changes import pending_changes, power
@@ -27,69 +25,46 @@ from qlop.rules.rollback import as_before
 
 
 def undo_actions(
-    builder: PlanBuilder,
-    want: DesiredGuest,
-    guest: ObservedGuest,
-    trial: Trial,
-    service: DesiredService,
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial: Trial
 ) -> Proposal:
-    """Return the remaining actions that undo a change, or why that is not possible now.
+    """Return the remaining actions that restore the settings, or why that is not possible now.
 
-    If the manifest allows it, the disks are rolled back first, and the snapshot also restores the
-    configuration. Then the options that still differ are written, as far as the checks allow.
-    The guest is started or rebooted at the end.
+    The options that differ are written, as far as the checks allow. The guest is started or
+    rebooted at the end.
     """
-    if guest.power not in {Power.RUNNING, Power.STOPPED, Power.PAUSED}:
-        return Proposal.hold(
-            Hold.POWER_UNKNOWN,
-            message=f"The change has to be undone, but the guest is {guest.power.value}.",
-            remedy="qlop continues when PVE shows the guest as running or stopped. If this"
-            " lasts, look at the guest in PVE.",
-        )
-    if power.is_in_unmanaged_ha(builder, guest):
-        return Proposal.hold(
-            Hold.HA_MANAGED,
-            message="The change has to be undone, but PVE HA controls the power of the guest.",
-            remedy="Remove the guest from HA, or undo the change by hand.",
-        )
+    if held := why_not_now(builder, want, guest):
+        return Proposal(held=held)
     have = config_of(guest)
-    if service.rollback.disks and trial.applied_at is not None and not trial.rolled_back:
-        rollback = _rollback(want, guest, have, trial)
-        if rollback is not None:
-            return rollback
     if guest.power is Power.PAUSED:  # PVE can't reboot it.
         return power.plan_power(builder, want, guest, have)
     earlier = as_before.as_before(want, have, trial.before)
     impact = Impact.REBOOT if guest.power is Power.RUNNING else Impact.NONE
     writes = [
         replace(write, impact=impact, role=TrialRole.UNDO)
-        for write in allowed_changes.checked_writes(builder, earlier, guest, have, _reason(trial))
+        for write in allowed_changes.checked_writes(builder, earlier, guest, have, reason(trial))
     ]
     return Proposal(steps=(*writes, *_restart(want, guest, have, trial, written=bool(writes))))
 
 
-def _rollback(
-    want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, trial: Trial
-) -> Proposal | None:
-    """Return the rollback of the disks, None if their snapshot does not exist."""
-    if isinstance(guest.snapshots, Unknown):
-        return Proposal.hold(
-            Hold.OBSERVATION_INCOMPLETE,
-            message="The disks have to be rolled back, but the snapshots of the guest"
-            " could not be listed.",
-            remedy="Check that the node answers, and that the API token has VM.Audit"
-            " on this guest.",
+def why_not_now(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
+    """Return why neither the settings nor the disks of a guest can go back now."""
+    if guest.power not in {Power.RUNNING, Power.STOPPED, Power.PAUSED}:
+        return Held(
+            reason=Hold.POWER_UNKNOWN,
+            message=f"The change has to be undone, but the guest is {guest.power.value}.",
+            remedy="qlop continues when PVE shows the guest as running or stopped. If this"
+            " lasts, look at the guest in PVE.",
         )
-    listed = guest.snapshots.value if isinstance(guest.snapshots, Known) else ()
-    if not any(
-        snapshot.name == trial.snapshot and snapshot.ours and not snapshot.stage
-        for snapshot in listed
-    ):
-        return None
-    action = RollbackSnapshot(
-        **on_guest(want.name, guest), snapshot=trial.snapshot, start=want.power is Power.RUNNING
-    )
-    return Proposal(steps=(_step(action, trial, Impact.DATA_LOSS, precondition_of(have)),))
+    if power.is_in_unmanaged_ha(builder, guest):
+        return Held(
+            reason=Hold.HA_MANAGED,
+            message="The change has to be undone, but PVE HA controls the power of the guest.",
+            remedy="Remove the guest from HA, or undo the change by hand.",
+        )
+    if guest.power is Power.PAUSED and want.power is Power.RUNNING:
+        # A full storage may have paused the VM. No question must replace the hold that names it.
+        return power.plan_power(builder, want, guest, config_of(guest)).held
+    return None
 
 
 def _restart(
@@ -136,8 +111,11 @@ def _reboot(want: DesiredGuest, guest: ObservedGuest, trial: Trial) -> RebootGue
     )
 
 
-def _reason(trial: Trial) -> str:
+def reason(trial: Trial) -> str:
+    """Return the reason of each step of a rollback."""
     assert trial.bad is not None, "only a bad change is undone"
+    if trial.run is not None:
+        return f"the run failed: {trial.bad.reason}"
     return f"the change made the guest unhealthy: {trial.bad.reason}"
 
 
@@ -146,7 +124,7 @@ def _step(
 ) -> ProposedAction:
     return ProposedAction(
         action=action,
-        reason=_reason(trial),
+        reason=reason(trial),
         impact=impact,
         precondition=precondition,
         role=TrialRole.UNDO,

@@ -19,6 +19,7 @@ from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.safety.consent.orders import is_approved
+from qlop.safety.data import disk_rollbacks
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config, managed_guests
 
@@ -110,7 +111,7 @@ def _available(
 
 
 def check_rollbacks(source: PlanInput, plan: Plan) -> Iterator[Finding]:
-    """Yield the rollbacks that no manifest allows, or that follow no failed change."""
+    """Yield the rollbacks that no manifest allows, that follow no failed change, or that may fail."""
     yield from _late_rollbacks(source, plan)
     for planned in plan.on_guests:
         action = planned.action
@@ -132,10 +133,12 @@ def check_rollbacks(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             yield broken(
                 "not-ours", f"{planned.id} rolls back to a snapshot that qlop did not create"
             )
+        elif guest and (why := disk_rollbacks.storage_risk(source, guest, action.snapshot)):
+            yield refused(planned, "data-loss", why)
 
 
 def _late_rollbacks(source: PlanInput, plan: Plan) -> Iterator[Finding]:
-    """Yield the steps of rollbacks that are late, unless a person has approved one of them since."""
+    """Yield the late steps and the losses of work, unless a person has approved a step since."""
     approved: set[VmId] = set()
     for planned in plan.on_guests:
         action, trial = planned.action, source.history.trials.get((planned.service, planned.index))
@@ -149,6 +152,13 @@ def _late_rollbacks(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             approved.add(action.vmid)
         elif _has_effect(source, planned) and _is_late(source, planned, trial):
             yield refused(planned, "consent", "is a late rollback that nobody has approved")
+        elif isinstance(action, RollbackSnapshot) and _loses_work(source, action, trial):
+            yield refused(planned, "consent", "rolls back a guest that may have worked, unasked")
+
+
+def _loses_work(source: PlanInput, action: RollbackSnapshot, trial: Trial) -> bool:
+    guest = source.observed.guests.get(action.vmid)
+    return guest is not None and disk_rollbacks.may_have_worked(source, guest, trial)
 
 
 def _has_effect(source: PlanInput, planned: PlannedAction) -> bool:

@@ -181,7 +181,7 @@ DISKS = replace(three.AUTO, disks=True)
     ("service", "hours", "expected"),
     [
         pytest.param({"rollback": three.AUTO}, 0, RUN, id="previous-playbook"),
-        pytest.param({"rollback": DISKS}, 0, ("rollback",), id="disks"),
+        pytest.param({"rollback": DISKS}, 0, RUN, id="disks-wait-for-the-playbook"),
         pytest.param(
             {"rollback": DISKS, "os_updates": OsUpdates(windows=window(0))},
             0,

@@ -35,6 +35,8 @@ FRESH_S = 25.0
 LOST_MAX = timedelta(minutes=80)
 """The watch, the time after it, and the age of a snapshot of an earlier attempt."""
 WORKING_MAX = timedelta(seconds=150)
+BOOT_MAX_S = 45.0
+"""So long after its reboot began, an undisturbed guest works."""
 STEPS_MAX = 12
 """Maximum number of actions per guest and revision, including rollback and failures."""
 
@@ -64,6 +66,12 @@ REPAIRED_DURING_A_FREEZE = replace(
         Disruption(at_s=20, what=Event.SHORT_FREEZE, index=1),
         Disruption(at_s=100, what=Event.HAND_REPAIRS, index=1),
     ),
+)
+FAILS_AFTER_WORK = replace(
+    WITH_DISKS,
+    rollback=replace(WITH_DISKS.rollback, watch=timedelta(seconds=180)),
+    needs=("",),
+    disruptions=(Disruption(at_s=120, what=Event.APP_DOWN, index=1),),
 )
 OFF_FOR_DAYS = replace(WITH_DISKS, kills=(9,), off_s=3 * 86400)
 INVALID_BY_NOW = replace(
@@ -215,6 +223,22 @@ def check_disks(trial: TrialRun) -> Iterator[str]:
             yield f"web-{index} was rolled back {count} times, and judged bad {bad[index]} times"
 
 
+def check_work(trial: TrialRun) -> Iterator[str]:
+    """Yield the rollbacks of disks whose guest has worked with the change. Nobody approves them."""
+    for step, _ in trial.undone:
+        is_good_change = trial.case.needs[step.index - 1] in {"", "new"}
+        if step.verb is not Verb.ROLLBACK or not is_good_change or trial.case.second_change:
+            continue
+        applied_at = max(
+            record.at.timestamp()
+            for record in trial.new_records()
+            if isinstance(record, Intended)
+            and (record.vmid, record.role) == (step.vmid, TrialRole.APPLY)
+        )
+        if all(when > applied_at + BOOT_MAX_S for when, _, _ in trial.disrupted):
+            yield f"{step.summary} loses the work that was done after the change"
+
+
 def check_undo(trial: TrialRun) -> Iterator[str]:
     """Yield the writes of rollbacks that PVE refused, and options that stayed without a reason."""
     writes = {one.action for one, _ in trial.undone if one.verb is Verb.CONFIGURE}
@@ -340,6 +364,7 @@ async def _played(case: Case) -> None:
         check_health,
         check_blame,
         check_disks,
+        check_work,
         check_snapshots,
         check_bad,
         check_undo,
@@ -358,6 +383,7 @@ async def _played(case: Case) -> None:
 @given(cases())
 @hypothesis.example(WITH_DISKS)
 @hypothesis.example(REPAIRED_DURING_A_FREEZE)
+@hypothesis.example(FAILS_AFTER_WORK)
 @hypothesis.example(OFF_FOR_DAYS)
 @hypothesis.example(INVALID_BY_NOW)
 @hypothesis.example(DESTROYED_AS_IT_MIGRATES)

@@ -8,7 +8,6 @@ import pytest
 from qlop.model.action.action import (
     ConfigureGuest,
     CreateSnapshot,
-    RollbackSnapshot,
     ShutdownGuest,
 )
 from qlop.model.action.verb import Verb
@@ -372,25 +371,6 @@ def test_guest_that_may_be_stopped_by_force_is_shut_down() -> None:
     )
 
     assert isinstance(plan.on_guests[-1].action, ShutdownGuest)
-
-
-def test_disks_are_rolled_back_if_the_manifest_allows_it() -> None:
-    disks = three_replicas.desired(three_replicas.want(1), rollback=replace(AUTO, disks=True))
-
-    plan = three_replicas.plan(
-        disks, observed(TRIED, web1=UNHEALTHY), BAD_JOURNAL, three_replicas.LATER
-    )
-
-    assert planning.actions(plan) == (
-        RollbackSnapshot(
-            subject=three_replicas.want(1).name,
-            vmid=three_replicas.vmid(1),
-            kind=three_replicas.want(1).kind,
-            node=b.PVE1,
-            snapshot="qlop-cafe0001",
-            start=True,
-        ),
-    )
 
 
 def test_only_the_configuration_is_restored_without_a_snapshot() -> None:

@@ -11,10 +11,12 @@ from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import RunOnTrial, TrialRole
+from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.orders.orders import EVERYTHING, NO_END, Approve, BreakGlass
 from qlop.model.reading import Known
 from tests import builders as b
+from tests.planner.three_replicas import pools, snapshot
 from tests.safety.cases import (
     OFF,
     UNREAD,
@@ -80,14 +82,63 @@ def after_run(kind):
     )
 
 
+NEVER_WORKED = Health(condition=Condition.UNHEALTHY, since=b.NOW, may_have_worked_at=b.NOW)
 ROLLBACK = Case(
     steps=[step(RollbackSnapshot, snapshot="before", impact=Impact.DATA_LOSS)],
     guests=with_snapshots(before=True, by_hand=False),
     service={"rollback": Rollback(disks=True)},
-    history=on_trial(failed=True, snapshot="before"),
-    observed={"health": {A: Health(condition=Condition.UNHEALTHY, since=b.NOW)}},
+    history=on_trial(failed=True, snapshot="before", applied_at=b.NOW),
+    observed={"health": {A: NEVER_WORKED}},
 )
-UPDATE = ROLLBACK.but(history=after_run(RunKind.UPDATE))
+APPROVED = ROLLBACK.but(orders=[order(Approve, action=f"RollbackSnapshot-{A}", at=b.NOW)])
+UPDATE = APPROVED.but(history=after_run(RunKind.UPDATE))
+
+
+def test_disks_of_a_guest_that_may_have_worked_need_an_approval():
+    def worked_at(at):
+        return {"health": {A: replace(NEVER_WORKED, may_have_worked_at=at)}}
+
+    later = b.NOW + timedelta(seconds=1)
+    assert_refusals(
+        never_worked=ROLLBACK,
+        passed_a_check=ROLLBACK.but("consent", observed=worked_at(later)),
+        not_known=ROLLBACK.but("consent", observed=worked_at(None)),
+        approved=APPROVED.but(observed=worked_at(later)),
+        off_without_a_failed_start=ROLLBACK.but(
+            "consent", guests=[replace(ROLLBACK.guests[0], power=OFF)]
+        ),
+        after_a_run=ROLLBACK.but("consent", history=after_run(RunKind.PROVISION)),
+    )
+
+
+def test_no_approval_allows_a_rollback_on_a_pool_that_may_be_full():
+    def on(plugin, pools=None, used=0, snapshots=()):
+        storage = ObservedStorage(
+            storage="local-lvm",
+            node=b.PVE1,
+            shared=False,
+            active=True,
+            content=frozenset(),
+            plugin=plugin,
+            total_bytes=100,
+            used_bytes=used,
+        )
+        listed = Known((*ROLLBACK.guests[0].snapshots.value, *snapshots))
+        return {
+            "guests": [replace(vm(disks=[b.disk()]), snapshots=listed)],
+            "observed": {"storages": {("local-lvm", b.PVE1): storage}, "thin_pools": pools or {}},
+        }
+
+    newer = snapshot("newer", taken_at=b.NOW + timedelta(seconds=1))
+    assert_refusals(
+        has_room=APPROVED.but(**on("lvmthin", pools(89, 69), snapshots=[newer])),
+        data=APPROVED.but("data-loss", **on("lvmthin", pools(data=90))),
+        metadata=APPROVED.but("data-loss", **on("lvmthin", pools(metadata=70))),
+        unread=APPROVED.but("data-loss", **on("lvmthin")),
+        zfs=APPROVED.but(**on("zfspool", used=89)),
+        full_zfs=APPROVED.but("data-loss", **on("zfspool", used=90)),
+        newer_snapshot=APPROVED.but("data-loss", **on("zfspool", snapshots=[newer])),
+    )
 
 
 def test_late_rollback_needs_an_approval_from_after_the_verdict():
@@ -131,16 +182,16 @@ def test_only_a_failed_change_is_rolled_back():
         no_manifest=ROLLBACK.but("data-loss", wants=[]),
         no_trial=ROLLBACK.but("data-loss", history={}),
         change_did_not_fail=ROLLBACK.but("data-loss", history=on_trial(snapshot="before")),
-        snapshot_of_another_change=ROLLBACK.but(
+        snapshot_of_another_change=APPROVED.but(
             "data-loss", history=on_trial(failed=True, snapshot="older")
         ),
         snapshot_of_a_person=ROLLBACK.but(
             "not-ours", guests=with_snapshots(before=False, older=True)
         ),
-        snapshot_is_gone=ROLLBACK.but("not-ours", guests=with_snapshots()),
-        snapshots_are_unread=ROLLBACK.but("not-ours", guests=[replace(vm(), snapshots=UNREAD)]),
+        snapshot_is_gone=APPROVED.but("not-ours", guests=with_snapshots()),
+        snapshots_are_unread=APPROVED.but("not-ours", guests=[replace(vm(), snapshots=UNREAD)]),
         guest_is_gone=ROLLBACK.but("not-ours not-ours", guests=[]),
-        failed_provisioning=ROLLBACK.but(history=after_run(RunKind.PROVISION)),
+        failed_provisioning=APPROVED.but(history=after_run(RunKind.PROVISION)),
         update_rolls_back=UPDATE.but(
             service={"os_updates": OsUpdates(windows=(), rolls_back=True)}
         ),

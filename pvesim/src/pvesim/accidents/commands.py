@@ -6,6 +6,7 @@
 ``help_text()`` lists all commands. Each command returns a line that says what happened.
 """
 
+import math
 import shlex
 from collections.abc import Callable, Mapping
 
@@ -52,10 +53,12 @@ node NODE proxy down | up                        stop or start the node's pvepro
 node NODE maintenance on | off                   HA maintenance: its guests migrate, or come back
 node NODE lrm down | up                          stop or start pve-ha-lrm: its guests are frozen
 zpool NODE POOL HEALTH                           set the health of a ZFS pool: DEGRADED, ONLINE, …
+zpool NODE POOL errors N                         damage N blocks of a ZFS pool; its health stays
 crm down | up                                    stop or start pve-ha-crm on all nodes
 qdevice down | up | remove                       stop, start or remove the QDevice of the cluster
 quorum lose | force | restore                    set the quorum, or count the votes again
 storage NAME[@NODE] fill PERCENT                 fill a storage with other data
+storage NAME[@NODE] metadata PERCENT             fill the metadata of a thin pool
 storage NAME available SIZE                      Ceph has less space: the total is used plus this
 storage NAME list SECONDS                        its time for each disk image in a list
 storage NAME growth PERCENT                      its history shows this growth each day
@@ -143,6 +146,9 @@ def _node(cluster: Cluster, words: list[str]) -> str:
 
 
 def _zpool(cluster: Cluster, words: list[str]) -> str:
+    if words[2] == "errors":
+        cluster.world.nodes[_node_of(cluster.world, words[0])].zfs_errors[words[1]] = int(words[3])
+        return f"pool {words[1]} on {words[0]} has {words[3]} data errors"
     node, pool, health = words
     if health not in zfs.HEALTHS:
         raise ScriptError(f"unknown health '{health}'. Valid: {', '.join(zfs.HEALTHS)}")
@@ -202,10 +208,17 @@ def _storage(cluster: Cluster, words: list[str]) -> str:
         storage, percent = world.storages[name], float(words[2].rstrip("%"))
         storage.daily_growth_bytes = int(storage.total_bytes * percent / 100)
         return f"storage {name} has grown by {percent:g} % each day"
-    if words[1] != "fill":
+    if words[1] not in {"fill", "metadata"}:
         raise ScriptError("storage NAME[@NODE] fill PERCENT")
     share = float(words[2].rstrip("%")) / 100
     nodes = [_node_of(world, node)] if node else list(world.nodes)
+    if words[1] == "metadata":
+        storage = world.storages[name]
+        if storage.type != "lvmthin":
+            raise ScriptError(f"storage '{name}' is not on LVM-thin, so it has no metadata")
+        used = math.ceil(storage.metadata_bytes * share)
+        storage.metadata_fill_bytes |= dict.fromkeys(nodes, used)
+        return f"the metadata of storage {words[0]} is {words[2].rstrip('%')} % full"
     for each in nodes:
         failures.fill(world, name, each, share)
     return f"storage {words[0]} is {words[2].rstrip('%')} % full"

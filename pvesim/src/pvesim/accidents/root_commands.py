@@ -9,13 +9,16 @@ from pvesim.cluster import Cluster
 from pvesim.core import conffile
 from pvesim.core.call import write
 from pvesim.messages import ApiError, ScriptError
+from pvesim.storage import thin_pools
 
 HELP = """\
 root NODE COMMAND [&& COMMAND]                   as root: qmrestore, qm create | set, pct restore | set,
                                                  ha-manager add | set | remove | rules set,
                                                  pvesr create-local-job | enable | disable | delete,
                                                  mv CONFIG_FILE FOLDER_OF_A_NODE (as the last one),
-                                                 flock LOCK sed -i ... CONFIG_FILE (as the last one)
+                                                 flock LOCK sed -i ... CONFIG_FILE (as the last one),
+                                                 lvcreate -kn -n VOLUME -s GROUP/SNAPSHOT (as the first one),
+                                                 lvextend -L | --poolmetadatasize +SIZE GROUP/POOL (the same)
 """
 
 _RAW_LINES = re.escape(r"/^lxc\.environment\.runtime/!{/^lxc\./d}")
@@ -40,7 +43,9 @@ def root(cluster: Cluster, words: list[str]) -> str:
     commands = [[*command] for is_joint, command in groups if not is_joint]
     if not commands:
         raise ScriptError("root NODE COMMAND [&& COMMAND]")
-    edit = commands.pop() if commands[-1][0] in {"flock", "mv"} else None
+    while commands and commands[0][0] in {"lvcreate", "lvextend"}:
+        thin_pools.run_lvm(cluster.world, words[0], commands.pop(0))
+    edit = commands.pop() if commands and commands[-1][0] in {"flock", "mv"} else None
     steps = [_step(words[0], command) for command in commands]
     try:
         colleague.act(cluster, colleague.ROOT, steps)

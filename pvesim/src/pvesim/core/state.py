@@ -166,6 +166,8 @@ class Run:
     """Empty while the CPUs run, else PVE's ``qmpstatus``."""
     full_storage: str = ""
     """The storage that had no space for its last write."""
+    mirrors: set[str] = field(default_factory=set)
+    """The drives that QEMU copies for a move. The job outlives a killed task."""
     machine: str = "pc-i440fx-10.0+pve1"
     has_agent: bool = False
     """Whether an agent started with the operating system."""
@@ -339,6 +341,26 @@ class Storage:
     list_s_per_backup: float = 0.0
     list_s_per_image: float = 0.0
     """PVE runs ``qemu-img info`` for each disk image in the list of a file storage."""
+    metadata_bytes: int = 256 * 1024**2
+    """The size of the metadata of a thin pool."""
+    metadata_fill_bytes: dict[str, int] = field(default_factory=dict)
+    """The used metadata on each node on which it was filled."""
+    only_in_snapshots: dict[tuple[str, str], Volume] = field(default_factory=dict)
+    """The volumes that a rollback has lost, by their id and node. Their snapshots exist."""
+
+    @property
+    def volume_group(self) -> str:
+        """Return the volume group of a storage on LVM."""
+        return self.options.get("vgname", "pve")
+
+    @property
+    def thin_pool(self) -> str:
+        """Return the pool of a storage on LVM-thin."""
+        return self.options.get("thinpool", "data")
+
+    def metadata_used(self, node: str) -> int:
+        """Return the used metadata of a thin pool. An idle pool uses about a tenth."""
+        return self.metadata_fill_bytes.get(node, self.metadata_bytes // 10)
 
     @property
     def is_pbs(self) -> bool:
@@ -410,6 +432,8 @@ class Node:
     qemu_major: int = 10
     sdn: AppliedSdn = field(default_factory=AppliedSdn)
     """The virtual networks at the last reload of this node."""
+    zfs_errors: dict[str, int] = field(default_factory=dict)
+    """The number of damaged blocks in each ZFS pool. They don't change its health."""
     zfs_health: dict[str, str] = field(default_factory=dict)
     """The health of ZFS pools, also of those without a storage. The default is ``ONLINE``."""
     earlier_uptime_s: int = 0

@@ -173,7 +173,20 @@ def _move_disk(call: Call, task: Task, key: str) -> Worker:
     _check_move(call, key)
     if key == "tpmstate0" and guest.is_running:
         raise TaskError("storage migration failed: cannot move TPM state while VM is running")
-    yield from _move(call, task, key)
+    mirrors = guest.run.mirrors if guest.run is not None else set()
+    if key in mirrors:
+        mirrors.remove(key)  # PVE cancels the old job after this error.
+        raise TaskError(
+            f"storage migration failed: mirroring error: VM {guest.vmid} qmp command"
+            f" 'drive-mirror' failed - Job ID 'drive-{key}' already in use"
+        )
+    mirrors.add(key)
+    try:
+        yield from _move(call, task, key)
+    except (ApiError, TaskError):
+        mirrors.remove(key)
+        raise
+    mirrors.remove(key)
 
 
 def _move(call: Call, task: Task, key: str) -> Worker:
@@ -190,7 +203,7 @@ def _move(call: Call, task: Task, key: str) -> Worker:
         storage=storage,
         node=call.node,
         vmid=call.vmid,
-        size=source.size_bytes,
+        size=_moved_size(call, key, source),
         format_=call.get("format")
         or (source.format if storage.has_files or storage.has_lvm_chains else "raw"),
         content=source.content,
@@ -220,6 +233,13 @@ def _move(call: Call, task: Task, key: str) -> Worker:
             task.say(f"found unused cloudinit disk '{source.volid}', removing it")
         qemu_disks.add_unused(call.world, guest, source.volid)
     write(world, guest)
+
+
+def _moved_size(call: Call, key: str, source: Volume) -> int:
+    """Return the size of a disk after a move. It has the extents of its source, except for EFI."""
+    if key == "efidisk0":
+        return source.size_bytes
+    return volumes.real_size(call.world.storages[source.storage], source.size_bytes)
 
 
 def cloudinit(call: Call) -> Json:

@@ -15,7 +15,7 @@ from pvesim.outside import Json
 from pvesim.qemu import options as qemu_options
 from pvesim.qemu import snapshot as qemu_snapshot
 from pvesim.replication import copies
-from pvesim.storage import volumes
+from pvesim.storage import thin_pools, volumes
 
 _META = {
     "snaptime",
@@ -190,6 +190,7 @@ def _freeze_and_copy(call: Call, task: Task, guest: Guest, name: str) -> Worker:
         yield world.spec.timing.snapshot_s * 2
         task.say("completed saving the VM state in 2s, saved 251.00 MiB")
     for key, volume in _saved_volumes(world, guest, guest.config):
+        thin_pools.check_snapshot(world, volume, name)
         if guest.kind is Kind.QEMU:
             task.say(f"snapshotting 'drive-{key}' ({volume.volid})")
             if is_running_vm and volume.format == "qcow2":
@@ -206,19 +207,30 @@ def _drop(world: World, guest: Guest, section: dict[str, str], name: str) -> Non
     for _, volume in _saved_volumes(world, guest, section):
         volume.snapshots.pop(name, None)
         volumes.count_snapshots(world, volume)
+    for _, volid in _saved_ids(section):
+        storage = world.storages.get(volid.partition(":")[0])
+        if storage and (lost := storage.only_in_snapshots.get((volid, guest.node))):
+            lost.snapshots.pop(name, None)
     state = volumes.find(world, guest.snapshots.get(name, {}).get("vmstate", ""), guest.node)
     if state is not None:
         volumes.drop(world, state)
+
+
+def _saved_ids(section: dict[str, str]) -> list[tuple[str, str]]:
+    """Return the option and the volume id of each disk that a snapshot contains."""
+    return [
+        (key, drives.parse(value).get("file", ""))
+        for key, value in sorted(section.items())
+        if (drives.is_drive(key) or drives.is_mount(key)) and not drives.is_cdrom(value)
+    ]
 
 
 def _saved_volumes(
     world: World, guest: Guest, section: dict[str, str]
 ) -> list[tuple[str, Volume]]:
     found = []
-    for key in sorted(section):
-        if not (drives.is_drive(key) or drives.is_mount(key)) or drives.is_cdrom(section[key]):
-            continue
-        volume = volumes.find(world, drives.parse(section[key]).get("file", ""), guest.node)
+    for key, volid in _saved_ids(section):
+        volume = volumes.find(world, volid, guest.node)
         if volume is not None:
             found.append((key, volume))
     return found
@@ -297,8 +309,10 @@ def _rollback(call: Call, task: Task) -> Worker:
     guest.config["lock"] = "rollback"
     write(world, guest)
     yield world.spec.timing.snapshot_s
-    for _, volume in _saved_volumes(world, guest, section):
-        volume.software = volume.snapshots.get(name, volume.software)
+    for _, volid in _saved_ids(section):
+        thin_pools.check_rollback(world, task, volid, guest.node, name)
+        if volume := volumes.find(world, volid, guest.node):
+            volume.software = volume.snapshots.get(name, volume.software)
     _restore(world, guest, before, section, name)
     write(world, guest)
     if section.get("vmstate"):

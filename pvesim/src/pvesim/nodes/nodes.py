@@ -11,7 +11,7 @@ from pvesim.messages import ApiError, Row, bad_parameters
 from pvesim.nodes import guests, startall, zfs
 from pvesim.outside import Json
 from pvesim.qemu.config import split_list
-from pvesim.storage import volumes
+from pvesim.storage import thin_pools, volumes
 
 _SHUTDOWN_S, _REBOOT_S = 5.0, 60.0
 
@@ -312,4 +312,6 @@ HANDLERS: Handlers = {
     "GET /nodes/{node}/scan": constant([{"method": name} for name in _SCANS]),
     "GET /nodes/{node}/disks/list": disks,
     "GET /nodes/{node}/disks/zfs": zfs.pools,
+    "GET /nodes/{node}/disks/zfs/{name}": zfs.detail,
+    "GET /nodes/{node}/disks/lvmthin": thin_pools.listing,
 }

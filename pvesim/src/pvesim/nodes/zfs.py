@@ -1,6 +1,7 @@
-"""List the ZFS pools of a node (PVE/API2/Disks/ZFS.pm)."""
+"""List and describe the ZFS pools of a node (PVE/API2/Disks/ZFS.pm)."""
 
 from pvesim.core.call import Call
+from pvesim.messages import ApiError, Row
 from pvesim.outside import Json
 from pvesim.storage import volumes
 
@@ -27,3 +28,29 @@ def pools(call: Call) -> Json:
         }
         for name, (size, used) in sorted(sizes.items())
     ]
+
+
+def detail(call: Call) -> Json:
+    """Answer ``GET /nodes/{node}/disks/zfs/{name}``. Each pool has one disk."""
+    name, node = call.params["name"], call.world.nodes[call.node]
+    storage = call.world.storages.get(name)
+    is_storage = storage and storage.type == "zfspool" and volumes.is_on_node(storage, call.node)
+    if not is_storage and name not in node.zfs_health:
+        raise ApiError(f"command '/sbin/zpool status -P {name}' failed: exit code 1")
+    state, errors = node.zfs_health.get(name, "ONLINE"), node.zfs_errors.get(name, 0)
+    counters: Row = {"state": state, "msg": "", "read": 0, "write": 0, "cksum": errors}
+    disk: Row = {**counters, "name": "/dev/sdb1", "leaf": 1}
+    root: Row = {**counters, "name": name, "leaf": 0, "children": [disk]}
+    row: Row = {"name": name, "state": state, "leaf": 0, "children": [root]}
+    row["errors"] = "No known data errors"
+    if errors:
+        row["errors"] = f"{errors} data errors, use '-v' for a list"
+        row["status"] = (
+            "One or more devices has experienced an error resulting in data corruption. "
+            " Applications may be affected."
+        )
+        row["action"] = (
+            "Restore the file in question if possible.  Otherwise restore the entire pool from"
+            " backup."
+        )
+    return row

@@ -256,7 +256,11 @@ def _content_row(storage: Storage, volume: Volume) -> Row:
         row["size"] = volume.used_bytes  # The size of the file, not of the disk in it.
     if volume.content in {"images", "rootdir"}:
         row["vmid"] = volume.vmid
-        row["parent"] = volume.parent if volume.parent is None else _parent(storage, volume)
+        if storage.type in {"lvm", "lvmthin"}:
+            row["size"] = volumes.real_size(storage, volume.size_bytes)
+            row["ctime"] = str(volume.ctime)  # PVE passes on the text of `lvs`.
+        else:
+            row["parent"] = volume.parent if volume.parent is None else _parent(storage, volume)
         if storage.has_files:
             row["used"] = volume.used_bytes
     if volume.content == "backup":

@@ -4,7 +4,7 @@ Names and abilities are those of ``PVE/Storage/*Plugin.pm``.
 """
 
 from collections.abc import Iterator
-from math import inf
+from math import ceil, inf
 
 from pvesim.core.engine import World
 from pvesim.core.software import NOTHING, Software
@@ -15,6 +15,10 @@ _SNAPSHOTS = {"lvmthin", "zfspool", "rbd", "btrfs", "cephfs"}
 _LINKED = {"lvmthin", "zfspool", "rbd", "btrfs"}
 _FULL_SIZE = {"lvm", "iscsidirect"}
 """These storages do not know which blocks have data."""
+
+_EXTENT_BYTES = 4 * 1024**2
+_METADATA_SHARE_MAX = 0.75
+"""From this use of its metadata, a thin pool gets no new volume. LVM allows more in large pools."""
 
 _CLUSTER_LOCK_S = 10
 """How long PVE waits for a cluster-wide lock (``cfs_lock`` in ``PVE/Cluster.pm``)."""
@@ -129,6 +133,22 @@ def shown_bytes(storage: Storage, node: str) -> tuple[int, int]:
 def free_bytes(storage: Storage, node: str) -> int:
     """Return the free space of the storage."""
     return max(0, storage.total_bytes - used_bytes(storage, node))
+
+
+def is_full(storage: Storage, node: str) -> bool:
+    """Return whether the storage refuses a new volume."""
+    if storage.type == "lvmthin" and storage.metadata_used(node) >= (
+        storage.metadata_bytes * _METADATA_SHARE_MAX
+    ):
+        return True
+    return free_bytes(storage, node) <= 0
+
+
+def real_size(storage: Storage, size: int) -> int:
+    """Return the size that the storage reports for a volume. LVM rounds it up to extents."""
+    if storage.type not in {"lvm", "lvmthin"}:
+        return size
+    return ceil(size / _EXTENT_BYTES) * _EXTENT_BYTES
 
 
 def add(world: World, volume: Volume) -> Volume:
@@ -321,7 +341,7 @@ def allocate(
     format_ = image_format(storage, format_, content)
     name = name or free_name(world, storage, node, vmid)
     volid = volid_for(storage, vmid, name, format_)
-    if free_bytes(storage, node) <= 0:
+    if is_full(storage, node):
         raise TaskError(no_space(storage, volid))
     thick = _is_thick(storage, format_)
     used = size if storage.type in _FULL_SIZE else int(min(size, 200 * 1024))
@@ -348,15 +368,16 @@ def no_space(storage: Storage, volid: str) -> str:
     """Return the error text of a full storage."""
     name = volid.partition(":")[2]
     if storage.type == "lvmthin":
-        group = storage.options.get("vgname", "pve")
-        pool = storage.options.get("thinpool", "data")
-        return (
-            f"lvcreate '{group}/{name}' error:   Cannot create new thin volume, free space in "
-            f"thin pool {group}/{pool} reached threshold."
-        )
+        return f"lvcreate '{storage.volume_group}/{name}' error: {thin_refusal(storage)}"
     if storage.type == "zfspool":
         return f"zfs error: cannot create '{_dataset(storage, name)}': out of space"
     return f"unable to create image: '{name}' - No space left on device"
+
+
+def thin_refusal(storage: Storage) -> str:
+    """Return LVM's error for a new volume in a full thin pool."""
+    pool = f"{storage.volume_group}/{storage.thin_pool}"
+    return f"  Cannot create new thin volume, free space in thin pool {pool} reached threshold."
 
 
 def format_line(storage: Storage, volume: Volume, backing: str = "") -> str:
@@ -434,7 +455,7 @@ def link(world: World, base: Volume, node: str, vmid: int) -> Volume:
     volid = plain
     if has_overlay or storage.type in {"zfspool", "rbd"}:
         volid = f"{base.volid}/{plain.partition(':')[2]}"
-    if free_bytes(storage, node) <= 0:
+    if is_full(storage, node):
         raise TaskError(no_space(storage, plain))
     return add(
         world,

@@ -1,6 +1,6 @@
 """Watch a guest after a run, and undo a run that failed or made the guest unhealthy.
 
-The disks are rolled back only if the manifest says so. Otherwise the previous playbooks run again.
+The previous playbooks run again. The disks go back only if the manifest and a person say so.
 """
 
 from dataclasses import replace
@@ -23,7 +23,7 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions.readiness import condition_of
-from qlop.rules.rollback import late_rollback, undo
+from qlop.rules.rollback import disk_rollback, late_rollback, undo
 from qlop.rules.rollback import trial as trials
 
 RESULT_WITHIN = timedelta(hours=1)
@@ -91,29 +91,30 @@ def _watch(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -
 def _undo(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -> Proposal:
     assert trial.bad is not None
     service, updates = one.service, one.service.os_updates
-    if trial.undone_at is not None:
-        return trials.await_recovery(builder, one.want, trial, service)
     is_update = run.kind is RunKind.UPDATE
-    if is_update and _installed_nothing(builder, one, run):
+    if is_update and trial.undone_at is None and _installed_nothing(builder, one, run):
         trials.judge(builder, one.want, trial, TrialResult.RESTORED, "no package was installed")
         return trials.verifying("The update has failed before it installed a package.")
-    if bool(updates and updates.rolls_back) if is_update else service.rollback.disks:
-        with_disks = replace(service, rollback=replace(service.rollback, disks=True))
-        undoing = undo.undo_actions(builder, one.want, one.guest, trial, with_disks)
-    elif is_update:
+    if is_update or trial.undone_at is not None:
         undoing = Proposal()
     elif one.unread and builder.source.now < trial.bad.at + service.rollback.watch:
         builder.replan_at(builder.source.now)
         undoing = trials.verifying(sentence(f"The run can't be undone yet: {one.unread}"))
     else:
-        undoing = _previous_playbooks(one, run)
-    reason = f"the run failed: {trial.bad.reason}"
-    undoing = replace(undoing, steps=tuple(replace(step, reason=reason) for step in undoing.steps))
-    if why := late_rollback.why_late(builder, one.want, one.guest, trial, undoing):
+        undoing = _previous_playbooks(one, trial, run)
+    asked = None
+    if bool(updates and updates.rolls_back) if is_update else service.rollback.disks:
+        asked = disk_rollback.plan_disks(builder, one.want, one.guest, trial, undoing)
+    if asked is None and (
+        why := late_rollback.why_late(builder, one.want, one.guest, trial, undoing)
+    ):
         asked = late_rollback.ask(builder, one.want, one.guest, trial, undoing, why=why)
+    if asked is not None:
         undoing = Proposal() if isinstance(asked, str) else asked
     if undoing.steps or undoing.held is not None:
         return undoing
+    if trial.undone_at is not None:
+        return trials.await_recovery(builder, one.want, trial, service)
     trials.judge(builder, one.want, trial, TrialResult.LOST, f"not undone: {trial.bad.reason}")
     return trials.verifying("The playbook, script or update has failed, and is not undone.")
 
@@ -133,13 +134,13 @@ def _installed_nothing(builder: PlanBuilder, one: RunGuest, run: RunOnTrial) -> 
     )
 
 
-def _previous_playbooks(one: RunGuest, run: RunOnTrial) -> Proposal:
+def _previous_playbooks(one: RunGuest, trial: Trial, run: RunOnTrial) -> Proposal:
     """Return the run of the last good playbooks. It is tried only once."""
     record = _record(one, run)
     if record is None or record.fallback in {"", record.basis}:
         return Proposal()
     step = run_step(one, RunKind.PROVISION, "", basis=record.fallback, fallback=record.fallback)
-    return Proposal(steps=(replace(step, role=TrialRole.UNDO),))
+    return Proposal(steps=(replace(step, reason=undo.reason(trial), role=TrialRole.UNDO),))
 
 
 def _is_late(builder: PlanBuilder, one: RunGuest, run: RunOnTrial) -> bool:

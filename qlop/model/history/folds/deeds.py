@@ -26,10 +26,11 @@ from qlop.model.history.records import (
     ObjectIntended,
     Outcome,
 )
-from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
+from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole, has_lost_volume
 from qlop.model.ids import ReplicaId, VmId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.subject import SubjectKind, parse_subject
+from qlop.model.times.local_time import utc_seconds_text
 
 SETUP_TIME = timedelta(hours=1)
 """For so long, the first settings of a new guest are part of its creation."""
@@ -91,6 +92,20 @@ def _deed(intended: Intended, at: datetime) -> Deed:
     )
 
 
+def _loss(rollback: Intended, at: datetime) -> Deed:
+    """Return the deed of a rollback of disks. Older journals have neither its disks nor its span."""
+    disks = ", ".join(expect.DISKS.get(rollback) or ()) or "the disks"
+    since = f"snapshot {expect.SNAPSHOT.get(rollback)}"
+    if taken_at := expect.TAKEN_AT.get(rollback):
+        since = utc_seconds_text(taken_at)
+    return replace(
+        _deed(rollback, at),
+        what="disks returned to a snapshot",
+        detail=f"all data written to {disks} between {since} and {utc_seconds_text(at)} is lost",
+        loses_data=True,
+    )
+
+
 class DeedFold:
     """The deeds in the journal, oldest first."""
 
@@ -131,11 +146,15 @@ class DeedFold:
 
     def end(self, intended: Intended, finished: Finished) -> None:
         """Note the end of an action on a guest."""
-        verb, at = intended.verb, finished.at
-        if finished.outcome is not Outcome.SUCCEEDED or (
-            verb not in _WORDS and verb is not Verb.REPLACE
-        ):
-            return
+        verb = intended.verb
+        if finished.outcome is Outcome.SUCCEEDED and (verb in _WORDS or verb is Verb.REPLACE):
+            self._succeed(intended, finished.at)
+        elif verb is Verb.ROLLBACK and has_lost_volume(finished.message):
+            loss = _loss(intended, finished.at)
+            self._add(replace(loss, what="a failed rollback deleted a disk", needs_repair=True))
+
+    def _succeed(self, intended: Intended, at: datetime) -> None:
+        verb = intended.verb
         is_setup = self._is_setup(intended)
         is_new = intended.vmid in self._successors or intended.vmid in self._awaiting_start
         if verb in {Verb.REPLACE, Verb.START} or expect.OWNER.get(intended) == OURS:
@@ -146,7 +165,7 @@ class DeedFold:
         if TRAITS[verb].is_creation:
             self._create(intended, at)
         elif intended.role is TrialRole.UNDO:
-            self._undoing[intended.replica] = _deed(intended, at)
+            self._undo(intended, at)
         elif is_setup and verb is Verb.START and not is_new and self._is_switch(intended):
             what = _RETURNED if self._turns.has_returned(intended.vmid) else _REPLACED
             self._add(replace(_deed(intended, at), what=what))
@@ -175,6 +194,12 @@ class DeedFold:
             is_back = judged.result is TrialResult.RESTORED
             what = _WORDS[Verb.ROLLBACK] if is_back else "rollback ended without success"
             self._add(replace(last, at=judged.at, what=what, detail="", needs_reboot=False))
+
+    def _undo(self, step: Intended, at: datetime) -> None:
+        """Note a step of a rollback. Lost data is a deed at once, whatever the result will be."""
+        self._undoing[step.replica] = _deed(step, at)
+        if step.verb is Verb.ROLLBACK:
+            self._add(_loss(step, at))
 
     def _is_switch(self, start: Intended) -> bool:
         """Return whether a start ends a replacement for which qlop has created no guest."""

@@ -101,11 +101,8 @@ class Trials:
                     applied_at=finished.at,
                     failed=not succeeded,
                 )
-            case TrialRole.UNDO if trial is not None and succeeded:
-                rolled_back = trial.rolled_back or intended.verb is Verb.ROLLBACK
-                self.trials[replica] = replace(
-                    trial, undone_at=finished.at, rolled_back=rolled_back
-                )
+            case TrialRole.UNDO if trial is not None:
+                self.trials[replica] = _undone(trial, in_flight, finished)
             case _:
                 pass
 
@@ -188,6 +185,19 @@ def _trial_of(trial: Trial | None, intended: Intended) -> Trial:
     if trial is not None and trial.vmid in {None, intended.vmid}:
         return replace(trial, vmid=intended.vmid)
     return Trial(fingerprint=intended.fingerprint, vmid=intended.vmid)
+
+
+def _undone(trial: Trial, in_flight: Inflight, finished: Finished) -> Trial:
+    """Return the trial after a step of its rollback."""
+    is_rollback = in_flight.intended.verb is Verb.ROLLBACK
+    if finished.outcome is Outcome.SUCCEEDED and is_rollback:
+        return replace(trial, undone_at=finished.at, rolled_back=True, rollback_error="")
+    if finished.outcome is Outcome.SUCCEEDED:
+        return replace(trial, undone_at=finished.at)
+    has_begun = in_flight.dispatched or in_flight.ambiguous
+    if finished.outcome is Outcome.FAILED and is_rollback and has_begun:
+        return replace(trial, rollback_error=finished.message or "PVE named no reason")
+    return trial
 
 
 def _written(trial: Trial | None, intended: Intended) -> Trial:

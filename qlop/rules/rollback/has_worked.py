@@ -1,0 +1,69 @@
+"""Decide whether a guest may have worked since its change. Its disks then never go back unasked.
+
+Only two guests are known not to have worked: one whose start has failed, and one that has failed
+each check since its boot. In doubt, a guest has worked.
+"""
+
+from datetime import datetime
+
+from qlop.model.guest.guest import Power
+from qlop.model.history.trial import FIRST_START_WITHIN, PROMPT, Trial
+from qlop.model.observed.state import ObservedGuest
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.rollback import interrupted_watch, rollback_snapshot
+from qlop.rules.stops import power_tasks
+from qlop.rules.stops.why_off import why_off
+
+_SINCE_CHANGE = "the guest may have worked since its change"
+_SINCE_SNAPSHOT = "the guest may have worked since its snapshot"
+
+
+def why(builder: PlanBuilder, guest: ObservedGuest, trial: Trial) -> str:
+    """Return why users may have data in the guest that its snapshot lacks, empty if they can't."""
+    if trial.run is not None:
+        return "the guest was in use during the run"
+    taken_at = rollback_snapshot.time_of(guest, trial)
+    if taken_at is None or trial.applied_at is None or trial.undone_at is not None:
+        return _SINCE_CHANGE
+    # The snapshot of an earlier attempt or of an earlier change is used again.
+    is_old = trial.applied_at + builder.source.cluster_ahead - taken_at > PROMPT
+    if is_old or trial.snapshot != rollback_snapshot.name_for(trial.fingerprint):
+        return _SINCE_SNAPSHOT
+    if guest.power is Power.STOPPED:
+        is_idle = _has_never_started(builder, guest, trial.applied_at, taken_at)
+    else:
+        # After a failed reboot, a running guest was never down.
+        is_idle = not trial.failed and _has_only_failed(builder, guest, trial.applied_at)
+    return "" if is_idle else _SINCE_CHANGE
+
+
+def _has_never_started(
+    builder: PlanBuilder, guest: ObservedGuest, applied_at: datetime, taken_at: datetime
+) -> bool:
+    """Return whether the start of the change has failed, and no other start has followed."""
+    starts = [
+        task
+        for task in power_tasks.recent(builder, guest)
+        if task.verb in power_tasks.STARTS and task.started_at >= taken_at
+    ]
+    failed_at = why_off(builder, guest).failed_start_at
+    if not starts or any(map(power_tasks.has_succeeded, starts)) or failed_at is None:
+        return False
+    return failed_at - builder.source.cluster_ahead <= applied_at + FIRST_START_WITHIN
+
+
+def _has_only_failed(builder: PlanBuilder, guest: ObservedGuest, applied_at: datetime) -> bool:
+    """Return whether qlop has checked the guest since its boot, and each check has failed."""
+    health = builder.source.observed.health.get(guest.vmid)
+    if guest.power is not Power.RUNNING or health is None or health.may_have_worked_at is None:
+        return False
+    if interrupted_watch.started_after(builder, guest, applied_at + FIRST_START_WITHIN):
+        return False  # The checks begin only when qlop has seen that start.
+    booted_at = applied_at
+    boot = power_tasks.newest(
+        power_tasks.recent(builder, guest), power_tasks.STARTS | power_tasks.REBOOTS
+    )
+    if boot is not None and boot.ended_at is not None:
+        # qlop may have seen the end of the reboot late.
+        booted_at = min(applied_at, boot.ended_at - builder.source.cluster_ahead)
+    return health.may_have_worked_at <= booted_at

@@ -1,0 +1,79 @@
+"""Hold a guest whose failed rollback has deleted a disk, and name the repair.
+
+On LVM-thin, PVE removes a volume, and then creates it from its snapshot
+(``volume_snapshot_rollback`` in PVE/Storage/LvmThinPlugin.pm). If the second step fails, the
+snapshot is the last copy.
+"""
+
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Disk, GuestKind, Power
+from qlop.model.history.trial import Trial
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.vmid_uses import VolumePlace
+from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.ownership.marks import config_of
+
+
+def hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
+    """Return the hold of a guest that may lack a volume after a failed rollback, else None."""
+    trial, observed = builder.trial(want, guest), builder.source.observed
+    if trial is None or not trial.rollback_error or guest.power is Power.RUNNING:
+        return None
+    if not observed.is_online(guest.node) or guest.vmid in builder.tasks:
+        return None
+    missing, unread = [], []
+    for _, disk in sorted(config_of(guest).disks.items()):
+        storage = observed.storages.get((disk.storage, guest.node)) if disk.storage else None
+        if storage is None or storage.plugin != "lvmthin" or disk.is_cdrom:
+            continue
+        place = VolumePlace(vmid=guest.vmid, node=guest.node, storage=storage.storage)
+        builder.ask(
+            Questions(target_volumes=frozenset({place}), thin_pools=frozenset({guest.node}))
+        )
+        listed = observed.target_volumes.get(place)
+        if not isinstance(listed, Known):
+            unread.append(disk)
+        elif all(stored.volume != disk.volume for stored in listed.value):
+            missing.append(disk)
+    if missing:
+        return _repair(builder, guest, trial, missing)
+    if unread and guest.lock:  # The hold of the lock would only advise to unlock the guest.
+        return Held(
+            reason=Hold.LOCKED,
+            message=f"A rollback has failed, and qlop can't see whether {_names(unread)} still"
+            f" exists. Snapshot {trial.snapshot} may be the last copy.",
+            remedy=f"Do not delete the snapshot. Check the storage on {guest.node}.",
+            is_stuck=True,
+        )
+    return None
+
+
+def _repair(builder: PlanBuilder, guest: ObservedGuest, trial: Trial, disks: list[Disk]) -> Held:
+    pools = builder.source.observed.thin_pools.get(guest.node)
+    known = pools.value if isinstance(pools, Known) else {}
+    commands, hint = [], ""
+    for disk in disks:
+        volume = disk.volume.partition(":")[2]
+        if disk.storage is not None and disk.storage in known:
+            group = known[disk.storage].group
+        else:
+            group, hint = "GROUP", " `lvs` shows the GROUP."
+        commands.append(f"lvcreate -kn -n {volume} -s {group}/snap_{volume}_{trial.snapshot}")
+    if guest.lock:
+        commands.append(f"{'qm' if guest.kind is GuestKind.VM else 'pct'} unlock {guest.vmid}")
+    return Held(
+        reason=Hold.LOCKED if guest.lock else Hold.DATA_LOSS,
+        message=f"A rollback has deleted {_names(disks)}, and could not create it again"
+        f" ({' '.join(trial.rollback_error.split()).rstrip('.')}). Its newer data is lost."
+        f" Snapshot {trial.snapshot} is the last copy.",
+        remedy="Do not delete the snapshot. Enlarge the thin pool or its metadata if it is full."
+        f" Then run on {guest.node}: `{' && '.join(commands)}`.{hint}",
+        is_stuck=True,
+    )
+
+
+def _names(disks: list[Disk]) -> str:
+    return ", ".join(f"{disk.slot} ({disk.volume})" for disk in disks)
