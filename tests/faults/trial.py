@@ -160,6 +160,10 @@ async def _resolve_hold(prepared: PreparedCase, daemon: DaemonRun) -> bool:
         if "To roll back: `qlop approve" in held.remedy:
             daemon.orders += (_approval(daemon),)
             return True
+        if repair := re.search(r"on (\S+): `(lvcreate [^`&]+)", held.remedy):
+            commands.do(prepared.cluster, f"root {repair[1]} {repair[2]}", now)
+            commands.do(prepared.cluster, f"unlock {vmid}", now)
+            return True
         if held.reason is Hold.LOCKED:
             commands.do(prepared.cluster, f"unlock {vmid}", now)
             return True
@@ -265,6 +269,8 @@ def wrong_count(prepared: PreparedCase, faults: Sequence[Fault]) -> list[str]:
         least = 0  # PVE renamed the volume, but could not save the configuration.
     if prepared.case.verb is Verb.RESIZE and Effect.QUORUM_LOST in effects:
         least = 0  # PVE enlarged the volume, but could not save the configuration.
+    if prepared.case.verb is Verb.ROLLBACK and Effect.FULL in effects:
+        least = 0  # PVE has lost the volume, and the repair creates it from the snapshot.
     if Effect.TASK in effects:
         least = 0  # The task may have failed after its effect.
     if Effect.NODE_DOWN in effects:

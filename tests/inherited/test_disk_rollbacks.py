@@ -236,7 +236,6 @@ def test_volume_that_a_rollback_has_lost_gets_a_repair_that_works(tmp_path, name
         assert volumes.find(world, volume, node) is None
         assert site.told(f"A failed rollback has deleted a disk of {name}")
 
-        site.do(f"guest {guest.vmid} app ok")
         site.as_root(command(site, "lvcreate", name).replace(" && ", "\n"), node, wait_s=600)
 
         assert volumes.find(world, volume, node) is not None

@@ -115,6 +115,7 @@ def every_call() -> Iterator[PveCall]:
         read_calls.tasks_of_type(NODE, "qmdestroy"),
     )
     yield read_calls.storages()
+    yield read_calls.thin_pools(NODE)
     yield from _node_calls()
     yield read_calls.backup_config(NODE, "nas:backup/vzdump-qemu-110-2026_03_02-01_00_00.vma.zst")
     yield read_calls.user_tasks(NODE, "qlop@pve!daemon")

@@ -106,7 +106,11 @@ class Channels:
         if shape not in self._checked:
             self._checked.add(shape)
             yield from disagreements(status)
-            if is_calm(status) and (noise := sent(status)):
+            # The news of lost data stays for a day, also if all is well again.
+            noise = [
+                told for told in sent(status) if not told.key.startswith("disks-rolled-back/")
+            ]
+            if is_calm(status) and noise:
                 yield f"a calm site sends {noise}"
         self._ran_at |= {
             vmid: status.at for vmid, one in self._world.guests.items() if one.is_running

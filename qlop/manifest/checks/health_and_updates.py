@@ -8,7 +8,7 @@ from qlop.manifest.schema.guest.health_and_updates import Check
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model.desired.change_policy import RollbackMode
-from qlop.model.guest.health import AgentCheck, RunningCheck
+from qlop.model.guest.health import RunningCheck
 from qlop.model.messages.finding import Finding
 from qlop.model.units import format_span
 
@@ -87,7 +87,7 @@ def _check_rollback(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Findin
     if rollback.mode is RollbackMode.NONE:
         return
     checks = health_and_updates.checks(spec)
-    if all(isinstance(check, RunningCheck | AgentCheck) for check in checks):
+    if all(isinstance(check, RunningCheck) for check in checks):
         message = (
             "no health check asks the application, so qlop keeps a change that breaks it, and"
             " deletes the snapshot"

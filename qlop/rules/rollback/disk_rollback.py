@@ -148,7 +148,7 @@ def _is_superseded(
 ) -> bool:
     """Return whether a later commit ends the question."""
     revised_at = builder.revised_at(want, guest)
-    if revised_at is None or trial.applied_at is None or revised_at <= trial.applied_at:
+    if revised_at is None or trial.bad is None or revised_at < trial.bad.at:
         return False
     is_playbook = trial.run is not None and trial.run.kind is RunKind.PROVISION
     if is_playbook or want.power is not Power.RUNNING:

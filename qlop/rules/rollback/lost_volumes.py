@@ -40,7 +40,9 @@ def hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held
             missing.append(disk)
     if missing:
         return _repair(builder, guest, trial, missing)
-    if unread and guest.lock:  # The hold of the lock would only advise to unlock the guest.
+    # The hold of a lock would only advise to unlock the guest. And without a start that fails,
+    # the trial would end, and qlop would delete the snapshot.
+    if unread and (guest.lock or want.power is not Power.RUNNING):
         return Held(
             reason=Hold.LOCKED,
             message=f"A rollback has failed, and qlop can't see whether {_names(unread)} still"

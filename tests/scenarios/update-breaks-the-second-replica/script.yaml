@@ -9,5 +9,6 @@ script:
     replace:
       web.yaml: ["  agent:", "  osUpdates: {window: {cron: '0 * * * *', duration: 59m}, rollback: auto}\n  agent:"]
   - {at: 260, sim: guest 10001 app down}
+  - {at: 400, order: approve web-2 1h}
 until: 900
 expect: {ready: 3, sent: {"POST */reboot": 1, "POST */10001/*/rollback": 1, "POST */10002/snapshot": 0}}

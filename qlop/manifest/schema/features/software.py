@@ -75,7 +75,7 @@ class OsUpdates(ManifestModel):
     rollback: Literal["none", "auto"] | None = Field(
         None,
         description="What happens after a bad update. `none` (the default): the snapshot is kept"
-        " for you. `auto`: the disks are rolled back, and **all data written since then is"
+        " for you. `auto`: qlop asks to roll back the disks, and **all data written since then is"
         " lost**.",
     )
     snapshot: bool | None = Field(

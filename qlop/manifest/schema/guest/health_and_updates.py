@@ -232,7 +232,7 @@ class Rollback(ManifestModel):
     disks: bool | None = Field(
         None,
         description="Roll back the disks as well: **all data written since then is lost**."
-        " `false` by default.",
+        " qlop asks first if the guest may have worked after the change. `false` by default.",
     )
     memory: bool | None = Field(
         None, description="VM: include the RAM in the snapshot. `false` by default."
