@@ -109,6 +109,16 @@ def test_guest_that_has_worked_gets_its_settings_and_a_question(tmp_path, answer
         assert "would be lost" not in explained(site)
 
 
+def test_guest_that_cannot_start_is_rolled_back_unasked(tmp_path):
+    with watched(tmp_path) as site:
+        site.do("fault task-fails task=qmstart seconds=0.3")
+        with failing_actions():
+            site.add(APP, "memory: 3GiB")
+            site.wait(300)
+
+        assert state(site) == ("4096", True, 0, 1)
+
+
 def test_guest_is_started_and_backed_up_during_the_question(tmp_path):
     with watched(tmp_path) as site:
         break_after_work(site)

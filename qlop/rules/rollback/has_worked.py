@@ -25,12 +25,12 @@ def why(builder: PlanBuilder, guest: ObservedGuest, trial: Trial) -> str:
     taken_at = rollback_snapshot.time_of(guest, trial)
     if taken_at is None or trial.applied_at is None or trial.undone_at is not None:
         return _SINCE_CHANGE
-    # The snapshot of an earlier attempt or of an earlier change is used again.
-    is_old = trial.applied_at + builder.source.cluster_ahead - taken_at > PROMPT
-    if is_old or trial.snapshot != rollback_snapshot.name_for(trial.fingerprint):
-        return _SINCE_SNAPSHOT
+    if trial.snapshot != rollback_snapshot.name_for(trial.fingerprint):
+        return _SINCE_SNAPSHOT  # It is from before an earlier change.
     if guest.power is Power.STOPPED:
         is_idle = _has_never_started(builder, guest, trial.applied_at, taken_at)
+    elif trial.applied_at + builder.source.cluster_ahead - taken_at > PROMPT:
+        return _SINCE_SNAPSHOT  # The snapshot of an earlier attempt is used again.
     else:
         # After a failed reboot, a running guest was never down.
         is_idle = not trial.failed and _has_only_failed(builder, guest, trial.applied_at)
@@ -40,7 +40,7 @@ def why(builder: PlanBuilder, guest: ObservedGuest, trial: Trial) -> str:
 def _has_never_started(
     builder: PlanBuilder, guest: ObservedGuest, applied_at: datetime, taken_at: datetime
 ) -> bool:
-    """Return whether the start of the change has failed, and no other start has followed."""
+    """Return whether the start of the change has failed soon after the snapshot, as the only one."""
     starts = [
         task
         for task in power_tasks.recent(builder, guest)
@@ -48,6 +48,8 @@ def _has_never_started(
     ]
     failed_at = why_off(builder, guest).failed_start_at
     if not starts or any(map(power_tasks.has_succeeded, starts)) or failed_at is None:
+        return False
+    if failed_at - taken_at > PROMPT:
         return False
     return failed_at - builder.source.cluster_ahead <= applied_at + FIRST_START_WITHIN
 

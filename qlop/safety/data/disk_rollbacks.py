@@ -19,17 +19,18 @@ def may_have_worked(source: PlanInput, guest: ObservedGuest, trial: Trial) -> bo
     taken_at = _snapshot_times(guest).get(trial.snapshot)
     if trial.run or trial.undone_at or trial.applied_at is None or taken_at is None:
         return True
-    if trial.applied_at + source.cluster_ahead - taken_at > PROMPT:
-        return True
     if guest.power is Power.STOPPED:
-        results = [
-            task.exit_status
+        starts = [
+            task
             for task in source.observed.tasks
             if task.vmid == guest.vmid
             and task.verb in TRAITS[Verb.START].tasks
             and task.started_at >= taken_at
         ]
-        return not results or any(result.startswith(("OK", "WARN")) for result in results)
+        has_run = any(task.exit_status.startswith(("OK", "WARN")) for task in starts)
+        return has_run or all(task.started_at - taken_at > PROMPT for task in starts)
+    if trial.applied_at + source.cluster_ahead - taken_at > PROMPT:
+        return True
     health = source.observed.health.get(guest.vmid)
     if guest.power is not Power.RUNNING or trial.failed or health is None:
         return True

@@ -10,7 +10,6 @@ from tests.rules.rollback.test_running_values import BAD_CHANGE, SITE, edit
 pytestmark = pytest.mark.slow  # plays stories
 
 REPAIR = "guest 10000 app needs memory=4096"
-SNAPSHOT = "/nodes/pve1/qemu/10000/snapshot"
 DAYS = 3 * 86400
 WAITS = {
     "freeze": [(320, "order", "freeze all 10m"), (600, "sim", REPAIR)],
@@ -26,11 +25,6 @@ WAITS = {
         (800, "sim", "guest 10000 crash"),
     ],
     "long-freeze-without-repair": [(320, "order", "freeze all 25m")],
-    "newer-snapshot": [
-        (320, "hand", f"POST {SNAPSHOT} snapname=mine"),
-        (600, "sim", REPAIR),
-        (1800, "hand", f"DELETE {SNAPSHOT}/mine"),
-    ],
     "killed-during-the-reboot": [
         (299, "kill_when", "reboot dispatched"),
         (DAYS, "qlop", "start"),
@@ -50,10 +44,8 @@ def played_with(steps, *, disks=True, until=1950):
     return played, guest, web.verdict
 
 
-@pytest.mark.parametrize(
-    ("wait", "disks"),
-    [(wait, disks) for wait in WAITS for disks in (True, False) if disks or "snap" not in wait],
-)
+@pytest.mark.parametrize("disks", [True, False])
+@pytest.mark.parametrize("wait", WAITS)
 def test_late_rollback_asks_and_names_the_data(wait, disks):
     until = max(1950, WAITS[wait][-1][0] + 150)
 

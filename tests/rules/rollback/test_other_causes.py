@@ -8,6 +8,8 @@ pytestmark = pytest.mark.slow  # plays stories
 
 WEB = [CHECKED, "rollback: {mode: auto, watch: 5m, disks: true}"]
 CHANGE = [edit(100, "web", "2GiB", "4GiB"), (200, "order", "approve web 1h")]
+BAD_CHANGE = [*CHANGE, (190, "sim", "guest 10000 app needs memory=2048")]
+"""The guest never works with it, so only another cause makes qlop ask."""
 STOPS = {
     "shutdown": [
         in_gui(320, "shutdown"),
@@ -37,7 +39,8 @@ def test_watch_begins_again_with_the_next_start():
 
     played = play([*CHANGE, *steps], until=1100, web=[*WEB, ASK])
 
-    assert len(times(played, "web", "rollback")) == 1
+    assert "trial of web: bad" in played.transcript
+    assert (times(played, "web", "rollback"), hold(played, "web")) == ([], "approval")
 
 
 @pytest.mark.parametrize("thawed_after", [0, 1, 15, 40])
@@ -61,9 +64,10 @@ def test_guest_that_has_switched_itself_off_starts_with_its_data():
 
 
 def test_failure_of_a_dependency_costs_no_data():
-    fail = [(310, "sim", "guest 10000 app wrong"), (320, "sim", "guest 10001 app wrong")]
+    fail = (215, "sim", "guest 10000 app wrong")
+    needs = (190, "sim", "guest 10001 app needs memory=2048")
 
-    played = play([*CHANGE, *fail], until=600, db=[CHECKED], web=[*WEB, "dependsOn: [db]"])
+    played = play([*CHANGE, needs, fail], until=600, db=[CHECKED], web=[*WEB, "dependsOn: [db]"])
 
     assert (times(played, "web", "rollback"), hold(played, "web")) == ([], "approval")
 
@@ -83,29 +87,29 @@ def test_slow_shutdown_is_no_verdict(verb):
 
 
 OTHER_CAUSES = {
+    "none": [],
     "failed start": [
-        (310, "sim", "fault task-fails task=qmstart seconds=0.3 times=1"),
-        in_gui(320, "stop"),
-        in_gui(400, "start"),
+        (215, "sim", "fault task-fails task=qmstart seconds=0.3 times=1"),
+        in_gui(220, "stop"),
+        in_gui(300, "start"),
     ],
-    "edit": [
-        (310, "hand", "PUT /nodes/pve1/qemu/10000/config cpulimit=0.01"),
-        (311, "sim", "guest 10000 app wrong"),
-    ],
-    "neighbour": [(310, "sim", "guest 10001 app wrong"), (312, "sim", "guest 10000 app wrong")],
+    "edit": [(220, "hand", "PUT /nodes/pve1/qemu/10000/config cpulimit=0.01")],
+    "neighbour": [(215, "sim", "guest 10001 app wrong")],
+    "suspension": [(215, "order", "suspend web 1m")],
 }
 
 
 @pytest.mark.parametrize("cause", OTHER_CAUSES)
 def test_failure_with_another_visible_cause_costs_no_data(cause):
     played = play(
-        [*CHANGE, *OTHER_CAUSES[cause]],
+        [*BAD_CHANGE, *OTHER_CAUSES[cause]],
         until=700,
         web=[*WEB, ASK],
         wiki=[CHECKED.replace("startPeriod", "interval: 30s, startPeriod")],
     )
 
-    assert (times(played, "web", "rollback"), hold(played, "web")) == ([], "approval")
+    assert len(times(played, "web", "rollback")) == (cause == "none")
+    assert (hold(played, "web") == "approval") == (cause != "none")
 
 
 def test_backup_does_not_prolong_the_watch():
@@ -153,8 +157,8 @@ def test_container_keeps_its_data_after_an_edit_that_no_log_shows(edits, rollbac
         (20, "write", {"files.yaml": CONTAINER}),
         edit(150, "files", "20.2]", "20.3]"),
         (200, "order", "approve files 1h"),
-        *((310, "hand", f"PUT /nodes/pve1/lxc/10001/config {one}") for one in edits),
-        (311, "sim", "guest 10001 app wrong"),
+        *((212, "hand", f"PUT /nodes/pve1/lxc/10001/config {one}") for one in edits),
+        (190, "sim", "guest 10001 app needs nameserver=10.0.20.2"),
     ]
 
     played = play(steps, until=600, db=[])
@@ -176,8 +180,8 @@ def test_edit_of_the_firewall_of_a_guest_costs_no_data(edits, rollbacks):
         (20, "write", {"files.yaml": CONTAINER.replace("vmbr0,", "vmbr0, firewall: true,")}),
         edit(150, "files", "20.2]", "20.3]"),
         (200, "order", "approve files 1h"),
-        *((310, "hand", f"PUT /nodes/pve1/lxc/10001/firewall/options {one}") for one in edits),
-        (311, "sim", "guest 10001 app wrong"),
+        *((212, "hand", f"PUT /nodes/pve1/lxc/10001/firewall/options {one}") for one in edits),
+        (190, "sim", "guest 10001 app needs nameserver=10.0.20.2"),
     ]
 
     assert len(times(play(steps, until=600, db=[]), "files", "rollback")) == rollbacks

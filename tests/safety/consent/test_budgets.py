@@ -125,7 +125,9 @@ def test_no_approval_allows_a_rollback_on_a_pool_that_may_be_full():
         )
         listed = Known((*ROLLBACK.guests[0].snapshots.value, *snapshots))
         return {
-            "guests": [replace(vm(disks=[b.disk(volume="local-lvm:vm-1-disk-0")]), snapshots=listed)],
+            "guests": [
+                replace(vm(disks=[b.disk(volume="local-lvm:vm-1-disk-0")]), snapshots=listed)
+            ],
             "observed": {"storages": {("local-lvm", b.PVE1): storage}, "thin_pools": pools or {}},
         }
 
