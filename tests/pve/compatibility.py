@@ -114,8 +114,7 @@ def every_call() -> Iterator[PveCall]:
         read_calls.backup_tasks(NODE, datetime(2026, 1, 1, tzinfo=UTC), limit=50),
         read_calls.tasks_of_type(NODE, "qmdestroy"),
     )
-    yield read_calls.storages()
-    yield read_calls.thin_pools(NODE)
+    yield from (read_calls.storages(), read_calls.thin_pools(NODE))
     yield from _node_calls()
     yield read_calls.backup_config(NODE, "nas:backup/vzdump-qemu-110-2026_03_02-01_00_00.vma.zst")
     yield read_calls.user_tasks(NODE, "qlop@pve!daemon")
