@@ -19,6 +19,7 @@ from qlop.journal import order_json
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model import units
 from qlop.model.action.action_id import action_name
+from qlop.model.guest.guest import Power
 from qlop.model.ids import ActionId, OrderId
 from qlop.model.orders.active_orders import Orders, in_force, orders_of
 from qlop.model.orders.orders import (
@@ -31,6 +32,7 @@ from qlop.model.orders.orders import (
     Suspend,
     with_proven_user,
 )
+from qlop.model.verdict import Hold
 from qlop.ports import ErrorKind, PortError
 from qlop.render.order import order_document, order_text
 from qlop.system import paths
@@ -247,6 +249,8 @@ class State:
     at: datetime | None = None
     with_restart: Mapping[str, str] = field(default_factory=dict)
     """The waiting changes that a restart would apply, by guest."""
+    waiting: Mapping[str, tuple[str, int, int]] = field(default_factory=dict)
+    """The guests that are off and wait for another one, in the form of ``running``."""
     fuse_limit: int | None = None
     approved_for_later: frozenset[str] = frozenset()
     """The subjects of the approvals that have a beginning."""
@@ -307,6 +311,21 @@ def state_of_cluster(given: OrderOptions) -> State:
     return replace(state, name_of=lambda text: arguments.found_in(result, text).name)
 
 
+def _replicas(guests: Sequence[Mapping[str, Plain]]) -> dict[str, tuple[str, int, int]]:
+    """Return the service, the index and the VMID of each guest that exists, by its name."""
+    replicas = {}
+    for guest in guests:
+        index, vmid = guest.get("index"), guest.get("vmid")
+        if isinstance(index, int) and isinstance(vmid, int):
+            replicas[str(guest.get("name"))] = str(guest.get("service")), index, vmid
+    return replicas
+
+
+def _waits_for_its_start(guest: Mapping[str, Plain]) -> bool:
+    is_off = guest.get("power") in (Power.STOPPED.value, Power.PAUSED.value, Power.SUSPENDED.value)
+    return is_off and guest.get("reason") == Hold.DEPENDENCY.value
+
+
 def parse_state(document: Plain) -> State:
     """Return the state in a ``status_document``. Missing parts are empty."""
     status = document if isinstance(document, dict) else {}
@@ -321,13 +340,8 @@ def parse_state(document: Plain) -> State:
         ),
         fuse_limit=limit if isinstance(limit := status.get("fuse_limit"), int) else None,
         guests={str(guest.get("name")): str(guest.get("service")) for guest in guests},
-        running={
-            str(guest.get("name")): (str(guest.get("service")), index, vmid)
-            for guest in guests
-            if guest.get("power") == "running"
-            and isinstance(index := guest.get("index"), int)
-            and isinstance(vmid := guest.get("vmid"), int)
-        },
+        running=_replicas([guest for guest in guests if guest.get("power") == "running"]),
+        waiting=_replicas([guest for guest in guests if _waits_for_its_start(guest)]),
         orphans={
             str(guest.get("name")): (str(guest.get("service")), index)
             for guest in guests

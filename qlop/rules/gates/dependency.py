@@ -1,15 +1,18 @@
 """Start a service after the services that it depends on, and stop it before them."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 
+from qlop.model.action import expect
 from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import ServiceName
+from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import not_ready_text, sentence, with_name
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.dead_node import moved_guest
 from qlop.rules.gates.rollout import is_visible, keeps_order, not_ready_reason
@@ -21,7 +24,7 @@ def hold_dependents(builder: PlanBuilder) -> None:
 
     A start waits until enough guests of each required service are healthy. A change waits until
     all of them are healthy and match their manifests. A stop waits until all guests that need
-    this one, and that have to stop, are stopped.
+    this one, and that have to stop, are stopped. ``qlop restart`` ends the wait of one start.
     """
     desired = builder.source.desired
     if not any(service.depends_on for service in desired.services.values()):
@@ -31,6 +34,7 @@ def hold_dependents(builder: PlanBuilder) -> None:
         want = desired.guests.get(subject)
         if want is None or not keeps_order(builder, subject):
             continue
+        _mark_ordered_start(builder, want)
         for planned in builder.actions[subject]:
             held = _awaited_service(builder, want, planned, dependents)
             if held is not None:
@@ -49,6 +53,26 @@ def _dependents(
     return {name: frozenset(others) for name, others in found.items()}
 
 
+def _mark_ordered_start(builder: PlanBuilder, want: DesiredGuest) -> None:
+    """Let the start of a guest carry out its order to restart.
+
+    Without the mark, the order would stay open, and reboot the guest right after its start.
+    """
+    order = builder.orders.restarts.get(want.replica)
+    if order is None or order.id in builder.source.history.restarted:
+        return
+    chain = []
+    for planned in builder.actions[want.name]:
+        is_start = isinstance(planned.action, StartGuest | ResumeGuest)
+        if is_start and planned.action.vmid == order.vmid:
+            chain.append(
+                replace(planned, expects={**planned.expects, **expect.ORDER.of(order.id)})
+            )
+        else:
+            chain.append(planned)
+    builder.annotate(want.name, chain)
+
+
 def _awaited_service(
     builder: PlanBuilder,
     want: DesiredGuest,
@@ -57,14 +81,27 @@ def _awaited_service(
 ) -> Held | None:
     if isinstance(planned.action, ShutdownGuest):
         return _stop_hold(builder, dependents.get(want.service, frozenset()))
-    if isinstance(planned.action, StartGuest | ResumeGuest):
-        hold_for = start_hold
-    elif is_visible(planned) and not moved_guest.is_down(builder, want.replica):
-        hold_for = _change_hold
-    else:
+    is_start = isinstance(planned.action, StartGuest | ResumeGuest)
+    if is_start and expect.ORDER.is_in(planned):
         return None
-    needed = sorted(builder.source.desired.services[want.service].depends_on)
-    return next((held for name in needed if (held := hold_for(builder, name))), None)
+    is_change = is_visible(planned) and not moved_guest.is_down(builder, want.replica)
+    for needed in sorted(builder.source.desired.services[want.service].depends_on):
+        if is_start and (held := start_hold(builder, needed)):
+            return _with_way_out(builder, want, planned, held)
+        if is_change and not is_start and (held := _change_hold(builder, needed)):
+            return held
+    return None
+
+
+def _with_way_out(
+    builder: PlanBuilder, want: DesiredGuest, start: PlannedAction, held: Held
+) -> Held:
+    """Add the command that starts the guest in use. It reaches no new guest, and no successor."""
+    guest = builder.ownership.owned.get(want.replica)
+    if guest is None or guest.vmid != start.action.vmid or guest.power is Power.RUNNING:
+        return held
+    restart = command("qlop", "restart", want.name)
+    return replace(held, remedy=Remedy(held.remedy, " To start it anyway, run ", restart, "."))
 
 
 def start_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
@@ -88,8 +125,7 @@ def start_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
     if len(not_ready) < len(running) and len(not_ready) <= service.update.max_unavailable:
         return None
     name, why = next(iter(not_ready.items()))
-    named = with_name(name, why)
-    cause = named if named != why else f"{name} is not healthy: {why}"
+    cause = _cause(builder, builder.source.desired.guests[name], why)
     return Held(
         reason=Hold.DEPENDENCY,
         message=sentence(f"The guest waits for {needed}, because {cause}"),
@@ -97,6 +133,22 @@ def start_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
         f" {name}: `qlop explain {name}`.",
         waits_for=(name,),
     )
+
+
+def _cause(builder: PlanBuilder, needed: DesiredGuest, why: str) -> str:
+    """Return why a required guest is not healthy, as a clause that begins with its name."""
+    observed, verdict = builder.source.observed, builder.verdicts[needed.name]
+    guest = observed.guests.get(verdict.vmid) if verdict.vmid is not None else None
+    if guest is not None and not observed.is_online(guest.node):
+        return f"{needed.name} is on node {guest.node}, which is offline"
+    held = held_in(verdict.verdict)
+    if held is not None and needed.replica not in builder.ownership.owned:
+        # A guest that is unreadable, or not adopted yet, has no health. But it may well exist.
+        may_exist = guest is not None or held.reason in {Hold.CONFIG_UNREAD, Hold.NODE_OFFLINE}
+        if may_exist:
+            return not_ready_text(needed.name, held.message)
+    named = with_name(needed.name, why)
+    return named if named != why else f"{needed.name} is not healthy: {why}"
 
 
 def _change_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:

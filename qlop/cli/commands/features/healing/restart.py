@@ -38,6 +38,8 @@ def restart(
 
     If a change of the manifest only waits for a reboot, the restart applies that change, unless
     you have refused it. The restart also applies all changes that are pending in PVE.
+
+    If a guest is off because it waits for a service in `dependsOn`, this command starts it anyway.
     """
     if not reset:
         fresh_manifests.refresh(options.socket_of(given.config, given.overrides))
@@ -45,13 +47,15 @@ def restart(
     name = state.one_guest(name) if reset else state.name_of(name)
     named = [name] if name in state.guests else state.guests_of(name)
     running = {one: state.running[one] for one in named if one in state.running}
-    if not running:
+    waiting = {guest: state.waiting[guest] for guest in named if guest in state.waiting}
+    chosen = running or waiting
+    if not chosen:
         raise CommandError(
             f"{name} is not a running guest that qlop manages",
             "`qlop status --all` lists all guests. qlop starts a managed guest by itself. If it"
             f" stays off, `qlop explain {name}` says why.",
         )
-    if stopped := [one for one in named if one not in running]:
+    if stopped := [one for one in named if one not in chosen]:
         terminal.show_note(f"Not running, so not restarted: {', '.join(stopped)}.")
     for one in sorted(running.keys() & state.with_restart) if not reset else ():
         terminal.show_note(
@@ -59,13 +63,13 @@ def restart(
         )
     orders = [
         Restart(
-            **order_options.head(given, default=RESTART_WITHIN * len(running)),
+            **order_options.head(given, default=RESTART_WITHIN * len(chosen)),
             service=ServiceName(service),
             index=index,
             name=GuestName(guest),
             vmid=VmId(vmid),
             reset=reset,
         )
-        for guest, (service, index, vmid) in running.items()
+        for guest, (service, index, vmid) in chosen.items()
     ]
     return follow_order.give(orders, given, wait=wait, as_json=as_json)
