@@ -11,8 +11,10 @@ from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.history.records import Finished, JournalRecord, Outcome
-from qlop.model.ids import ActionId, ServiceName, VmId
+from qlop.model.ids import ActionId, OrderId, ServiceName, VmId
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.orders.orders import Restart
+from qlop.model.reading import Unknown
 from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning, three_replicas
@@ -185,3 +187,47 @@ def test_guest_without_checks_counts_as_ready_after_the_declared_time() -> None:
     at_once = replace(found, services={**found.services, DB: ready})
     plan = planning.plan_of(at_once, b.observed(app(STOPPED), db()), started)
     assert "start" in planning.verbs(plan, "app")
+
+
+def test_hold_names_the_offline_node_of_a_dependency_and_the_way_out() -> None:
+    have = observed(app(STOPPED), replace(db(Power.UNKNOWN), node=b.PVE2))
+    nodes = {**have.nodes, b.PVE2: replace(have.nodes[b.PVE2], online=False)}
+
+    held = planning.held(planning.plan_of(app_and_db(), replace(have, nodes=nodes)), "app")
+
+    assert held.message == "The guest waits for db, because db is on node pve2, which is offline."
+    assert held.remedy.endswith("To start it anyway, run `qlop restart app`.")
+
+
+def test_hold_does_not_call_an_unreadable_dependency_missing() -> None:
+    have = observed(app(STOPPED), replace(db(), config=Unknown("timeout")))
+
+    held = planning.held(planning.plan_of(app_and_db(), have), "app")
+
+    assert "db is not ready: the configuration of 10201 could not be read" in held.message
+
+
+@pytest.mark.parametrize(
+    ("vmid", "expected"),
+    [
+        pytest.param(10100, ("start",), id="this-guest"),
+        pytest.param(10099, DEPENDENCY, id="an-earlier-guest"),
+    ],
+)
+def test_order_to_restart_ends_the_wait_of_its_guest(vmid: int, expected: planning.Answer) -> None:
+    order = Restart(
+        id=OrderId("r1"),
+        at=b.NOW,
+        by="ani",
+        reason="",
+        until=b.NOW + timedelta(minutes=10),
+        service=APP,
+        index=1,
+        vmid=VmId(vmid),
+    )
+
+    plan = planning.plan_of(
+        app_and_db(db=STOPPED), observed(app(STOPPED), db(STOPPED)), orders=[order]
+    )
+
+    assert planning.answer(plan, "app") == expected
