@@ -54,6 +54,7 @@ def convert_test_network(spec: ClusterSpec) -> TestNetwork | None:
         storage=StorageId(network.storage),
         vmids=network.vmids,
         runner=VmId(network.runner),
+        data_bytes={ServiceName(name): size for name, size in (network.data_sizes or {}).items()},
     )
 
 

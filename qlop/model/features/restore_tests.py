@@ -28,6 +28,8 @@ class TestNetwork:
     storage: StorageId
     vmids: tuple[int, int]
     runner: VmId
+    data_bytes: Mapping[ServiceName, int] = field(default_factory=dict)
+    """The most data that a guest of each service has, as far as people have stated it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

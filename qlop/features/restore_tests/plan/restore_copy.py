@@ -12,7 +12,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import render_properties
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, derived_uuid, mark_text
 from qlop.model.guest.purpose import Purpose, name_of_copy
-from qlop.model.ids import NodeName, VmId
+from qlop.model.ids import NodeName, ServiceName, VmId
 from qlop.model.observed.state import BackupContent, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
@@ -20,6 +20,7 @@ from qlop.model.reading import Known, Unknown
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import GIB, MIB
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder import thin_disks
 from qlop.rules.builder.capacity import queue_of, storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.creation import choose_vmid, restored_disks, restored_options, root_restore
@@ -65,7 +66,7 @@ def restore(
             remedy="Give the token what it lacks. For a device of the node, use a resource mapping"
             " of PVE, and make a new backup. Or restore the backup by hand to test it.",
         )
-    held = _capacity_hold(builder, runner, content, network)
+    held = _capacity_hold(builder, wanted.original.service, runner, content, network)
     if held is not None:
         return held
     place = _place(builder, wanted, network, runner)
@@ -126,7 +127,11 @@ def runner_of(builder: PlanBuilder, network: TestNetwork) -> ObservedGuest | Hel
 
 
 def _capacity_hold(
-    builder: PlanBuilder, runner: ObservedGuest, content: BackupContent, network: TestNetwork
+    builder: PlanBuilder,
+    service: ServiceName,
+    runner: ObservedGuest,
+    content: BackupContent,
+    network: TestNetwork,
 ) -> Held | None:
     """Return the hold of a copy for which the node or the storage has no room, else None."""
     if content.node not in {None, runner.node}:
@@ -139,8 +144,22 @@ def _capacity_hold(
     if held := content_hold(observed, network, content.kind):
         return held
     layout = restored_disks.layout(content, network.storage)
-    needed = restored_disks.bytes_needed(observed, layout, runner.node)
-    return why_no_capacity(builder, runner.node, network, sum(needed.values()), _memory(content))
+    needed = sum(restored_disks.bytes_needed(observed, layout, runner.node).values())
+    storage = storage_on(observed, network.storage, runner.node)
+    stated = network.data_bytes.get(service)
+    if not thin_disks.is_thin(observed, storage, content.kind):
+        advice = thin_disks.advice(observed, [storage], content.kind)
+    elif stated is None:
+        advice = (
+            "qlop expects full disks. If their data is smaller, write its size into"
+            f" testNetwork of the Cluster document: dataSizes: {{{service}: SIZE}}. If the data is"
+            " larger than you write, the copy can fill the storage, and stop all guests on it."
+        )
+    else:
+        # The data may have outgrown the manifest. The size of the backup can prove that.
+        needed = min(needed, max(stated, content.data_bytes))
+        advice = ""
+    return why_no_capacity(builder, runner.node, network, needed, _memory(content), advice=advice)
 
 
 def content_hold(observed: Observed, network: TestNetwork, kind: GuestKind) -> Held | None:
@@ -158,9 +177,18 @@ def content_hold(observed: Observed, network: TestNetwork, kind: GuestKind) -> H
 
 
 def why_no_capacity(
-    builder: PlanBuilder, node: NodeName, network: TestNetwork, needed: int, memory: int
+    builder: PlanBuilder,
+    node: NodeName,
+    network: TestNetwork,
+    needed: int,
+    memory: int,
+    *,
+    advice: str = "",
 ) -> Held | None:
-    """Reserve ``needed`` bytes for disks of a copy, or return why they or its memory do not fit."""
+    """Reserve ``needed`` bytes for disks of a copy, or return why they or its memory do not fit.
+
+    ``advice`` says how the disks could need less space.
+    """
     storage = storage_on(builder.source.observed, network.storage, node)
     if storage is None:
         return Held(
@@ -174,7 +202,7 @@ def why_no_capacity(
             reason=Hold.NO_CAPACITY,
             message=f"Storage {network.storage} has {free / GIB:.1f}GiB left above its reserve, and"
             f" the copy needs {needed / GIB:.1f}GiB.",
-            remedy="Free space, or choose another storage in testNetwork.",
+            remedy=f"Free space, or choose another storage in testNetwork. {advice}".strip(),
         )
     free = max(0, builder.capacity.memory_free(node))
     if memory > free:

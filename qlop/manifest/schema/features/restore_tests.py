@@ -29,6 +29,13 @@ class TestNetwork(ManifestModel):
         description="VMID of a small VM on this bridge, with the guest agent and `curl`. It runs"
         " the health checks.",
     )
+    data_sizes: dict[field_types.Name, field_types.Size] | None = Field(
+        None,
+        description="For each service with large thin disks, the most data that one of its guests"
+        " has (`{archive: 300GiB}`). On a thin `storage`, a copy then needs only this much free"
+        " space, instead of the size of its disks. If the data is larger, the copy can fill the"
+        " storage.",
+    )
 
 
 class RestoreTestSpec(ManifestModel):

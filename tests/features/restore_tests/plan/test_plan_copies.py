@@ -13,13 +13,14 @@ from qlop.model.features.restore_tests import TestNetwork
 from qlop.model.guest.guest import Power
 from qlop.model.guest.purpose import Purpose
 from qlop.model.history.records import Dispatched, Finished, JournalRecord, Outcome
-from qlop.model.ids import GuestName, OrderId, StorageId, Upid, VmId
+from qlop.model.ids import GuestName, OrderId, ServiceName, StorageId, Upid, VmId
 from qlop.model.observed.node_offers import Bridge, Site
 from qlop.model.observed.state import BackupContent, Observed, ObservedGuest
 from qlop.model.observed.vmid_uses import VmidUses
 from qlop.model.orders.orders import MakeCopy
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Known, Unknown
+from qlop.model.units import GIB
 from qlop.model.verdict import Hold
 from qlop.safety.audit import checked
 from tests import builders as b
@@ -192,3 +193,48 @@ def test_audit_refuses_to_delete_or_open_what_is_no_closed_copy() -> None:
 
     assert checked(source, replace(plan, actions=(deletion,))).actions == ()
     assert checked(opened, replace(plan, actions=(start,))).actions == ()
+
+
+def with_large_disk(plugin: str, data_gib: int) -> Observed:
+    """Return a backup with a disk of 2,000 GiB, and a storage of 1,000 GiB for its copy."""
+    have = seen(RUNNER)
+    disk = replace(b.disk(), size_bytes=2000 * GIB)
+    config = replace(CONTENT.config, disks={disk.slot: disk})
+    content = replace(CONTENT, config=config, data_bytes=data_gib * GIB)
+    storages = {
+        key: replace(storage, plugin=plugin, total_bytes=1000 * GIB, used_bytes=0)
+        for key, storage in have.storages.items()
+    }
+    return replace(have, storages=storages, backup_contents={VOLUME: Known(content)})
+
+
+@pytest.mark.parametrize(
+    ("plugin", "stated", "data_gib", "needed", "is_advised"),
+    [
+        pytest.param("lvmthin", {}, 1, "2000.0GiB", True, id="nothing-stated"),
+        pytest.param("lvmthin", {"db": 100}, 1, "2000.0GiB", True, id="another-service"),
+        pytest.param("lvmthin", {"web": 1500}, 1, "1500.0GiB", False, id="stated-data-too-large"),
+        pytest.param("lvmthin", {"web": 100}, 990, "990.0GiB", False, id="backup-is-larger"),
+        pytest.param("lvm", {"web": 100}, 1, "2000.0GiB", False, id="thick-storage"),
+        pytest.param("lvm", {}, 1, "2000.0GiB", False, id="no-advice-for-a-thick-storage"),
+    ],
+)
+def test_copy_of_a_large_disk_waits_unless_its_data_fits(
+    plugin: str, stated: dict[str, int], data_gib: int, needed: str, *, is_advised: bool
+) -> None:
+    sizes = {ServiceName(name): gib * GIB for name, gib in stated.items()}
+    desired = wanted(replace(NETWORK, data_bytes=sizes))
+
+    plan = planning.plan_of(desired, with_large_disk(plugin, data_gib), orders=[order()])
+
+    held = planning.held(plan, NAME)
+    assert held.message.endswith(f"the copy needs {needed}.")
+    assert ("dataSizes: {web: SIZE}" in held.remedy) is is_advised
+
+
+def test_copy_of_a_large_disk_is_made_if_its_stated_data_fits() -> None:
+    desired = wanted(replace(NETWORK, data_bytes={b.WEB: 100 * GIB}))
+
+    plan = planning.plan_of(desired, with_large_disk("lvmthin", 1), orders=[order()])
+
+    assert restored(plan).storage == "nas"
