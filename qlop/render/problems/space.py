@@ -9,7 +9,7 @@ from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import names_text
 from qlop.model.observed.usage import FULL_SHARE, FileSystem, StorageUsage
 from qlop.model.status.needs import Need
-from qlop.model.status.problem import Problem, Problems, Proof
+from qlop.model.status.problem import Delay, Problem, Problems, Proof
 from qlop.model.status.status import Status, SubjectStatus
 
 RISKS: Final = ("little-space", "only-reserve", "no-space")
@@ -19,6 +19,8 @@ FREED_SHARE: Final = 0.88
 _RESERVE_SHARE: Final = 0.935
 """PVE counts the reserve of ext4 as free, so such a file system is full at 94 %."""
 _LAST_SHARE: Final = 0.975
+_NO_WRITES_SHARE: Final = 0.999
+"""From here on, QEMU pauses VMs. People must hear of the cause together with the outage."""
 _MARGIN: Final = 0.03
 
 
@@ -36,6 +38,14 @@ def full(status: Status) -> Problems:
                 remedy="Free some space, or enlarge it. When it is full, guests and backups fail.",
                 other_names=(one.storage,),
             )
+            if share >= _NO_WRITES_SHARE:
+                found = replace(
+                    found,
+                    title=f"Storage {one.storage}{where} is full.",
+                    remedy="Guests and backups can't write there. Free some space, or enlarge it."
+                    " Do not stop a paused VM: it would lose the data that it has not written.",
+                    delay=Delay.SHORT,
+                )
             yield _rated(found, share, has_reserve=one.has_reserve)
     for guest, disk in _fullest_disks(status):
         if disk.used_share >= FREED_SHARE:
