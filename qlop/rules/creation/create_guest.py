@@ -9,7 +9,14 @@ from qlop.model.plan.questions import Questions
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal
-from qlop.rules.config import environment, existing_volumes, node_check, password, slot_check
+from qlop.rules.config import (
+    environment,
+    existing_volumes,
+    linux_only,
+    node_check,
+    password,
+    slot_check,
+)
 from qlop.rules.creation import (
     choose_vmid,
     creation_actions,
@@ -27,7 +34,7 @@ from qlop.rules.existence import (
     unrecorded_creation,
 )
 from qlop.rules.ownership import ownership
-from qlop.rules.placement import choose_node
+from qlop.rules.placement import choose_node, find_template
 from qlop.rules.preconditions import suspend
 from qlop.rules.rollback import bad_revision
 
@@ -110,7 +117,17 @@ def creation(
     proposal = creation_actions.propose_creation(request, node)
     image = want.source.image if isinstance(want.source, FileSource) else None
     held = source_images.wait(builder, image, node) if image is not None else None
+    held = held or _windows_hold(builder, want, node)
     return proposal if held is None else Proposal(held=held)
+
+
+def _windows_hold(builder: PlanBuilder, want: DesiredGuest, node: NodeName) -> Held | None:
+    if not isinstance(want.source, CloneSource):
+        return None
+    source = builder.source
+    template = find_template.find(want, want.source, node, source.observed, builder.templates)
+    assert not isinstance(template, str), "the node was chosen because it has a template"
+    return linux_only.clone_hold(want, source.desired.services[want.service], template)
 
 
 def _template_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:

@@ -12,6 +12,7 @@ from qlop.features.firewall.plan import balancer_lists
 from qlop.features.gateways.plan import vpn_peers
 from qlop.model.action import expect
 from qlop.model.action.action import WriteFile
+from qlop.model.action.action_id import action_id
 from qlop.model.addresses.peer_addresses import with_present_peers
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
@@ -31,7 +32,7 @@ from qlop.model.verdict import Converged, Held, Hold
 from qlop.rules.builder.approvals import approval_of
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_vmid, precondition_of
-from qlop.rules.config import allowed_changes
+from qlop.rules.config import allowed_changes, linux_only
 from qlop.rules.ownership.marks import config_of, is_pending
 
 
@@ -52,7 +53,8 @@ def plan_files(builder: PlanBuilder) -> Mapping[ObjectId, GuestName]:
             asked.add(location)
             result = _needs(builder, want, file, location)
             if isinstance(result, WriteFile):
-                result = _obstacle(builder, file, earlier) or result
+                held = _obstacle(builder, file, earlier) or _windows_hold(builder, guest, result)
+                result = held or result
             if isinstance(result, WriteFile) and (config := tied.get(file.path)):
                 later = _needs(builder, want, config, replace(location, path=config.path))
                 if isinstance(later, Held):
@@ -162,6 +164,15 @@ def _obstacle(builder: PlanBuilder, file: DesiredFile, earlier: Held | None) -> 
                 remedy="`qlop doctor` checks all secrets.",
             )
     return earlier if file.is_generated else None
+
+
+def _windows_hold(builder: PlanBuilder, guest: ObservedGuest, write: WriteFile) -> Held | None:
+    """Return the hold of a write that has failed in Windows.
+
+    The first attempt is made, because a VM may run Linux although its OS type says Windows.
+    """
+    has_failed = action_id(write) in builder.source.history.failures
+    return linux_only.hold("files", guest) if has_failed else None
 
 
 def _add_writes(
