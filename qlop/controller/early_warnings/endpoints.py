@@ -164,5 +164,8 @@ def _of_expiry(
 
 def _renewal(found: ServerCertificate) -> Remedy:
     if found.is_of_cluster:
-        return Remedy("Renew it on that node: ", command("pvecm", "updatecerts", "--force"), ".")
+        # pveproxy serves the old certificate until its reload, and a setup would pin that one.
+        renew = command("pvecm", "updatecerts", "--force")
+        reload = command("systemctl", "reload-or-restart", "pveproxy")
+        return Remedy("Renew it on that node: ", renew, " and ", reload, ".")
     return Remedy("Order or upload a new one in PVE: node > System > Certificates.")
