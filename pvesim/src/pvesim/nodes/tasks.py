@@ -19,6 +19,10 @@ _UPID = re.compile(
 _RECENT = 25
 """Finished tasks of each node in the list of the cluster."""
 
+_ARCHIVED = 1200
+"""Finished tasks in the list of a node. PVE keeps two files of 50 kB (``active_workers`` in
+PVE/RESTEnvironment.pm), so a real node has between half of these and all."""
+
 _LOG_LINES = 50
 
 
@@ -129,11 +133,11 @@ def node_list(call: Call) -> Json:
     """Answer ``GET /nodes/{node}/tasks``. The newest are first, the default limit is 50."""
     source = call.text("source", "archive")
     tasks: Iterable[Task] = reversed(call.world.tasks.values())
-    tasks = [task for task in tasks if task.node == call.node and _may_see(call, task)]
+    tasks = [task for task in tasks if task.node == call.node]
     active = [task for task in tasks if task.end_at is None]
-    finished = [task for task in tasks if task.end_at is not None]
+    finished = [task for task in tasks if task.end_at is not None][:_ARCHIVED]
     chosen = {"active": active, "all": active + finished}.get(source, finished)
-    chosen = [task for task in chosen if _matches(call, task)]
+    chosen = [task for task in chosen if _may_see(call, task) and _matches(call, task)]
     start, limit = call.number("start"), call.number("limit", 50)
     call.extra["total"] = len(chosen)
     page = chosen[start : start + limit] if limit else chosen[start:]
