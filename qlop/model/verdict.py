@@ -194,7 +194,7 @@ def merged(*holds: Held | None) -> Held | None:
     return Held(
         reason=found[0].reason,
         message=" ".join(held.message for held in found),
-        remedy=" ".join(held.remedy for held in found if held.remedy),
+        remedy=" ".join(dict.fromkeys(held.remedy for held in found if held.remedy)),
         is_refused=all(held.is_refused for held in found),
         is_stuck=any(held.is_stuck for held in found),
         has_task=found[0].has_task,

@@ -112,7 +112,9 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
         )
     if proposal is not None:
         return proposal
-    if not interrupted_creation.never_started(builder, want, guest):
+    if swapped_guest.is_ordered(want) or not interrupted_creation.never_started(
+        builder, want, guest
+    ):
         proposal = replace_guest.continue_replacement(
             builder, want, guest, have
         ) or question.before_replacement(

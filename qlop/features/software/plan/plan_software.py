@@ -24,6 +24,7 @@ from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal
+from qlop.rules.config import linux_only
 from qlop.rules.ownership.marks import config_of, is_pending
 
 _BUSY = Held(
@@ -95,6 +96,10 @@ class SoftwarePlan:
         unknown = provision.unknown_result(builder, guests)
         for one in guests:
             name, subject = one.want.name, _subject(SubjectKind.PROVISION, one)
+            # A guest with records runs Linux, whatever its OS type in PVE says.
+            if not one.runs and (held := linux_only.hold("provision", one.guest)):
+                builder.set_object_verdict(subject, held)
+                continue
             reason = provision.reason_to_run(one, wanted, failed)
             if one.unread and not one.is_new:
                 builder.set_object_verdict(subject, _unread(one))
