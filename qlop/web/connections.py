@@ -12,6 +12,8 @@ from typing import Final
 from aiohttp import web, web_protocol
 from typing_extensions import override
 
+from qlop.model.desired.offer import WRITE_S
+
 CONNECTIONS_MAX: Final = 64
 """People, Prometheus and a proxy need only a few. By default a process can have 1,024 file
 descriptors. The rest of the daemon needs fewer than a hundred."""
@@ -19,6 +21,8 @@ REQUEST_S: Final = 15.0
 """How long a new connection may take to send a complete request."""
 ANSWER_S: Final = 60.0
 """How long the daemon may take to create an answer, and then the client to read it."""
+_WRITING = frozenset({("POST", "/keep"), ("POST", "/page/keep")})
+"""These requests wait for a commit."""
 SWEEP_S: Final = 1.0
 """How often connections are checked."""
 
@@ -65,7 +69,9 @@ class Connections:
     async def answered(self, request: web.BaseRequest, answer: Answer) -> web.StreamResponse:
         """Return the answer to a request. Until then, its connection is not idle."""
         connection = request.protocol
-        self._steps[connection] = _Step(since=self._now(), limit_s=ANSWER_S, is_answering=True)
+        # A closed connection would hide the commit, and `qlop adopt` would stop halfway.
+        limit_s = WRITE_S if (request.method, request.path) in _WRITING else ANSWER_S
+        self._steps[connection] = _Step(since=self._now(), limit_s=limit_s, is_answering=True)
         try:
             return await answer(request)
         finally:  # Now the client must read the answer.

@@ -49,7 +49,10 @@ async def _answer(edits: Edits, sent: object, by: str) -> Document:
         case {"add": int(vmid)}:
             return offer_document(await edits.add(VmId(vmid), consent))
         case {"keep": str(name), "wishes": [bool(undone), bool(everything), bool(replicas)]}:
-            wishes = Wishes(undone=undone, everything=everything, all_replicas=replicas)
+            login = sent.get("login") is True
+            wishes = Wishes(
+                undone=undone, everything=everything, all_replicas=replicas, login=login
+            )
             return offer_document(await edits.keep(GuestName(name), wishes, consent))
         case _:
             raise ValueError("it names no guest")

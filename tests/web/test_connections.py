@@ -5,11 +5,13 @@ import asyncio
 import pytest
 from aiohttp import web
 
+from qlop.model.desired.offer import WRITE_S
 from qlop.web.connections import ANSWER_S, REQUEST_S, Connections
 
 pytestmark = pytest.mark.real
 
 REQUEST = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
+KEEP = REQUEST.replace(b"GET /", b"POST /keep")
 
 
 @pytest.mark.parametrize(
@@ -20,6 +22,8 @@ REQUEST = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
         pytest.param(REQUEST[:-2], REQUEST_S + 1, False, id="incomplete-request"),
         pytest.param(REQUEST, REQUEST_S + 1, True, id="answer-takes-time"),
         pytest.param(REQUEST, ANSWER_S + 1, False, id="answer-takes-too-long"),
+        pytest.param(KEEP, WRITE_S - 1, True, id="commit-takes-time"),
+        pytest.param(KEEP, WRITE_S + 1, False, id="commit-takes-too-long"),
     ],
 )
 def test_slow_connection_is_closed(sent: bytes, seconds: float, is_open: bool) -> None:  # noqa: FBT001
@@ -44,7 +48,7 @@ def test_slow_connection_is_closed(sent: bytes, seconds: float, is_open: bool) -
             port = listening.sockets[0].getsockname()[1]
             reader, writer = await asyncio.open_connection("127.0.0.1", port)
             writer.write(sent)
-            while not server.connections or (sent == REQUEST and not asked.is_set()):  # noqa: ASYNC110
+            while not server.connections or (sent in {REQUEST, KEEP} and not asked.is_set()):  # noqa: ASYNC110
                 await asyncio.sleep(0.01)
             clock[0] = seconds
             connections.close_overdue()

@@ -7,14 +7,11 @@ from pathlib import Path
 from qlop.cli import daemon_client
 from qlop.cli.daemon_client import NO_DAEMON, DaemonReply, Refusal
 from qlop.cli.terminal import CommandError
-from qlop.model.desired.offer import Offer
+from qlop.model.desired.offer import WRITE_S, Offer
 from qlop.model.desired.patch import Wishes
 from qlop.model.ids import GuestName, VmId
 from qlop.render.offer import parse_offer
 from qlop.text.json_value import Plain
-
-TIMEOUT_S = 300.0
-"""A push can lose a race, and is then made again."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +42,8 @@ class DaemonEdits:
     def keep(self, name: GuestName, wishes: Wishes, *, write: bool, seen: str = "") -> Offer:
         """Keep the changes of a guest. A removal is only written if it was ``seen``."""
         flags: Plain = [wishes.undone, wishes.everything, wishes.all_replicas]
-        return parse_offer(self._ask(keep=name, wishes=flags, write=write, seen=seen))
+        answer = self._ask(keep=name, wishes=flags, login=wishes.login, write=write, seen=seen)
+        return parse_offer(answer)
 
     def add(self, vmid: VmId, *, write: bool) -> Offer:
         """Give an unmanaged guest a manifest."""
@@ -53,7 +51,7 @@ class DaemonEdits:
 
     def _ask(self, **request: Plain) -> Mapping[str, Plain]:
         request["reason"] = self.reason
-        match daemon_client.send(self.socket, request, "keep", timeout_s=TIMEOUT_S):
+        match daemon_client.send(self.socket, request, "keep", timeout_s=WRITE_S):
             case DaemonReply(document={"error": str(error), "remedy": str(remedy)}):
                 raise CommandError(error, remedy)
             case DaemonReply(document=dict() as document):

@@ -7,12 +7,14 @@ from qlop.model.action.verb_words import infinitive
 from qlop.model.desired.manifest_edit import ManifestEdit
 from qlop.model.desired.patch import Patch
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.owner_mark import OWN_TAG
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import HandChange
 from qlop.model.messages.text import short
-from qlop.model.plan.plan import NOTES, Plan, Planned
+from qlop.model.plan.plan import NOTES, Change, Plan, Planned
 from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Converged, Hold, held_in
+from qlop.rules.reverts.fields import TAGS
 
 UNKNOWN_AUTHOR = "somebody in PVE"
 """PVE does not log who edits a container."""
@@ -23,13 +25,17 @@ def edit_of(
     patch: Patch, kind: GuestKind, changes: Sequence[HandChange], kept_by: str
 ) -> ManifestEdit:
     """Return the commit of a patch. Its author is the last known user."""
-    ordered = sorted(changes, key=lambda one: one.at)
+    kept = [change for change in changes if change.field not in patch.left_out]
+    ordered = sorted(kept, key=lambda one: one.at)
     users = [one.by for one in ordered if one.by]
-    what = by_hand_text.differences(kind, changes) if patch.is_complete else ""
+    # Otherwise a part of a change is left out, and its text would claim too much.
+    is_exact = patch.left_out.keys() <= {change.field for change in changes}
+    what = by_hand_text.differences(kind, kept) if is_exact else ""
     lines = [
         f"{by_hand_text.differences(kind, [one])} ({one.by or 'noticed'}, {utc_text(one.at)})"
         for one in (ordered if what else ())
     ]
+    lines += (*patch.inheritance, *patch.left_out.values())
     ending = f"Kept by {kept_by}." if kept_by else "Kept by qlop, because of changes.byHand: keep."
     return ManifestEdit(
         file=patch.file,
@@ -61,6 +67,18 @@ _LATER = frozenset({Hold.WINDOW, Hold.BUDGET, Hold.ROLLOUT, Hold.DEPENDENCY, Hol
 
 
 def _is_own_record(planned: Planned) -> bool:
-    """Return whether an action writes only qlop's own lines in the notes."""
+    """Return whether an action writes only qlop's own lines in the notes, or its own tag."""
     action = planned.action
-    return isinstance(action, ConfigureGuest) and {*action.set} == {NOTES} and not planned.changes
+    if (
+        not isinstance(action, ConfigureGuest)
+        or action.delete
+        or action.set.keys() - {NOTES, TAGS}
+    ):
+        return False
+    return all(map(adds_own_tag, planned.changes))
+
+
+def adds_own_tag(change: Change) -> bool:
+    """Return whether a change only adds the tag of qlop, which comes with a first key ``tags``."""
+    old, new = ({*text.lower().split(";")} - {""} for text in (change.old, change.new))
+    return change.field == TAGS and new == old | {OWN_TAG}

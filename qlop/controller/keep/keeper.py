@@ -1,7 +1,7 @@
 """Write changes from PVE into the manifests: those that are due, and those that a person keeps."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
@@ -10,7 +10,7 @@ import structlog
 from qlop.controller.cycle import CycleResult
 from qlop.controller.keep import commit
 from qlop.controller.keep.edited_guest import EditedGuest
-from qlop.controller.keep.live_guest import LiveGuest, live_guest
+from qlop.controller.keep.live_guest import LiveGuest, is_unnamed, live_guest
 from qlop.model.desired.manifest_edit import Editor, ManifestEdit, WriteError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.offer import as_seen
@@ -20,7 +20,7 @@ from qlop.model.history.by_hand import HandChange, HandState
 from qlop.model.ids import GuestName
 from qlop.model.messages.finding import Finding
 from qlop.model.messages.text import first_names, sentence
-from qlop.model.plan.keeping import Obstacle, Writing
+from qlop.model.plan.keeping import LeftOut, Obstacle, Writing
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.ports import ManifestWriter
 from qlop.rules.by_hand import keeping, origin
@@ -41,7 +41,8 @@ class SlowWork:
     load: Callable[[SourceTree], Awaitable[Desired | None]]
     """Returns None for manifests with errors."""
     patch: Callable[[SourceTree | None, EditedGuest, Wishes], Awaitable[Patch]]
-    """Without a tree, it takes the newest manifests of the daemon."""
+    """Without a tree, it takes the newest manifests of the daemon. Like ``load``, it raises
+    ``WriteError`` if it gets no result."""
     plan: Callable[[PlanInput], Awaitable[Plan]]
 
 
@@ -59,6 +60,7 @@ class Keeper:
     """Lets the daemon read the manifests, and make a new plan."""
     was_rewritten: Callable[[], bool] = bool
     _obstacles: dict[GuestName, Obstacle] = field(default_factory=dict)
+    _left_out: dict[GuestName, dict[str, LeftOut]] = field(default_factory=dict)
     _paused: dict[GuestName, tuple[tuple[HandChange, ...], datetime]] = field(default_factory=dict)
     _sent: dict[GuestName, datetime] = field(default_factory=dict)
     _cycled: asyncio.Event = field(default_factory=asyncio.Event)
@@ -86,6 +88,7 @@ class Keeper:
             refusal=_text(refusal) if refusal else "",
             wait=self.wait,
             obstacles={**self._obstacles},
+            left_out={name: (*known.values(),) for name, known in self._left_out.items()},
             was_rewritten=self.was_rewritten(),
             sent={**self._sent},
         )
@@ -111,10 +114,15 @@ class Keeper:
         """Return the edit that keeps the changes of a guest. Nothing is written."""
         if (live := self._live(name)) is None:
             return Patch(guest=name, problem=_UNCOMPARED)
-        return await self.work.patch(None, live, wishes)
+        try:
+            return await self.work.patch(None, live, wishes)
+        except WriteError as error:
+            return unwritten(name, error)
 
     async def keep(self, name: GuestName, wishes: Wishes, by: str, seen: str = "") -> Patch:
         """Write the changes that a guest has now, because the person ``by`` wants that."""
+        # Without a version that the person has seen, the notes may have another login by now.
+        wishes = replace(wishes, login=wishes.login and bool(seen))
         try:
             return await self._keep(name, wishes, by, seen)
         except WriteError as error:
@@ -172,6 +180,8 @@ class Keeper:
         except Exception:  # The guests need the daemon more than this commit.
             log.exception("changes not kept", guest=name)
             obstacle = Obstacle(changes=changes, why="This is a bug in qlop: see its log.")
+        if obstacle is not None:
+            log.warning("changes not kept yet", guest=name, reason=obstacle.why)
         pause = AFTER_REFUSAL if obstacle and not obstacle.is_outage else AFTER_OUTAGE
         self._paused[name] = changes, last.status.at + pause
         self._obstacles.pop(name, None)
@@ -191,7 +201,7 @@ class Keeper:
                 raise WriteError(why, "`qlop status` lists them.", is_refusal=False)
             found = as_seen(await self.work.patch(tree, live, wishes), seen)
             if not (by or found.problem):
-                found = await self._unasked(found, tree, replace(source, desired=head))
+                found = await self._unasked(found, changes, tree, replace(source, desired=head))
             if found.problem or not found.diff:
                 return None
             now = self._live(name)
@@ -202,16 +212,35 @@ class Keeper:
             return commit.edit_of(found, live.replicas[name].kind, changes, by)
 
         written = await self.write(editor, by)
+        if not found.problem:
+            self._leave_out(name, found, _without_key(found, changes), source.now)
         return replace(found, commit=written)
 
-    async def _unasked(self, patch: Patch, tree: SourceTree, source: PlanInput) -> Patch:
+    def _leave_out(
+        self, name: GuestName, patch: Patch, changes: Sequence[HandChange], now: datetime
+    ) -> None:
+        """Let the planner end these changes, and report them."""
+        for change in changes:
+            why = patch.left_out[change.field]
+            log.warning("change left out of the manifest", guest=name, reason=why)
+            entry = LeftOut(change=change, why=why, at=now)
+            self._left_out.setdefault(name, {})[change.field] = entry
+
+    async def _unasked(
+        self, patch: Patch, changes: Sequence[HandChange], tree: SourceTree, source: PlanInput
+    ) -> Patch:
         """Return a patch that may be written without a person, or else its problem."""
+        # A suspension of another guest only delays what the commit causes, and would hide it here.
+        source = replace(source, orders=replace(source.orders, suspensions=()))
         before = await self.work.plan(source)
         decided = before.keeping.get(GuestName(patch.guest))
         if decided is None or not decided.is_due:  # A new commit has settled it.
             return Patch(guest=patch.guest)
-        if not (patch.is_complete and patch.diff):
-            return replace(patch, problem=" ".join(patch.notes[:1]) or patch.summary)
+        harmless = {change.field for change in _without_key(patch, changes)}
+        if needed := [why for name, why in patch.left_out.items() if name not in harmless]:
+            return replace(patch, problem=" ".join(needed))
+        if not patch.diff:
+            return patch if harmless else replace(patch, problem=patch.summary)
         files = (
             replace(one, content=patch.content, size_bytes=len(patch.content))
             if one.path == patch.file
@@ -242,6 +271,11 @@ def _due(last: CycleResult, name: GuestName) -> tuple[HandChange, ...]:
 
 def _open(live: LiveGuest) -> list[HandChange]:
     return [one for one in live.changes if one.state is HandState.OPEN]
+
+
+def _without_key(patch: Patch, changes: Sequence[HandChange]) -> list[HandChange]:
+    """Return the changes that a patch leaves out, and that contradict no key of the manifest."""
+    return [change for change in changes if change.field in patch.left_out and is_unnamed(change)]
 
 
 def _seen(live: LiveGuest) -> list[tuple[str, datetime, str | None]]:

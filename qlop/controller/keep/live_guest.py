@@ -67,6 +67,11 @@ def live_guest(source: PlanInput, plan: Plan, name: str) -> LiveGuest | None:
     )
 
 
+def is_unnamed(change: HandChange) -> bool:
+    """Return whether the manifest had no key for a field when it was changed."""
+    return change.origin is not None and change.origin.unnamed is not None
+
+
 def differences(
     want: DesiredGuest, guest: ObservedGuest, templates: Iterable[ObservedGuest]
 ) -> set[str]:

@@ -1,7 +1,6 @@
 """Write the manifest of a guest that was made in PVE, for a commit that nobody reviews."""
 
 import posixpath
-from dataclasses import replace
 
 from qlop.controller.importing import import_files, import_selection
 from qlop.controller.importing.import_selection import Choice
@@ -11,10 +10,8 @@ from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.patch import Patch
 from qlop.model.ids import VmId
 from qlop.model.messages.remedy import Remedy, command
-from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
-from qlop.model.reading import Known
-from qlop.model.secrets.masking import Masker, may_hold_login
+from qlop.model.secrets.masking import Masker
 
 
 def manifest_for(tree: SourceTree, source: PlanInput, vmid: VmId, *, folder: str = "") -> Patch:
@@ -30,10 +27,9 @@ def manifest_for(tree: SourceTree, source: PlanInput, vmid: VmId, *, folder: str
         return refused(f"{why}.")
     if vmid not in observed.guests:
         return refused("PVE does not list it.")
-    guest = _without_secret_notes(observed.guests[vmid])
     found = import_files.imported(
         tree,
-        replace(observed, guests={**observed.guests, vmid: guest}),
+        observed,
         source.history,
         Choice(vmids=frozenset({vmid})),
         profiles=(),
@@ -62,18 +58,9 @@ def manifest_for(tree: SourceTree, source: PlanInput, vmid: VmId, *, folder: str
         content=text.encode(),
         diff=diff_of(posixpath.normpath(posixpath.join(folder, file)), b"", text.encode()),
         summary=f"{file}: the new manifest of {name} ({vmid}).",
-        notes=() if guest is observed.guests[vmid] else (note,),
+        notes=(note,) if found.manifests[0].lacks_notes else (),
     )
 
 
 def _looks_secret(text: str) -> bool:
     return Masker().masked(text) != text
-
-
-def _without_secret_notes(guest: ObservedGuest) -> ObservedGuest:
-    if not isinstance(guest.config, Known):
-        return guest
-    options = {**guest.config.value.options}
-    if not may_hold_login(str(options.pop("description", ""))):
-        return guest
-    return replace(guest, config=Known(replace(guest.config.value, options=options)))

@@ -1,13 +1,15 @@
 """Edit the manifest of a guest so that it keeps the changes by hand, and check the result."""
 
 import posixpath
-from collections.abc import Collection, Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 
+from qlop.controller.keep.commit import adds_own_tag
 from qlop.controller.keep.file_diff import diff_of
 from qlop.controller.keep.live_guest import (
     LiveGuest,
     differences,
+    is_unnamed,
     last_undone,
     still_running,
     unlisted_disks,
@@ -24,13 +26,14 @@ from qlop.model.desired.change_policy import POWER, ChangeMode
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.desired.state import Desired, DesiredGuest
-from qlop.model.guest import variables
+from qlop.model.guest import variables, wording
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.owner_mark import OWN_TAG
 from qlop.model.history.by_hand import HandState
 from qlop.model.messages.finding import Severity
 from qlop.model.plan.plan import NOTES, Change
-from qlop.model.secrets.masking import Masker
+from qlop.model.secrets.masking import Masker, may_hold_login
 from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.rules.config import config_diff, drives
 from qlop.rules.ownership.marks import config_of
@@ -41,11 +44,21 @@ _REASONS = {
     PASSWORD_OPTION: "a password is a secret. Store it with `qlop secret`",
     NOTES: "qlop replaces {name}, {index} and {service} in a manifest. Reword the notes in PVE",
 }
+_MAY_BE_A_COMMIT = "A difference is not written, because it may come from a commit."
 _ON_BOOT = "onboot"
 
 
 class _RefusedError(Exception):
     """The manifest must not be written. The message says why."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Edited:
+    """The checked edit for some fields: the new file, and the guest that it describes."""
+
+    values: LiveValues
+    content: bytes
+    after: DesiredGuest
 
 
 def patch_for(tree: SourceTree, live: LiveGuest, wishes: Wishes, *, folder: str = "") -> Patch:
@@ -89,29 +102,97 @@ class _Keeper:
 
     def patch(self, folder: str) -> Patch:
         names = self._chosen()
-        values = self._values(names)
-        found = Patch(guest=self._live.name, file=self._file.path)
-        after = self._want
-        if values.edits:
-            try:
-                content, after = self._checked(values.edits, names)
-            except (_RefusedError, EditError) as error:
-                return replace(found, problem=str(error), lines=values.lines())
-            path = posixpath.normpath(posixpath.join(folder, self._file.path))
-            summary = f"{self._file.path}: {_listed(values.words)}. {self._effect(after, names)}"
-            diff = diff_of(path, self._file.content, content)
-            found = replace(found, content=content, diff=diff, summary=summary)
+        patch = Patch(guest=self._live.name, file=self._file.path)
+        try:
+            edited, refused = self._edited_with_most(names)
+        except _RefusedError as error:
+            return replace(patch, problem=str(error), lines=self._values(names).lines())
+        values, after = edited.values, edited.after
         left = differences(after, self._guest, self._live.templates) - self._with_shutdown
-        if not values.edits:
+        left |= self._still_unnamed(after, names)
+        if values.edits:
+            path = posixpath.normpath(posixpath.join(folder, self._file.path))
+            effect = self._effect(after, names - refused.keys())
+            patch = replace(
+                patch,
+                content=edited.content,
+                diff=diff_of(path, self._file.content, edited.content),
+                summary=f"{self._file.path}: {_listed(values.words)}. {effect}",
+            )
+        else:
             state = "has no change that qlop can keep" if left else "matches its manifest"
-            found = replace(found, summary=f"{self._live.name} {state}. Nothing was written.")
+            patch = replace(patch, summary=f"{self._live.name} {state}. Nothing was written.")
         doubts = {one.field for one in self._open if not one.is_certain}
         doubts = doubts if self._live.has_history else left
+        left_out = {name: self._why_left_out(name, refused) for name in sorted(left & names)}
+        notes = (*left_out.values(), *values.inheritance, *self._notes(left, names))
+        left_out |= dict.fromkeys(sorted(left & doubts - names), _MAY_BE_A_COMMIT)
         return replace(
-            found,
-            notes=tuple(self._notes(left, names)),
-            is_complete=not left & (names | doubts),
+            patch,
+            notes=notes,
+            is_complete=not left_out,
+            left_out=left_out,
+            has_login=NOTES in names - left and self._adds_login(),
+            inheritance=tuple(values.inheritance),
         )
+
+    def _edited_with_most(self, names: set[str]) -> tuple[_Edited, dict[str, str]]:
+        """Return the edit for these fields, and why it lacks some that have no key yet.
+
+        Raises:
+            _RefusedError: if the fields that the manifest names can't be written.
+        """
+        optional = self._still_unnamed(self._want, names)
+        try:
+            return self._edited(names), {}
+        except _RefusedError:
+            if not optional:
+                raise
+        taken = names - optional
+        edited, refused = self._edited(taken), dict[str, str]()
+        for name in 2 * sorted(optional):  # A gateway is valid only after its address.
+            if name in taken:
+                continue
+            try:
+                edited = self._edited(taken | {name})
+            except _RefusedError as error:
+                refused[name] = str(error)
+            else:
+                taken.add(name)
+                refused.pop(name, None)
+        return edited, refused
+
+    def _edited(self, names: set[str]) -> _Edited:
+        values = self._values(names)
+        if not values.edits:
+            return _Edited(values=values, content=self._file.content, after=self._want)
+        try:
+            content, after = self._checked(values.edits, names)
+        except EditError as error:
+            raise _RefusedError(str(error)) from None
+        return _Edited(values=values, content=content, after=after)
+
+    def _still_unnamed(self, want: DesiredGuest, names: set[str]) -> set[str]:
+        """Return the changed fields among ``names`` for which a manifest has no key."""
+        unnamed = {change.field for change in self._open if is_unnamed(change)}
+        return {
+            name
+            for name in unnamed & names - fields.declared(want).keys()
+            if want.change_policy.of_field(name) is not ChangeMode.IGNORE
+        }
+
+    def _why_left_out(self, name: str, refused: Mapping[str, str]) -> str:
+        if name in refused:
+            return f"Not written: {wording.key_text(self._want.kind, name)}. {refused[name]}"
+        reason = _REASONS.get(name, "the service can't say this. Edit its manifest or profile")
+        if self._looks_secret(name):
+            reason = "its value looks like a secret"
+        elif self._is_withheld(name):
+            reason = (
+                "the notes seem to contain a login. Remove it in PVE, or run"
+                f" `qlop keep {self._live.name}` in a terminal, which asks about it"
+            )
+        return f"Not written: {name}, because {reason}."
 
     def _chosen(self) -> set[str]:
         """Return the fields to write."""
@@ -133,18 +214,28 @@ class _Keeper:
         resolver = Resolver(cluster, {one.name: one for one in entries if one.kind == "Profile"})
         service = self._desired.services[self._want.service]
         kind = resolver.resolve(self._entry).spec.type
-        inherited = resolver.base(service.profiles, kind or "").spec
+        inherited = resolver.base(service.profiles, kind or "")
         own = value_at(self._entry.document.data, self._entry.spec_path)
         if own != self._entry.spec:  # A load balancer or a VPN adds values to its service.
-            inherited = merge.overlay(inherited, self._entry.spec)
+            spec = merge.overlay(inherited.spec, self._entry.spec)
+            inherited = merge.Base(spec=spec, labels={})
         replicas = [self._desired.guests[one] for one in service.guests]
         live = (self._guest, config_of(self._guest))
         want = drives.with_cloud_init_slot(self._want, live[1])
         values = LiveValues(own if isinstance(own, dict) else {}, inherited, want, replicas, live)
-        values.take([name for name in names if not self._looks_secret(name)])
+        values.take([name for name in names if not self._is_withheld(name)])
         if self._with_shutdown:
             values.stay_off_at_boot()
+        values.remove_needless_overrides()
         return values
+
+    def _is_withheld(self, name: str) -> bool:
+        is_unconfirmed = name == NOTES and not self._wishes.login and self._adds_login()
+        return is_unconfirmed or self._looks_secret(name)
+
+    def _adds_login(self) -> bool:
+        notes = fields.value_of(self._guest, config_of(self._guest), NOTES)
+        return may_hold_login(notes, fields.declared(self._want).get(NOTES, ""))
 
     def _looks_secret(self, name: str) -> bool:
         value = fields.value_of(self._guest, config_of(self._guest), name)
@@ -169,7 +260,7 @@ class _Keeper:
         after = loaded.desired.guests[self._live.name]
         before = {one.field for one in self._changes(self._want)}
         new = differences(after, self._guest, self._live.templates) - self._differing
-        new |= {one.field for one in self._changes(after)} - before
+        new |= {one.field for one in self._changes(after) if not adds_own_tag(one)} - before
         if new := new - {config_diff.OWNER_MARK} - self._with_shutdown:
             raise _RefusedError(f"qlop would then change {', '.join(sorted(new))} of the guest.")
         for name, other in self._desired.guests.items():
@@ -207,6 +298,8 @@ class _Keeper:
         if self._back:
             return f"qlop then gives the guest{others} these values again."
         text = "The guest does not change."
+        if fields.TAGS in names and any(map(adds_own_tag, self._changes(after))):
+            text = f"qlop then adds its tag {OWN_TAG} to the guest."
         if self._with_shutdown:
             text = "qlop then turns Start at boot off, so that the guest stays off."
         kept = {*map(fields.key_of, names)}
@@ -221,10 +314,6 @@ class _Keeper:
 
     def _notes(self, left: set[str], names: set[str]) -> Iterator[str]:
         name = self._live.name
-        for one in sorted(left & names):
-            reason = _REASONS.get(one, "the service can't say this. Edit its manifest or profile")
-            reason = "its value looks like a secret" if self._looks_secret(one) else reason
-            yield f"Not written: {one}, because {reason}."
         is_started = POWER in names and self._guest.power is Power.RUNNING
         if is_started and self._want.options.get(_ON_BOOT) == "0" and _ON_BOOT not in names:
             yield "Start at boot is still off. To let PVE start the guest with its node, write onBoot: true."

@@ -7,9 +7,11 @@ from pathlib import Path
 
 from qlop.controller.keep.edited_guest import EditedGuest
 from qlop.controller.manifests.reader_process import ManifestProcess
+from qlop.model.desired.manifest_edit import WriteError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.desired.state import Desired
+from qlop.sources.tree_process import HANGS
 from qlop.system import workers
 
 DEADLINE_S = 50.0
@@ -19,7 +21,11 @@ DEADLINE_S = 50.0
 async def patch_of(
     source: Path | SourceTree, live: EditedGuest, wishes: Wishes, folder: str
 ) -> Patch:
-    """Return the edit that keeps the changes of a guest. No file is written."""
+    """Return the edit that keeps the changes of a guest. No file is written.
+
+    Raises:
+        WriteError: if the process gives no answer.
+    """
     process = await asyncio.create_subprocess_exec(
         *workers.command("qlop.controller.keep.worker"),
         stdin=asyncio.subprocess.PIPE,
@@ -30,18 +36,30 @@ async def patch_of(
         async with asyncio.timeout(DEADLINE_S):
             answer, _ = await process.communicate(pickle.dumps((source, live, wishes, folder)))
     except TimeoutError:
-        answer = b""
+        raise _too_slow() from None
     finally:
         if process.returncode is None:
             process.kill()
     if not answer or process.returncode:
-        problem = f"The daemon could not read the manifests. Run `qlop import {live.name}`."
-        return Patch(guest=live.name, problem=problem)
+        why = f"The process that edits the manifest has ended with the code {process.returncode}."
+        raise WriteError(why, "The log of the daemon may have the cause.", is_refusal=True)
     found: Patch = pickle.loads(answer)  # noqa: S301 - our own process
     return found
 
 
 async def desired_in(tree: SourceTree) -> Desired | None:
-    """Return the desired state of these manifests, None if they have errors."""
+    """Return the desired state of these manifests, None if they have errors.
+
+    Raises:
+        WriteError: if reading them takes too long.
+    """
     with contextlib.closing(ManifestProcess(tree, deadline_s=DEADLINE_S)) as reader:
-        return (await reader.refresh()).desired
+        manifests = await reader.refresh()
+    if any(finding.code == HANGS for finding in manifests.findings):
+        raise _too_slow()
+    return manifests.desired
+
+
+def _too_slow() -> WriteError:
+    why = f"Preparing the edit of the manifest took more than {DEADLINE_S:.0f} seconds."
+    return WriteError(why, "The machine of qlop may be too busy.", is_refusal=False)

@@ -39,7 +39,8 @@ class Requests:
         if (deleted := self._deleted(name)) is not None:
             return replace(await self._remove(deleted, consent), is_removal=True)
         if consent is None:
-            return Offer(patch=await self.keeper.patch(name, wishes), refusal=self.refusal)
+            preview = _result(await self.keeper.patch(name, wishes))
+            return replace(preview, refusal=preview.refusal or self.refusal)
         self.on_consent(name, consent)
         return _result(await self.keeper.keep(name, wishes, consent.by, consent.seen))
 
@@ -75,7 +76,10 @@ class Requests:
         consent: Consent | None,
     ) -> Offer:
         if consent is None:
-            return Offer(patch=await make(None), refusal=self.refusal)
+            try:
+                return Offer(patch=await make(None), refusal=self.refusal)
+            except WriteError as error:
+                return _result(unwritten(name, error))
         found = Patch(guest=name)
 
         async def editor(tree: SourceTree) -> ManifestEdit | None:

@@ -169,6 +169,25 @@ def _different(full: Mapping[str, Yaml], base: Mapping[str, Yaml]) -> dict[str, 
     return own
 
 
+def means_same(path: Path, own: Yaml, inherited: Yaml) -> bool:
+    """Return whether a service gets the same from the inherited value as from its own one."""
+    if path == ("agent",) and isinstance(own, bool):
+        return own is value_at(inherited, ("enabled",))
+    if path == ("tags",) and isinstance(own, list) and isinstance(inherited, list):
+        # PVE sorts tags, and writes them in lower case.
+        return {str(tag).lower() for tag in own} == {str(tag).lower() for tag in inherited}
+    return _is_same_throughout(own, inherited)
+
+
+def _is_same_throughout(own: Yaml, inherited: Yaml) -> bool:
+    if isinstance(own, list) and isinstance(inherited, list):
+        return len(own) == len(inherited) and all(map(_is_same_throughout, own, inherited))
+    if isinstance(own, dict) and isinstance(inherited, dict):
+        pairs = (_is_same_throughout(value, inherited[key]) for key, value in own.items())
+        return own.keys() == inherited.keys() and all(pairs)
+    return is_same(own, inherited)
+
+
 def is_same(one: Yaml, other: Yaml) -> bool:
     """Return whether two values have the same meaning: ``2048MiB`` is ``2GiB``."""
     if isinstance(one, str) and isinstance(other, str):

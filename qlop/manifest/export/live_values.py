@@ -6,6 +6,7 @@ slot alone means that the device was added or removed.
 
 from collections.abc import Collection, Mapping
 from dataclasses import replace
+from itertools import takewhile
 
 from qlop.manifest.convert import option_map
 from qlop.manifest.export import inherit
@@ -13,6 +14,7 @@ from qlop.manifest.export.edit import Edit, Verb
 from qlop.manifest.export.spec import export_spec
 from qlop.manifest.export.text import block_lines, flow_text
 from qlop.manifest.inherit import merge
+from qlop.manifest.inherit.merge import Base
 from qlop.manifest.schema.base import NONE
 from qlop.manifest.schema.guest import hardware
 from qlop.manifest.schema.values import placeholder
@@ -54,13 +56,16 @@ class LiveValues:
     def __init__(
         self,
         own: Mapping[str, Yaml],
-        inherited: Mapping[str, Yaml],
+        inherited: Base,
         want: DesiredGuest,
         replicas: Collection[DesiredGuest],
         live: tuple[ObservedGuest, GuestConfig],
     ) -> None:
         self.edits: list[Edit] = []
         self.words: list[str] = []
+        self.inheritance: list[str] = []
+        """A sentence for each list that is no longer inherited, and each key that is again."""
+        self._first: Yaml = dict(own)
         self._own: Yaml = dict(own)
         self._inherited, self._want, self._replicas = inherited, want, replicas
         guest, self._have = live
@@ -98,6 +103,33 @@ class LiveValues:
         """Add the edit after which PVE does not start the guest with its node."""
         self._set(("onBoot",), value=False, label="onBoot")
 
+    def remove_needless_overrides(self) -> None:
+        """Remove each edited key that has the inherited value. Call this after all other edits.
+
+        Otherwise a vendor's SSH key that was added and removed again would leave a copy of the
+        team's list, and a later edit of that list would miss this guest.
+        """
+        for path in dict.fromkeys(_above_lists(edit.path) for edit in self.edits):
+            own, key = value_at(self._own, path), path_text(path)
+            inherited = value_at({**self._inherited.spec}, path)
+            if own is None or inherited is None:
+                continue
+            label = self._inherited.labels.get(path, "its profiles or the defaults")
+            if inherit.means_same(path, own, inherited):
+                self._edit(Edit(Verb.REMOVE, self._with_empty_parents(path)))
+                self.inheritance.append(f"{key} is inherited again, from {label}.")
+            elif isinstance(inherited, list) and value_at(self._first, path) is None:
+                self.inheritance.append(
+                    f"{key} is no longer inherited from {label}. Later changes of that list do"
+                    " not reach this service."
+                )
+
+    def _with_empty_parents(self, path: Path) -> Path:
+        """Return the largest part of the service that has nothing but this key."""
+        while path[:-1] and len(_mapping(value_at(self._own, path[:-1]))) == 1:
+            path = path[:-1]
+        return path
+
     def _has_no_spelling(self, name: str) -> bool:
         """Return whether a field has a value that the GUI offers, and that no manifest can say.
 
@@ -130,7 +162,7 @@ class LiveValues:
     def _now(self, path: Path) -> Yaml:
         """Return the value that the service has after the edits so far."""
         own = merge.with_long_forms(_mapping(self._own))
-        return value_at(merge.overlay(self._inherited, own), path)
+        return value_at(merge.overlay(self._inherited.spec, own), path)
 
     def _take_value(self, above: Path, live: Yaml, name: str, row: Row) -> None:
         """Write one value of the service, or of the entry at ``above``."""
@@ -305,6 +337,11 @@ class LiveValues:
         self.edits.append(edit)
         self._own = edit.applied(self._own)
         return True
+
+
+def _above_lists(path: Path) -> Path:
+    """Return a path up to its first list, which a service overrides as a whole."""
+    return tuple(takewhile(lambda step: isinstance(step, str), path))
 
 
 def _mapping(value: object) -> dict[str, Yaml]:

@@ -26,12 +26,15 @@ from qlop.model.ids import ClusterName, GuestName, VmId
 from qlop.model.messages.finding import Finding, Severity
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known
+from qlop.model.secrets.masking import may_hold_login
 
 ROUNDS_MAX = 40
 """Each round removes something from a manifest, so a few rounds are always enough."""
 
 _FOLDER = "qlop-import/"
 """The folder of the new manifests while they are checked."""
+
+_NOTES = "description"
 
 _REQUIRED = frozenset({"type", "source", "vmid", "memory", "profiles"})
 """If one of these keys is refused, no manifest is possible."""
@@ -44,6 +47,8 @@ class Manifest:
     service: GuestName
     guest: ObservedGuest
     text: str
+    lacks_notes: bool = False
+    """The notes are left out, because they seem to contain a login."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,6 +84,7 @@ class _Draft:
     base: Base
     full: dict[str, Yaml]
     asks_by_hand: bool
+    lacks_notes: bool = False
     not_overridden: set[Path] = field(default_factory=set)
     left_out: list[str] = field(default_factory=list)
     _text: str = ""
@@ -105,6 +111,12 @@ class _Draft:
         is_new = path not in self.not_overridden and value_at(self.own(), path) is not None
         self.not_overridden.add(path)
         return is_new
+
+    def leave_out_login(self) -> None:
+        """Remove notes that seem to contain a login. Nobody reads 25 new files line by line."""
+        notes, inherited = self.full.get(_NOTES, ""), self.base.spec.get(_NOTES, "")
+        if may_hold_login(str(notes), str(inherited)):
+            self.lacks_notes = self.leave_out((_NOTES,), "the notes seem to contain a login")
 
     def text(self) -> str:
         if not self._text:
@@ -189,10 +201,16 @@ def export(
             full=_without_media(exported.spec),
             asks_by_hand=asks_by_hand,
         )
+        drafts[name].leave_out_login()
     loaded = _remove_errors(drafts, tree, loaded, skipped)
     return Exported(
         manifests=tuple(
-            Manifest(service=GuestName(draft.name), guest=draft.guest, text=draft.text())
+            Manifest(
+                service=GuestName(draft.name),
+                guest=draft.guest,
+                text=draft.text(),
+                lacks_notes=draft.lacks_notes,
+            )
             for draft in drafts.values()
         ),
         skipped=tuple(skipped),

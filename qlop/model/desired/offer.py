@@ -8,6 +8,8 @@ from typing import Protocol
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.ids import GuestName, VmId
 
+WRITE_S = 300.0
+"""How long a person waits for a commit. A push can lose a race, and is then made again."""
 OUTDATED = "The guest or its manifest has changed since you saw the edit. Check the new edit."
 
 

@@ -1,5 +1,6 @@
 """Describe the edit of a manifest that keeps the changes which people have made to a guest."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 
@@ -11,6 +12,8 @@ class Wishes:
     everything: bool = False
     """Also the differences that may come from a commit."""
     all_replicas: bool = False
+    login: bool = False
+    """Also notes that seem to contain a login. Only a person who is asked about them wants that."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,6 +34,12 @@ class Patch:
     """What was left out and why, and what else is possible."""
     is_complete: bool = True
     """False if a change that was, or may have been, made by hand is left out."""
+    left_out: Mapping[str, str] = field(default_factory=dict)
+    """The reason for each of these fields."""
+    has_login: bool = False
+    """The edit has notes that seem to contain a login."""
+    inheritance: tuple[str, ...] = ()
+    """A sentence for each key that the service no longer inherits, or inherits again."""
     commit: str | None = None
     """If the daemon has stored the edit: its commit, or an empty text without git."""
     is_refused: bool = False

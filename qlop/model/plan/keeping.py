@@ -21,6 +21,15 @@ class Obstacle:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class LeftOut:
+    """The change of a setting without a key, which no manifest can have. It stays only in PVE."""
+
+    change: HandChange
+    why: str
+    at: datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Writing:
     """What the planner knows of the writer. The default is for commands."""
 
@@ -28,6 +37,7 @@ class Writing:
     """Why nothing may be written, in sentences. Empty if the settings allow it."""
     wait: timedelta = timedelta()
     obstacles: Mapping[GuestName, Obstacle] = field(default_factory=dict)
+    left_out: Mapping[GuestName, tuple[LeftOut, ...]] = field(default_factory=dict)
     was_rewritten: bool = False
     """A forced push has removed commits lately."""
     sent: Mapping[GuestName, datetime] = field(default_factory=dict)
@@ -57,3 +67,5 @@ class Keeping:
     """The request for a reboot that the person will probably make in PVE."""
     restless: tuple[str, ...] = ()
     """The fields that are changed again and again."""
+    left_out: tuple[LeftOut, ...] = ()
+    """The changes that qlop has lately left out of the manifest, and that the guest still has."""

@@ -17,7 +17,7 @@ from qlop.model.plan.change_text import values_text
 from qlop.model.plan.plan import Planned, PlannedAction
 from qlop.model.plan.reason import Reason
 from qlop.model.status.needs import Need
-from qlop.model.status.problem import Delay, Problem, Problems, Proof
+from qlop.model.status.problem import NOTE, Delay, Problem, Problems, Proof
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
 from qlop.model.status.waits import need_in
@@ -73,6 +73,7 @@ def changes_by_hand(status: Status) -> Problems:
             part_of=(_RESTLESS + guest.name,),
         )
     yield from _restless(status)
+    yield from _left_out(status)
     for event in by_hand.undone(status, status.at):
         yield Problem(
             key=f"undone/{event.guest.name}/{event.at.isoformat()}",
@@ -85,6 +86,24 @@ def changes_by_hand(status: Status) -> Problems:
             delay=Delay.SHORT,
             is_news=True,
         )
+
+
+def _left_out(status: Status) -> Problems:
+    """Yield the news of each change that no manifest can have."""
+    for name, choice in status.keeping.items():
+        for entry in choice.left_out:
+            change = entry.change
+            yield Problem(
+                key=f"{NOTE}not-kept/{name}/{change.field}/{change.noticed_at.isoformat()}",
+                code="not-kept",
+                subjects=(name,),
+                need=Need.INTENDED,
+                title=f"A change of {name} in PVE is not in its manifest.",
+                message=f"{name} was changed in PVE. {entry.why}",
+                remedy="The guest keeps the value, and qlop leaves this setting alone.",
+                delay=Delay.SHORT,
+                is_news=True,
+            )
 
 
 def _restless(status: Status) -> Problems:

@@ -5,20 +5,20 @@ All open changes of a guest are one commit, or one question. ``controller/keep/`
 
 from collections.abc import Iterator
 from dataclasses import replace
-from itertools import pairwise
+from datetime import timedelta
 
 from qlop.model.action.action import RebootGuest
-from qlop.model.desired.change_policy import ChangeMode
+from qlop.model.desired.change_policy import POWER, ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import wording
 from qlop.model.guest.impact import Impact
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import SERIES_GAP, HandChange, HandState, Watched
 from qlop.model.ids import ActionId
-from qlop.model.messages.remedy import Remedy
+from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.keeping import Keeping, Obstacle
+from qlop.model.plan.keeping import Keeping, LeftOut, Obstacle
 from qlop.model.plan.plan import NOTES, PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
@@ -35,6 +35,10 @@ from qlop.rules.rollback import bad_revision
 
 EDITS_MAX = 8
 """With so many edits of a field in one series, a program is probably at work."""
+LEFT_OUT_SHOWN = timedelta(days=3)
+"""How long the status tells of a change that the manifest could not get."""
+_OF_EACH_REPLICA = (".ip", ".ip6", ".mac")
+"""A manifest can have another value of these for each replica."""
 
 
 def is_unchecked(source: PlanInput) -> bool:
@@ -62,15 +66,21 @@ def without_unasked_reboot(
 def decide(builder: PlanBuilder, live: Fields, found: Watched, *, is_answered: bool) -> Keeping:
     """Return what happens to the changes of a guest. If nobody is asked, its hold says so."""
     source = builder.source
-    obstacle, refusal = source.writing.obstacle_of(found), source.why_unwritable
-    keep = Remedy("Keep it: ", source.command_to_keep(found), ".")
-    asked = Keeping(remedy=keep, is_answered=is_answered, own_reboot=_own_reboot(builder, found))
+    obstacle = source.writing.obstacle_of(found)
+    asked = Keeping(
+        remedy=_remedy(builder, live, found),
+        is_answered=is_answered,
+        own_reboot=_own_reboot(builder, found),
+        left_out=tuple(_left_out(builder, live)),
+    )
     if not live.want.change_policy.keeps_by_hand:
         return asked
     asked = replace(asked, restless=tuple(_restless(builder, live, found)))
     if is_answered or not found.open:
         return asked
-    if why := next(filter(None, _objections(builder, live, found, asked)), refusal):
+    # One answer settles all changes of a guest, so the question must show every objection.
+    objections = (*_objections(builder, live, found, asked), source.why_unwritable)
+    if why := " ".join(dict.fromkeys(filter(None, objections))):
         return replace(asked, why_asked=f"qlop does not keep this by itself. {why}")
     later = _why_later(builder, live, found)
     due = tuple(origin.as_sent(one, source.now) for one in found.changes)
@@ -82,6 +92,49 @@ def decide(builder: PlanBuilder, live: Fields, found: Watched, *, is_answered: b
         return replace(asked, why_asked=why, is_due=not later)
     _hold(builder, live, found, later, obstacle)
     return replace(asked, is_automatic=True, is_due=not later)
+
+
+def _remedy(builder: PlanBuilder, live: Fields, found: Watched) -> str:
+    """Return the sentence with the command that keeps the open changes."""
+    keep, unshared = builder.source.command_to_keep(found), _unshared(builder, live, found)
+    if not unshared:
+        return Remedy("Keep it: ", keep, ".")
+    if POWER in unshared:  # With --all-replicas, qlop would stop the whole service.
+        suspension = command("qlop", "suspend", found.name, "--for", "1d")
+        return Remedy("No manifest can say that of one replica. To leave it so: ", suspension, ".")
+    for_all = command(*keep.words, "--all-replicas")
+    return Remedy("Keep it, and give it to all replicas: ", for_all, ".")
+
+
+def _unshared(builder: PlanBuilder, live: Fields, found: Watched) -> set[str]:
+    """Return the changed fields that all replicas get from one key, and that another one lacks."""
+    desired, unshared = builder.source.desired, set[str]()
+    changes = [change for change in found.open if not change.field.endswith(_OF_EACH_REPLICA)]
+    for name in desired.services[live.want.service].guests if changes else ():
+        want = desired.guests[name]
+        guest = builder.ownership.owned.get(want.replica)
+        if name == found.name or guest is None or not isinstance(guest.config, Known):
+            continue
+        other = Fields(want, guest, guest.config.value)
+        for change in changes:
+            if change.field == POWER:
+                is_shared = guest.power is live.guest.power
+            else:
+                is_shared = other.value(change.field) == live.value(change.field)
+            if not is_shared:
+                unshared.add(change.field)
+    return unshared
+
+
+def _left_out(builder: PlanBuilder, live: Fields) -> Iterator[LeftOut]:
+    source = builder.source
+    for entry in source.writing.left_out.get(live.want.name, ()):
+        change = entry.change
+        is_in_pve = change.is_secret or live.whole(change.field) == change.after
+        has_key = bool(live.declared.get(change.field))
+        if is_in_pve and not has_key and source.now < entry.at + LEFT_OUT_SHOWN:
+            builder.replan_at(entry.at + LEFT_OUT_SHOWN)
+            yield entry
 
 
 def _own_reboot(builder: PlanBuilder, found: Watched) -> ActionId | None:
@@ -122,33 +175,37 @@ def _objections(
     if any(one.origin and one.origin.went_back for one in found.open):
         yield "It may come from a rollback or a restore."
     yield from (weakening.of(builder.source.observed, live, one) for one in found.open)
-    for one in found.open:
-        key = wording.key_text(found.kind, one.field)
-        if not one.is_certain:
-            yield "It can't be told from a commit."
-        elif one.origin is None:
-            yield "It is older than `byHand: keep`."
-        elif origin.wanted(live, one.field) not in {one.origin.agreed_with, *one.origin.sent}:
-            yield f"A commit has changed {key} too."
-        elif one.field == NOTES and (one.is_secret or _adds_login(one)):
-            yield (
-                "The notes may contain a password. Remove it, or leave the notes to PVE with"
-                " `fields: {description: ignore}` under `changes`."
-            )
-        elif one.is_secret and one.field not in PUBLIC:
-            yield f"The value of {key} may be secret."
-        elif one.field in asked.restless:
+    for change in found.open:
+        key = wording.key_text(found.kind, change.field)
+        yield _doubt_of_origin(live, change, key)
+        yield _doubt_of_secret(live, change, key)
+        if change.field in asked.restless:
             yield f"The value of {key} changes again and again."
     trial = builder.trial(live.want, live.guest)
     if bad_revision.why_not_applied(builder, live.want) or (trial and trial.bad):
         yield "The last change of the service has failed, and a new commit would repeat it."
 
 
-def _adds_login(change: HandChange) -> bool:
-    """Return whether new lines of the notes may have a secret, perhaps below an old heading."""
-    old, new = {*change.before.splitlines()}, change.after.splitlines()
-    pairs = pairwise(["", *filter(str.strip, new)])
-    return any(may_hold_login(f"{above}\n{line}") for above, line in pairs if line not in old)
+def _doubt_of_origin(live: Fields, change: HandChange, key: str) -> str:
+    if not change.is_certain:
+        return "It can't be told from a commit."
+    if change.origin is None:
+        return "It is older than `byHand: keep`."
+    if origin.wanted(live, change.field) not in {change.origin.agreed_with, *change.origin.sent}:
+        return f"A commit has changed {key} too."
+    return ""
+
+
+def _doubt_of_secret(live: Fields, change: HandChange, key: str) -> str:
+    if change.field != NOTES:
+        is_secret = change.is_secret and change.field not in PUBLIC
+        return f"The value of {key} may be secret." if is_secret else ""
+    if change.is_secret or may_hold_login(live.value(NOTES), live.declared.get(NOTES, "")):
+        return (
+            "The notes may contain a password. Remove it, or leave the notes to PVE with"
+            " `fields: {description: ignore}` under `changes`."
+        )
+    return ""
 
 
 def _why_later(builder: PlanBuilder, live: Fields, found: Watched) -> str:
@@ -177,7 +234,10 @@ def _hold(
     has_volume = any(one.field.endswith(OF_VOLUME) for one in found.open)
     if other is not None and not (has_volume and other.reason is Hold.UNSUPPORTED_CHANGE):
         return
-    when = later or (f"as soon as it can. {outage.why}" if outage else "now")
+    when = later or "now"
+    if outage is not None and not later:
+        # An approval can't undo it: the commit may have arrived, and would bring the value back.
+        when = f"as soon as it can. {outage.why} To undo the change, take it back in PVE."
     held = Held(
         reason=Hold.KEEPING,
         message=sentence(by_hand_text.changed(found, found.open)),

@@ -133,7 +133,7 @@ def ask(builder: PlanBuilder) -> None:
         )
         builder.reword_hold(name, held_in(builder.verdicts[name].verdict) or held)
     for vmid, found in builder.watched.items():
-        if found.changes:
+        if found.changes or found.name in builder.source.writing.left_out:
             want, guest = builder.source.desired.guests[found.name], builder.source.observed.guests
             want = unnamed.as_named(want, guest[vmid], found)
             live = Fields(want, guest[vmid], config_of(guest[vmid]))

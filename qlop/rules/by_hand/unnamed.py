@@ -1,7 +1,7 @@
 """With ``byHand: keep``, also watch the settings that a manifest could name, such as a first VLAN.
 
 While such a change is open, the plan treats the manifest as if it had the earlier value. So the
-usual rules keep, ask about or undo the change. If no manifest can have it, qlop leaves it alone.
+usual rules keep, ask about or undo the change. If no manifest can have it, qlop says so once.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -55,12 +55,15 @@ def earlier_values(
 def without_unwritable(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, before: Watched | None
 ) -> Watched | None:
-    """Return a record without these changes, if no valid and harmless manifest has them."""
-    obstacle = builder.source.writing.obstacle_of(before) if before else None
-    if before is None or obstacle is None or obstacle.stops_daemon:
+    """Return a record without the changes that the daemon has left out of the manifest."""
+    left_out = builder.source.writing.left_out.get(want.name)
+    if before is None or not left_out:
         return before
-    dropped = _of_changes(want, guest, before.open)
-    rest = (one for one in before.changes if one.field not in dropped)
+    # A later edit of the same field is a new change, which a manifest may be able to have.
+    reported = {(entry.change.field, entry.change.noticed_at) for entry in left_out}
+    same = (change for change in before.open if (change.field, change.noticed_at) in reported)
+    dropped = _of_changes(want, guest, same)
+    rest = (change for change in before.changes if change.field not in dropped)
     return replace(before, changes=tuple(rest))
 
 

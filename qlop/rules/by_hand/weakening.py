@@ -1,6 +1,7 @@
 """Say which changes by hand weaken the protection of a guest. Only a person keeps these."""
 
 from qlop.model.desired.change_policy import POOL, POWER
+from qlop.model.guest.option import property_default
 from qlop.model.history.by_hand import SIZE, HandChange
 from qlop.model.ids import PoolId
 from qlop.model.observed.job_coverage import jobs_in
@@ -36,13 +37,23 @@ def of(observed: Observed, live: Fields, change: HandChange) -> str:
 def _of_disk(live: Fields, change: HandChange) -> str:
     name, slot = change.field, fields.key_of(change.field)
     wanted = next((one for one in live.want.disks if one.slot == slot), None)
-    if wanted is None or wanted.is_cd_drive:
+    if wanted is None:
+        return _of_new_disk(live, slot) if name == slot else ""
+    if wanted.is_cd_drive:
         return ""
     disk = live.have.disks.get(slot)
     if disk is None or (name == slot and disk.is_cdrom):
         return f"The disk {slot} was removed."
     is_smaller = name.endswith(SIZE) and not change.has_grown
     return f"The disk {slot} was replaced by a smaller one." if is_smaller else ""
+
+
+def _of_new_disk(live: Fields, slot: str) -> str:
+    disk = live.have.disks.get(slot)
+    if disk is None or disk.is_cdrom or disk.storage is None:  # PVE never saves a bind mount.
+        return ""
+    backup = disk.properties.get("backup", property_default(live.want.kind, slot, "backup"))
+    return f"The new disk {slot} is in no backup." if backup == "0" else ""
 
 
 def _of_pool(observed: Observed, live: Fields, change: HandChange) -> str:

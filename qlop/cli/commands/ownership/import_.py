@@ -29,6 +29,7 @@ from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, NodeName, PoolId, VmId
 from qlop.model.messages.finding import Finding, Severity
 from qlop.model.messages.remedy import Remedy, command
+from qlop.model.messages.text import first_names
 from qlop.model.observed.state import Observed
 from qlop.model.orders.active_orders import Orders
 from qlop.model.reading import Known
@@ -415,6 +416,9 @@ def summary_lines(
         )
         for skipped in found.skipped
     ]
+    if without_notes := [manifest.service for manifest in found.manifests if manifest.lacks_notes]:
+        text = f"the notes of {first_names(without_notes, 5)}, which seem to contain a login"
+        lines.append(line(Span("left out: ", Tone.WARN), text))
     differing = [preview for preview in found.previews.values() if not preview.fits]
     lines += adoption_lines(differing)
     count = len(found.manifests)
