@@ -49,7 +49,7 @@ async def _answer(edits: Edits, sent: object, by: str) -> Document:
         case {"add": int(vmid)}:
             return offer_document(await edits.add(VmId(vmid), consent))
         case {"keep": str(name), "wishes": [bool(undone), bool(everything), bool(replicas)]}:
-            login = sent.get("login") is True
+            login = isinstance(sent, dict) and sent.get("login") is True
             wishes = Wishes(
                 undone=undone, everything=everything, all_replicas=replicas, login=login
             )
