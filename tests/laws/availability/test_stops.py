@@ -56,6 +56,12 @@ PINNED = {
     "power cut right after a shutdown": "cluster ask; shutdown db & node-off pve1",
     "UPS script in a freeze": "cluster ask; freeze; crash app; ups pve2",
     "retired in the watch": "cluster; good db; retire db",
+    "restart beside a stopped agent": "cluster adopted; agent-stop erp-app; restart",
+    "boot with a stopped agent": "cluster adopted; agent-stop erp-app; ups pve2",
+    "change with a stopped agent": "cluster adopted; agent-stop erp-app; good erp-app",
+    "another cause after users have written": "cluster adopted; good erp-app; outage erp-app",
+    "text beside the owner mark": "cluster adopted; note billing",
+    "forged earlier value": "cluster adopted; forge erp-app",
 }
 """The shortest sequences of faults that qlop has had."""
 
@@ -82,3 +88,17 @@ def test_bad_change_is_rolled_back_and_old_backups_are_deleted() -> None:
     assert site.reached["disks rolled back"] == 1
     assert site.truth.works("db")
     assert len(site.truth.backups("db")) == 1
+
+
+@pytest.mark.parametrize(
+    ("start", "name"),
+    [
+        ("cluster adopted", "erp-app"),
+        ("cluster adopted", "wiki"),
+        ("cluster adopted stated", "billing"),
+    ],
+)
+def test_adopted_guest_is_healed(start: str, name: str) -> None:
+    site = _check(f"{start}; hang {name}; wait 200").site
+
+    assert any(f"/{site.truth.vmids[name]}/status/reboot" in line for line in site.log), site.log

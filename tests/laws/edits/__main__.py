@@ -77,7 +77,10 @@ def main() -> bool:
         " or commits and edits in PVE with byHand: keep",
     )
     parser.add_argument(
-        "--oracles", nargs="+", choices=(*ORACLES, *wide.ORACLES), help="progress is always on"
+        "--oracles",
+        nargs="+",
+        choices=sorted({*ORACLES, *wide.ORACLES, *gui.ORACLES}),
+        help="progress is always on",
     )
     given = parser.parse_args()
     world = {"service": sequences, "cluster": wide, "gui": gui}[given.world]

@@ -2,19 +2,25 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from random import Random
 
-from pvesim.messages import ApiError
+from tests.laws.edits.adopted import WITH_AGENT, WITH_CLOUD_INIT
+from tests.laws.edits.gui import options
+from tests.laws.edits.gui.options import OPTIONS
 from tests.laws.edits.gui.repository import WAIT_S
-from tests.laws.edits.gui.site import OPTIONS, SERVICES, VARIANTS, Site
+from tests.laws.edits.gui.site import NAMES, ORACLES, VARIANTS, Site
 from tests.laws.edits.oracles import LawError
 from tests.laws.edits.sequences import shortened
 from tests.laws.support import closed_loop
 
-ORACLES = ("values", "agreement")
+_IN_GUEST = {
+    "crash": "crash",
+    "hang": "hang-app",
+    "agent-stop": "agent hang",
+    "agent-start": "agent answer",
+}
 _STEPS = {
     "gui {name} {setting}": 12,
     "commit {name} {setting}": 5,
@@ -31,7 +37,18 @@ _STEPS = {
     "reboot {name}": 1,
     "crash {name}": 1,
     "rollback db": 2,
+    "hang {name}": 1,
+    "note {name}": 1,
+    "forge {name}": 1,
+    "lose-journal": 1,
+    "gui {name} {setting}; wait; lose-journal": 1,
+    "gui {name} tags prod & gui {name} startup order=2": 1,
+    f"gui {WITH_CLOUD_INIT} ipconfig0 {{address}}; wait": 1,
+    f"agent-stop {WITH_AGENT}": 1,
+    f"agent-stop {WITH_AGENT}; kill": 1,
+    f"agent-start {WITH_AGENT}": 1,
 }
+"""How often each step is drawn. Some accidents need several steps, which are drawn together."""
 
 
 @dataclass
@@ -44,14 +61,21 @@ class Outcome:
 
 def draw(random: Random) -> str:
     """Return about nine steps. Most are about one option, so that they collide."""
-    text = " ".join(["gui", *(one for one in VARIANTS if random.random() < 0.25)])
+    words = [word for word in VARIANTS if random.random() < 0.25]
+    text = " ".join(["gui", "adopted", *words])
     for number in range(random.randint(6, 12)):
         if not number or random.random() < 0.2:
-            name, option = random.choice([*SERVICES]), random.choice([*OPTIONS])
+            name = random.choice(NAMES)
+            option = random.choice(options.of_guest(name))
         (step,) = random.choices([*_STEPS], [*_STEPS.values()])
+        setting = f"{option} {_value_of(option, random)}"
         text += " & " if number and random.random() < 0.2 else "; "
-        text += step.format(name=name, setting=f"{option} {random.choice([*OPTIONS[option][1]])}")
+        text += step.format(name=name, setting=setting, address=_value_of("ipconfig0", random))
     return text
+
+
+def _value_of(option: str, random: Random) -> str:
+    return random.choice([*OPTIONS[option][1]])
 
 
 async def _during_push(site: Site, step: str) -> None:
@@ -60,9 +84,15 @@ async def _during_push(site: Site, step: str) -> None:
 
 
 async def _do(site: Site, step: str) -> None:
+    if not site.absent.isdisjoint(step.split()):
+        return  # A shorter sequence may lack the word `adopted`.
     match step.split():
         case ["in-push", *rest]:
             site.git.during_push.append(partial(_during_push, site, " ".join(rest)))
+        case [verb, name] if verb in _IN_GUEST:
+            site.in_guest(name, _IN_GUEST[verb])
+        case ["lose-journal"]:
+            await site.lose_journal()
         case ["wait"]:
             await site.run_for(WAIT_S + 30)
         case ["git", state]:
@@ -73,9 +103,6 @@ async def _do(site: Site, step: str) -> None:
             await site.keep(name)
         case ["rollback", name]:
             await site.roll_back(name)
-        case ["reboot", name]:
-            with suppress(ApiError):
-                site.call(name, "POST", "status/reboot")
         case [verb, *arguments]:
             getattr(site, verb)(*arguments)
 
@@ -88,7 +115,7 @@ async def take(site: Site, steps: str) -> None:
             await _do(site, part)
         await site.run_for(30)
         site.log += [
-            f"  {one.message} {one.remedy}" for name in SERVICES for one in site.problems(name)
+            f"  {one.message} {one.remedy}" for name in site.names for one in site.problems(name)
         ]
 
 
@@ -107,7 +134,7 @@ def run(site: Site, story: Callable[[Site], Awaitable[None]]) -> None:
     closed_loop.run(whole())
 
 
-def play(sequence: str, _oracles: Collection[str] = ORACLES) -> Outcome:
+def play(sequence: str, oracles: Collection[str] = ORACLES) -> Outcome:
     """Take the steps. Then git works again, and qlop gets the time for its commits."""
     start, _, steps = sequence.partition(";")
 
@@ -115,9 +142,9 @@ def play(sequence: str, _oracles: Collection[str] = ORACLES) -> Outcome:
         await take(site, steps)
         site.git.during_push.clear()
         await take(site, "git up; wait")
-        site.check_agreement()
+        site.check_end()
 
-    outcome = Outcome(Site(start))
+    outcome = Outcome(Site(start, oracles))
     try:
         run(outcome.site, story)
     except LawError as fault:
@@ -125,9 +152,9 @@ def play(sequence: str, _oracles: Collection[str] = ORACLES) -> Outcome:
     return outcome
 
 
-def shortest(sequence: str, fault: LawError, _oracles: Collection[str] = ORACLES) -> str:
+def shortest(sequence: str, fault: LawError, oracles: Collection[str] = ORACLES) -> str:
     """Return a sequence with the same fault, of which no step can be left out."""
-    return shortened(sequence, fault, lambda text: play(text).fault)
+    return shortened(sequence, fault, lambda text: play(text, oracles).fault)
 
 
 def report(sequence: str, fault: LawError) -> str:

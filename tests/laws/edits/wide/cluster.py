@@ -3,13 +3,14 @@
 import json
 from collections.abc import Collection
 from dataclasses import replace
-from functools import lru_cache
+from functools import cache, lru_cache
 
 from pvesim import cluster_spec
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import ClusterSpec, GuestSpec, NodeSpec, Timing, VolumeSpec
 from qlop.manifest.load import Loaded, load
-from tests.laws.edits import manifests
+from tests.laws.edits import adopted, manifests
+from tests.laws.edits.adopted import PORT
 from tests.laws.edits.cluster import ARCHIVES, POOLS
 from tests.laws.edits.manifests import Spec
 from tests.manifest import trees
@@ -19,7 +20,6 @@ from tests.virtual_time import BEGAN
 Services = dict[str, Spec]
 
 NODES = ("pve1", "pve2", "pve3")
-PORT = 8080
 BACKUP_EVERY_S = 1200
 GRANTS = {
     "sys-modify": "SYSTEM_OPTIONS",
@@ -77,12 +77,21 @@ placement: {{nodes: [pve2]}}
 """,
 }
 NAMES, VMS = tuple(_SERVICES), ("db", "app")
+ADOPTED_VMS = (adopted.WITH_AGENT, adopted.WITHOUT_AGENT)
+ADOPTED = (*ADOPTED_VMS, adopted.CONTAINER)
+"""The guests that the word ``adopted`` adds."""
+ALL_NAMES, ALL_VMS = (*NAMES, *ADOPTED), (*VMS, *ADOPTED_VMS)
+_AFTER_IMPORT = (
+    "set changes.impact {reboot: do, downtime: do}"
+    " & set rollback {mode: auto, watch: 3m, disks: true}"
+)
 VARIANTS = {
+    "stated": {adopted.WITHOUT_AGENT: adopted.STATED_ADDRESS},
     "ask": dict.fromkeys(NAMES, "set changes.byHand ask"),
-    "approvals": dict.fromkeys(NAMES, "set changes.impact {reboot: ask, downtime: ask}"),
+    "approvals": dict.fromkeys(ALL_NAMES, "set changes.impact {reboot: ask, downtime: ask}"),
     "on-boot": dict.fromkeys(("db", "files"), "set onBoot true"),
     "heal": dict.fromkeys(VMS, "set health.0.heal {mode: act, restart: true}"),
-    "no-disks": dict.fromkeys(VMS, "set rollback.disks false"),
+    "no-disks": dict.fromkeys(ALL_VMS, "set rollback.disks false"),
     "depends": {"app": "set dependsOn [db]"},
     "ordered": {"files": "set startup {order: 1}", "app": "set startup {order: 2}"},
     "ha": {
@@ -104,11 +113,22 @@ _TEMPLATE = {
 }
 
 
-def first_manifests(words: Collection[str]) -> Services:
+@cache
+def imported(inherited: tuple[str, ...]) -> Services:
+    """Return the manifests of the guests that exist before qlop."""
+    if not inherited:
+        return {}
+    return adopted.imported(Cluster(_spec(inherited), seed=1, now=BEGAN.timestamp()))
+
+
+def first_manifests(words: Collection[str], inherited: tuple[str, ...]) -> Services:
     services = {name: manifests.parsed(text) for name, text in _SERVICES.items()}
+    for name, spec in imported(inherited).items():
+        services[name] = manifests.edited(spec, _AFTER_IMPORT)
     for word in words:
-        for name, edit in ({} if word in GRANTS else VARIANTS[word]).items():
-            services[name] = manifests.edited(services[name], edit)
+        edits = {} if word in {*GRANTS, "adopted"} else VARIANTS[word]
+        for name in edits.keys() & services.keys():
+            services[name] = manifests.edited(services[name], edits[name])
     return services
 
 
@@ -126,8 +146,7 @@ def loaded(services: Services) -> Loaded:
     return _loaded(tuple(_texts(services).items()))
 
 
-def build(words: Collection[str]) -> Cluster:
-    """Return the cluster before qlop has created its guests."""
+def _spec(inherited: tuple[str, ...]) -> ClusterSpec:
     nas = replace(cluster_spec.NAS, content=(*cluster_spec.NAS.content, "rootdir"))
     spec = ClusterSpec(
         nodes=[NodeSpec(name=one, version="9.2.11") for one in NODES],
@@ -138,6 +157,13 @@ def build(words: Collection[str]) -> Cluster:
         users=(cluster_spec.root(),),
         timing=replace(Timing().faster(400), push_s=10, replication_round_s=60, ha_factor=1),
     )
-    files = {f"{name}.yaml": text for name, text in _texts(first_manifests(words)).items()}
-    spec = setup_token.set_up(spec, files, [GRANTS[one] for one in words if one in GRANTS])
+    return adopted.joined(spec, inherited) if inherited else spec
+
+
+def build(words: Collection[str], inherited: tuple[str, ...]) -> Cluster:
+    """Return the cluster before qlop has created or adopted its guests."""
+    texts = _texts(first_manifests(words, inherited))
+    files = {f"{name}.yaml": text for name, text in texts.items()}
+    privileges = [GRANTS[word] for word in words if word in GRANTS]
+    spec = setup_token.set_up(_spec(inherited), files, privileges)
     return Cluster(spec, seed=1, now=BEGAN.timestamp())

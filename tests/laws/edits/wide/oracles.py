@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from typing_extensions import override
 
+from pvesim.core.state import Run
 from pvesim.guests import files, power
 from pvesim.nodes.startall import startup
 from tests.laws.edits.wide.cluster import BACKUP_EVERY_S
@@ -115,6 +116,10 @@ class Loss(Oracle):
     def __init__(self, truth: Truth) -> None:
         super().__init__(truth)
         self._written: dict[str, bytes | None] = {}
+        self._before_change: dict[str, Run | None] = {}
+        """The process of each guest at qlop's last snapshot."""
+        self._has_worked: set[str] = set()
+        """The guests whose application has worked in a later process."""
         self._backups: dict[str, set[int]] = {}
         self._job_keeps: dict[str, int | None] = {}
 
@@ -124,6 +129,13 @@ class Loss(Oracle):
             yield from self._disk(name)
         for name in self.truth.keep:
             yield from self._retention(name)
+
+    @override
+    def sends(self, name: str, call: str, /) -> Iterator[str]:
+        if re.match(r"POST \S+/snapshot ", call):
+            self._before_change[name] = self.truth.guest(name).run
+            self._has_worked.discard(name)
+        yield from ()
 
     def _disk(self, name: str) -> Iterator[str]:
         truth, guest = self.truth, self.truth.guest(name)
@@ -135,7 +147,11 @@ class Loss(Oracle):
                 yield f"'{name}' has lost data, which its manifest does not allow"
             elif name not in truth.failing | truth.may_roll_back:
                 yield f"'{name}' has lost data, although its application was not failing"
+            elif name in self._has_worked - truth.may_roll_back:
+                yield f"'{name}' has worked after its change, and lost data without an approval"
             truth.may_roll_back.discard(name)
+        if truth.works(name) and guest.run is not self._before_change.get(name):
+            self._has_worked.add(name)
         if truth.runs(name):
             found = str(truth.world.now).encode()
             files.write(truth.world, guest, _DATA, found)
@@ -181,4 +197,32 @@ class Restraint(Oracle):
                 yield f"'{name}' is changed from an older state"
 
 
-WATCHING = {"care": Care, "loss": Loss, "restraint": Restraint}
+class Interruption(Oracle):
+    """Only a person's commit or order interrupts a working guest."""
+
+    @override
+    def look(self) -> Iterator[str]:
+        self.truth.interruptions.look()
+        yield from ()
+
+    @override
+    def sends(self, name: str, call: str, /) -> Iterator[str]:
+        if self.truth.declared(name, "power") != "stopped":
+            yield from self.truth.interruptions.sends(name, call)
+
+
+class TypedNotes(Oracle):
+    """Text in the notes stays, and changes no setting."""
+
+    @override
+    def look(self) -> Iterator[str]:
+        return self.truth.notes.look()
+
+
+WATCHING = {
+    "care": Care,
+    "loss": Loss,
+    "restraint": Restraint,
+    "interruption": Interruption,
+    "notes": TypedNotes,
+}

@@ -7,15 +7,22 @@ from random import Random
 from tests.laws.edits.oracles import LawError
 from tests.laws.edits.sequences import shortened
 from tests.laws.edits.wide import steps
-from tests.laws.edits.wide.cluster import GRANTS, NAMES, VARIANTS
+from tests.laws.edits.wide.cluster import ALL_NAMES, GRANTS, VARIANTS
 from tests.laws.edits.wide.oracles import WATCHING
 from tests.laws.edits.wide.site import Site
 from tests.laws.edits.wide.steps import OF_HA, STEPS
 from tests.laws.support import closed_loop
 
 ORACLES = tuple(WATCHING)
-_SHARES = {"ask": 0.5, "depends": 0.5, "ha": 0.35, "no-disks": 0.15, "storages": 0.1}
-_END = ("thaw & node-on", "backup", " & ".join(f"crash {name}" for name in NAMES))
+_SHARES = {
+    "stated": 0.5,
+    "ask": 0.5,
+    "depends": 0.5,
+    "ha": 0.35,
+    "no-disks": 0.15,
+    "storages": 0.1,
+}
+_END = ("thaw & node-on", "backup", " & ".join(f"crash {name}" for name in ALL_NAMES))
 """Whichever state a sequence has left, each guest must then get its backup and its start."""
 
 
@@ -31,7 +38,7 @@ def draw(random: Random) -> str:
     """Return a start with about seven steps. Related steps often follow each other."""
     words = [one for one in (*VARIANTS, *GRANTS) if random.random() < _SHARES.get(one, 0.25)]
     verbs = [one for one in STEPS if "ha" in words or one not in OF_HA]
-    text, argument, likely = " ".join(["cluster", *words]), "", ()
+    text, argument, likely = " ".join(["cluster", "adopted", *words]), "", ()
     for number in range(random.randint(5, 9)):
         follows = bool(likely) and random.random() < 0.65
         (verb,) = random.choices(verbs, [STEPS[one].weight for one in verbs])

@@ -17,6 +17,9 @@ from qlop.model.verdict import held_in
 from qlop.render.pveum import CALLER
 from tests.journal.memory_order_book import MemoryOrderBook
 from tests.laws.edits.daemon import Daemon
+from tests.laws.edits.interruptions import Interruptions, concerns
+from tests.laws.edits.manifests import Spec
+from tests.laws.edits.notes import Notes
 from tests.laws.edits.oracles import LawError
 from tests.laws.edits.wide import cluster
 from tests.laws.edits.wide.cluster import BACKUP_EVERY_S, Services
@@ -42,14 +45,24 @@ class Saved:
     truth: Truth
 
 
+def _needs_at_start(spec: Spec) -> dict[str, str]:
+    """Return the options that steps commit, and that a VM gets only at a start."""
+    memory_mib = int(spec["memory"].removesuffix("GiB")) * 1024
+    return {"memory": str(memory_mib), "cores": str(spec["cpu"]["cores"])}
+
+
 class Site:
     """Each method that lets time pass raises the first fault that an oracle has seen."""
 
     def __init__(self, start: str, oracles: Collection[str]) -> None:
         words = start.split()[1:]
-        self.cluster = cluster.build(words)
+        self._inherited = cluster.ADOPTED if "adopted" in words else ()
+        self.cluster = cluster.build(words, self._inherited)
         self.world = self.cluster.world
-        self.truth = Truth(self.world, {})
+        vmids: dict[str, int] = {}
+        self.truth = Truth(
+            self.world, {}, vmids, Interruptions(self.world, vmids), Notes(self.world, vmids)
+        )
         self.daemon = Daemon(self.cluster, lambda: self._desired, self.look, TOKEN)
         self.saved: list[Saved] = []
         self.log: list[str] = []
@@ -57,10 +70,10 @@ class Site:
         self._oracles = {name: WATCHING[name](self.truth) for name in oracles}
         self._faults: list[LawError] = []
         self._order_ids = count()
-        self.commit(cluster.first_manifests(words))
+        self.commit(cluster.first_manifests(words, self._inherited))
 
     async def begin(self) -> None:
-        """Let qlop create the guests. Their applications work only with two cores."""
+        """Let qlop create and adopt the guests. The VMs' applications need two cores."""
         for _ in range(10):
             await self.run_for(40)  # With the last pause, PVE's scheduler has seen the jobs.
             found = self.world.guests.values()
@@ -69,17 +82,22 @@ class Site:
                 break
         else:
             raise LawError("progress", "the guests are not created")
-        self.truth.vmids = {name: names[name].vmid for name in cluster.NAMES}
+        for name in self._inherited:
+            self.order(f"adopt {name} 10m")
+        self.truth.vmids.update({name: names[name].vmid for name in self.truth.services})
         for name in cluster.NAMES:
             if keep := self.truth.declared(name, "backup.keep.last"):
                 self.truth.keep[name] = keep
-        for name in cluster.VMS:
-            self.in_guest(name, "app needs cores=2")
+        for name in self.truth.vmids:
+            if name in cluster.ALL_VMS:
+                self.in_guest(name, "app needs cores=2")
         survives = bool(self.truth.declared("app", "survive"))
         if survives:
             self.order(f"approve ha/vm:{self.truth.vmids['app']} 1h")
         await self.settle()
         assert survives == bool(self.world.ha.services), self.log
+        for name in self._inherited:
+            assert f"service={name} " in self.truth.guest(name).config["description"], self.log
 
     def commit(self, services: Services) -> None:
         loaded = cluster.loaded(services)
@@ -87,8 +105,15 @@ class Site:
             assert self.truth.services, loaded.findings
             self.log.append(f"  invalid: {[one.message for one in loaded.findings]}")
             self.reached["invalid commit"] += 1
-        else:
-            self.truth.services, self._desired = services, loaded.desired
+            return
+        for name in self.truth.vmids:
+            if _needs_at_start(services[name]) != _needs_at_start(self.truth.services[name]):
+                self._allow_reboot(name, services[name])
+        self.truth.services, self._desired = services, loaded.desired
+
+    def _allow_reboot(self, name: str, spec: Spec) -> None:
+        for option, value in _needs_at_start(spec).items():
+            self.truth.interruptions.committed(name, option, value)
 
     def order(self, text: str) -> None:
         """Give an order as a story does: ``freeze all 1d``."""
@@ -101,10 +126,11 @@ class Site:
     def in_guest(self, name: str, command: str) -> None:
         self.accident(f"guest {self.truth.vmids[name]} {command}")
 
-    def in_gui(self, call: str, user: str = PERSON) -> bool:
+    def in_gui(self, call: str, user: str = PERSON, **params: str) -> bool:
         """Send ``METHOD /path key=value…`` as a person. Return whether PVE has accepted it."""
         method, path, *words = call.split()
-        step = colleague.Step(method=method, path=path, params=dict(w.split("=") for w in words))
+        params |= dict(word.split("=") for word in words)
+        step = colleague.Step(method=method, path=path, params=params)
         with suppress(ApiError):
             colleague.act(self.cluster, user, [step])
             return True
@@ -133,6 +159,8 @@ class Site:
             self.daemon.book.append(order)
         self.commit(saved.truth.services)
         truth, world = self.truth, self.world
+        for name, spec in truth.services.items():
+            self._allow_reboot(name, spec)  # The older journal lacks what came of a commit.
         truth.is_frozen, truth.went_back = saved.truth.is_frozen, True
         truth.approved.clear()
         truth.may_roll_back.clear()
@@ -186,7 +214,7 @@ class Site:
             self._faults.append(LawError("loss", f"'{gone[0]}' is destroyed"))
             return
         truth.follow_power()
-        named = [name for name, vmid in truth.vmids.items() if str(vmid) in call]
+        named = [name for name, vmid in truth.vmids.items() if call and concerns(call, vmid)]
         for title, oracle in self._oracles.items():
             found = [*oracle.look(), *(one for name in named for one in oracle.sends(name, call))]
             self._faults += [LawError(title, one) for one in found]

@@ -10,9 +10,10 @@ from typing import NamedTuple
 from pvesim.accidents.colleague import ROOT, path_of
 from pvesim.ha.requests import is_managed
 from tests.laws.edits import manifests
+from tests.laws.edits.adopted import WITH_AGENT
 from tests.laws.edits.cluster import POOLS
 from tests.laws.edits.oracles import LawError
-from tests.laws.edits.wide.cluster import NAMES, NODES, VMS
+from tests.laws.edits.wide.cluster import ADOPTED, ALL_NAMES, ALL_VMS, NODES, VMS
 from tests.laws.edits.wide.oracles import owed
 from tests.laws.edits.wide.site import PERSON, Site
 from tests.laws.edits.wide.truth import Cause, Stop
@@ -69,9 +70,11 @@ async def approve(site: Site, _: str) -> None:
         site.reached[f"approved {kind}"] += 1
         site.order(f"approve {name} 1h")
         truth.approved.add(name)
+        truth.interruptions.ordered(name)
+        truth.notes.approved(name)
         if "roll" in kind.lower():
             truth.may_roll_back.add(name)
-        if name not in NAMES:
+        if name not in truth.vmids:
             _accept_retention(site, *(one for one in truth.keep if one in name))
         elif truth.must_stay_off(name):
             truth.stops[name].cause = Cause.UNCLEAR
@@ -109,6 +112,26 @@ def _in_guest(command: str) -> Do:
             site.in_guest(name, command)
 
     return do
+
+
+async def outage(site: Site, name: str) -> None:
+    """Let users write data for a minute. Then a server that qlop does not know fails them."""
+    await site.run_for(60)
+    await _in_guest("app wrong")(site, name)
+
+
+def _save_notes(site: Site, name: str, notes: str) -> None:
+    guest = site.truth.guest(name)
+    site.in_gui(f"PUT {path_of(guest)}/config", description=notes)
+    site.daemon.notice(guest.vmid)
+
+
+async def note(site: Site, name: str) -> None:
+    _save_notes(site, name, site.truth.notes.with_text(name))
+
+
+async def forge(site: Site, name: str) -> None:
+    _save_notes(site, name, site.truth.notes.with_forged_value(name))
 
 
 async def crash(site: Site, name: str) -> None:
@@ -178,7 +201,7 @@ async def arm(site: Site, _: str) -> None:
 
 
 def _on(site: Site, node: str) -> list[str]:
-    return [name for name in NAMES if site.truth.guest(name).node == node]
+    return [name for name in site.truth.vmids if site.truth.guest(name).node == node]
 
 
 async def bulk_shutdown(site: Site, node: str) -> None:
@@ -248,7 +271,7 @@ async def restart(site: Site, _: str) -> None:
     is_calm = not site.daemon.last.status.fuses and not site.truth.went_back
     await site.daemon.stop()
     await site.run_for(1)
-    retired = sum(site.truth.declared(name, "power") == "stopped" for name in NAMES)
+    retired = sum(site.truth.declared(name, "power") == "stopped" for name in site.truth.vmids)
     if is_calm and retired < 2 and site.daemon.last.status.fuses:
         raise LawError("progress", "a restart of qlop has tripped a fuse")
 
@@ -278,30 +301,38 @@ class Step(NamedTuple):
     then: tuple[str, ...] = ()
 
 
-_IN_WATCH = ("shutdown", "stop", "pause", "crash", "fail", "freeze", "node-reboot", "ups")
+_STOPS = ("shutdown", "stop", "pause", "crash", "node-reboot", "ups")
+_IN_WATCH = (*_STOPS, "fail", "freeze", *["outage"] * 4)
 STEPS = {
-    "good": Step(good, 10, (*VMS, *NAMES), _IN_WATCH),
-    "bad": Step(_committing("set cpu.cores 3"), 5, VMS, ("wait", "wait", "freeze", "stop")),
-    "pool": Step(_committing(f"set pool {POOLS[0]}"), 3, NAMES, ("crash", "good")),
-    "startup": Step(_committing("set startup {order: 3}"), 3, VMS, ("crash", "good")),
-    "retire": Step(_committing("set power stopped"), 2, NAMES, ("go-back", "revive")),
-    "revive": Step(_committing("set power running"), 1, NAMES),
+    "good": Step(good, 10, (*ALL_VMS, *ALL_NAMES), _IN_WATCH),
+    "bad": Step(_committing("set cpu.cores 3"), 5, ALL_VMS, ("wait", "wait", "freeze", "stop")),
+    "pool": Step(_committing(f"set pool {POOLS[0]}"), 3, ALL_NAMES, ("crash", "good")),
+    "startup": Step(_committing("set startup {order: 3}"), 3, ALL_VMS, ("crash", "good")),
+    "retire": Step(_committing("set power stopped"), 2, ALL_NAMES, ("go-back", "revive")),
+    "revive": Step(_committing("set power running"), 1, ALL_NAMES),
     "keep": Step(keep, 5, ("db 3", "db 3", "files 3", "db 1", "db 2"), ("backup",)),
     "trip": Step(trip, 3, then=("crash", "confirm")),
     "approve": Step(approve, 4),
     "confirm": Step(confirm, 1),
     "freeze": Step(freeze, 2, then=("fail", "fail", "crash", "thaw")),
     "thaw": Step(thaw, 1),
-    "fail": Step(_in_guest("app wrong"), 2, VMS, ("repair", "repair", "wait", "stop")),
-    "hang": Step(_in_guest("hang-app"), 2, VMS, ("wait", "stop")),
-    "repair": Step(_in_guest("recover"), 1, VMS, ("thaw",)),
-    "crash": Step(crash, 5, NAMES),
-    "shutdown": Step(_stopping("shutdown"), 3, NAMES, ("start", "approve")),
-    "stop": Step(_stopping("stop"), 2, NAMES, ("start", "restart")),
-    "pause": Step(_stopping("suspend"), 2, VMS, ("start", "wait")),
-    "slow-shutdown": Step(slow_shutdown, 2, NAMES),
+    "fail": Step(_in_guest("app wrong"), 2, ALL_VMS, ("repair", "repair", "wait", "stop")),
+    "hang": Step(_in_guest("hang-app"), 2, (*VMS, *ADOPTED), ("wait", "stop")),
+    "repair": Step(_in_guest("recover"), 1, ALL_VMS, ("thaw",)),
+    "outage": Step(outage, 1, ALL_VMS, ("repair", "approve", "wait")),
+    "agent-stop": Step(
+        _in_guest("agent hang"), 4, (WITH_AGENT,), ("restart", "restart", "good", "agent-start")
+    ),
+    "agent-start": Step(_in_guest("agent answer"), 1, (WITH_AGENT,), ("restart",)),
+    "note": Step(note, 2, ALL_NAMES, ("good", "crash")),
+    "forge": Step(forge, 2, ADOPTED, ("good", "restart")),
+    "crash": Step(crash, 5, ALL_NAMES),
+    "shutdown": Step(_stopping("shutdown"), 3, ALL_NAMES, ("start", "approve")),
+    "stop": Step(_stopping("stop"), 2, ALL_NAMES, ("start", "restart")),
+    "pause": Step(_stopping("suspend"), 2, ALL_VMS, ("start", "wait")),
+    "slow-shutdown": Step(slow_shutdown, 2, ALL_NAMES),
     "bulk-shutdown": Step(bulk_shutdown, 2, NODES[:2]),
-    "start": Step(start, 1, NAMES),
+    "start": Step(start, 1, ALL_NAMES),
     "ha-state": Step(ha_state, 5, ("stopped", "disabled")),
     "disarm": Step(disarm, 4),
     "arm": Step(arm, 1),
@@ -325,6 +356,8 @@ async def take(site: Site, step: str) -> None:
     site.log.append(f"{step} (at {now_s():.0f}s)")
     for part in step.split(" & "):
         verb, _, argument = part.partition(" ")
+        if argument in ADOPTED and argument not in site.truth.vmids:
+            continue
         await STEPS[verb].do(site, argument)
         site.look()
     await site.settle()

@@ -6,9 +6,10 @@ from enum import Enum
 
 from pvesim.core.engine import World
 from pvesim.core.state import Guest, Run
-from pvesim.guests.applications import serves
+from tests.laws.edits.interruptions import Interruptions, works
 from tests.laws.edits.manifests import value_at
-from tests.laws.edits.wide.cluster import PORT, Services
+from tests.laws.edits.notes import Notes
+from tests.laws.edits.wide.cluster import Services
 
 
 class Cause(Enum):
@@ -38,7 +39,9 @@ class Truth:
 
     world: World
     services: Services
-    vmids: dict[str, int] = field(default_factory=dict)
+    vmids: dict[str, int]
+    interruptions: Interruptions
+    notes: Notes
     stops: dict[str, Stop] = field(default_factory=dict)
     keep: dict[str, int] = field(default_factory=dict)
     """How many backups people may expect. An older state of qlop does not lower it."""
@@ -70,8 +73,7 @@ class Truth:
         return run is not None and not run.paused
 
     def works(self, name: str) -> bool:
-        served = serves(self.world, self.guest(name), PORT)
-        return served is not None and served.status == 200
+        return works(self.world, self.guest(name))
 
     def cause(self, name: str) -> Cause | None:
         return None if self.runs(name) else self.stops[name].cause
