@@ -84,8 +84,6 @@ async def _during_push(site: Site, step: str) -> None:
 
 
 async def _do(site: Site, step: str) -> None:
-    if not site.absent.isdisjoint(step.split()):
-        return  # A shorter sequence may lack the word `adopted`.
     match step.split():
         case ["in-push", *rest]:
             site.git.during_push.append(partial(_during_push, site, " ".join(rest)))
@@ -112,7 +110,8 @@ async def take(site: Site, steps: str) -> None:
     for step in filter(None, (one.strip() for one in steps.split(";"))):
         site.log.append(step)
         for part in step.split(" & "):
-            await _do(site, part)
+            if site.absent.isdisjoint(part.split()):  # A shorter sequence may lack `adopted`.
+                await _do(site, part)
         await site.run_for(30)
         site.log += [
             f"  {one.message} {one.remedy}" for name in site.names for one in site.problems(name)
