@@ -42,6 +42,7 @@ _STEPS = {
     "forge {name}": 1,
     "lose-journal": 1,
     "gui {name} {setting}; wait; lose-journal": 1,
+    "gui {name} {setting}; wait; approve {name}": 2,
     "gui {name} tags prod & gui {name} startup order=2": 1,
     f"gui {WITH_CLOUD_INIT} ipconfig0 {{address}}; wait": 1,
     f"agent-stop {WITH_AGENT}": 1,
