@@ -14,7 +14,6 @@ PINNED = {
     "taken back after its reboot": "gui; gui db memory 4096; reboot db; gui db memory 2048",
     "commit during the push": "gui; gui files cores 3; in-push commit files cores 4; wait",
     "restart beside a stopped agent": "gui adopted; agent-stop erp-app; kill",
-    "agent that answers again": "gui adopted; agent-stop erp-app; kill; agent-start erp-app; kill",
     "kept address": "gui adopted; gui intranet ipconfig0 ip=10.10.20.214/24,gw=10.10.20.1; wait",
     "kept pending value and a lost journal": "gui; gui db memory 4096; wait; lose-journal",
     "first tag": "gui adopted; gui wiki tags prod",

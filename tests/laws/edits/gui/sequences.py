@@ -39,15 +39,17 @@ _STEPS = {
     "rollback db": 2,
     "hang {name}": 1,
     "note {name}": 1,
-    "forge {name}": 1,
+    "note {name}; crash {name}": 1,
+    "forge {name}": 2,
     "lose-journal": 1,
     "gui {name} {setting}; wait; lose-journal": 1,
     "gui {name} {setting}; wait; approve {name}": 2,
     "gui {name} tags prod & gui {name} startup order=2": 1,
-    f"gui {WITH_CLOUD_INIT} ipconfig0 {{address}}; wait": 1,
+    f"gui {WITH_CLOUD_INIT} ipconfig0 ip=10.10.20.214/24,gw=10.10.20.1; wait": 2,
     f"agent-stop {WITH_AGENT}": 1,
     f"agent-stop {WITH_AGENT}; kill": 1,
     f"agent-start {WITH_AGENT}": 1,
+    f"agent-stop {WITH_AGENT}; agent-start {WITH_AGENT}; kill": 1,
 }
 """How often each step is drawn. Some accidents need several steps, which are drawn together."""
 
@@ -69,14 +71,10 @@ def draw(random: Random) -> str:
             name = random.choice(NAMES)
             option = random.choice(options.of_guest(name))
         (step,) = random.choices([*_STEPS], [*_STEPS.values()])
-        setting = f"{option} {_value_of(option, random)}"
+        setting = f"{option} {random.choice([*OPTIONS[option][1]])}"
         text += " & " if number and random.random() < 0.2 else "; "
-        text += step.format(name=name, setting=setting, address=_value_of("ipconfig0", random))
+        text += step.format(name=name, setting=setting)
     return text
-
-
-def _value_of(option: str, random: Random) -> str:
-    return random.choice([*OPTIONS[option][1]])
 
 
 async def _during_push(site: Site, step: str) -> None:

@@ -46,6 +46,8 @@ def draw(random: Random) -> str:
         step = STEPS[verb]
         own = argument if follows and argument in step.arguments else random.choice(step.arguments)
         text += " & " if number and random.random() < 0.15 else "; "
+        if verb == "outage" and not follows:  # It matters most while qlop watches a change.
+            text += f"good {own}; approve; "
         text += f"{verb} {own}".strip()
         if "approvals" in words and verb in {"good", "bad", "retire"} and random.random() < 0.6:
             text += "; approve"

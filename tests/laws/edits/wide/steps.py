@@ -302,7 +302,7 @@ class Step(NamedTuple):
 
 
 _STOPS = ("shutdown", "stop", "pause", "crash", "node-reboot", "ups")
-_IN_WATCH = (*_STOPS, "fail", "freeze", *["outage"] * 4)
+_IN_WATCH = (*_STOPS, "fail", "freeze", "outage")
 STEPS = {
     "good": Step(good, 10, (*ALL_VMS, *ALL_NAMES), _IN_WATCH),
     "bad": Step(_committing("set cpu.cores 3"), 5, ALL_VMS, ("wait", "wait", "freeze", "stop")),
@@ -319,7 +319,7 @@ STEPS = {
     "fail": Step(_in_guest("app wrong"), 2, ALL_VMS, ("repair", "repair", "wait", "stop")),
     "hang": Step(_in_guest("hang-app"), 2, (*VMS, *ADOPTED), ("wait", "stop")),
     "repair": Step(_in_guest("recover"), 1, ALL_VMS, ("thaw",)),
-    "outage": Step(outage, 1, ALL_VMS, ("repair", "approve", "wait")),
+    "outage": Step(outage, 4, ALL_VMS, ("repair", "approve", "wait")),
     "agent-stop": Step(
         _in_guest("agent hang"), 4, (WITH_AGENT,), ("restart", "restart", "good", "agent-start")
     ),
