@@ -1,7 +1,7 @@
 """Find what a cycle reads beyond a normal observation."""
 
 from qlop.model.desired.change_policy import RollbackMode
-from qlop.model.desired.state import Desired
+from qlop.model.desired.state import Desired, DesiredGuest, DesiredService
 from qlop.model.guest.health import Condition
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import PlanInput
@@ -10,21 +10,16 @@ from qlop.pve.reads.limits import WantedReads
 
 def wanted_reads(desired: Desired) -> WantedReads:
     """Return what the manifests need to know beyond a normal observation."""
-    with_snapshots = {
-        guest.service
-        for guest in desired.guests.values()
-        if guest.snapshots.keep or guest.snapshots.prune or guest.snapshots.schedule
-    }
-    with_rollback = {
-        service.name
-        for service in desired.services.values()
-        if service.rollback.mode is RollbackMode.AUTO
-    }
+    with_snapshots = frozenset(
+        want.service
+        for want in desired.guests.values()
+        if _uses_snapshots(want, desired.services[want.service])
+    )
     ranges = sorted({want.vmid_range for want in desired.guests.values()})
     fixed = sorted(want.vmid for want in desired.guests.values() if want.vmid is not None)
     return WantedReads(
         cluster=desired.cluster.name,
-        snapshots_of=frozenset(with_snapshots | with_rollback),
+        snapshots_of=with_snapshots,
         edits_of=frozenset(
             want.service for want in desired.guests.values() if want.change_policy.asks_by_hand
         ),
@@ -33,6 +28,16 @@ def wanted_reads(desired: Desired) -> WantedReads:
             service.backup.storage for service in desired.services.values() if service.backup
         ),
     )
+
+
+def _uses_snapshots(want: DesiredGuest, service: DesiredService) -> bool:
+    """Return whether a rule takes or deletes snapshots of a guest. It must know them first."""
+    declared, updates = want.snapshots, service.os_updates
+    if declared.keep or declared.prune or declared.schedule:
+        return True
+    if updates is not None and updates.takes_snapshot:
+        return True
+    return service.rollback.mode is RollbackMode.AUTO
 
 
 def unhealthy_guests(source: PlanInput | None) -> frozenset[VmId]:

@@ -129,6 +129,8 @@ def _perm(
     is_old_agent = "GuestAgent" in privileges[0] and node is not None and node.release < (9,)
     if is_old_agent and world.access.may(who, path, "VM.Monitor"):
         return
+    if is_old_agent and not any(world.access.may(who, path, name) for name in privileges):
+        raise denied(f"{path}, VM.Monitor")
     if options.get("any"):
         if not any(world.access.may(who, path, name) for name in privileges):
             raise denied(f"{path}, {'|'.join(privileges)}")

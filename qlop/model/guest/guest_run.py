@@ -12,6 +12,9 @@ from enum import Enum
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import GuestName, NodeName, VmId
 
+NO_LOGIN = "the setting guest_ssh is missing"
+"""Why the records of a guest are unknown, if only SSH leads to them."""
+
 
 class RunKind(Enum):
     """What a run does."""

@@ -65,6 +65,16 @@ def denial_in(what: str, failure: Failure, caller: str, again: str) -> Held | No
     )
 
 
+def for_agent(error: str, caller: str) -> str:
+    """Return the remedy if PVE has refused a call to a guest agent, else empty text."""
+    denial = _MISSING.search(error)
+    if denial is None:
+        return ""
+    # For a read, PVE names VM.GuestAgent.FileRead first. With it, the next call would be refused.
+    privilege = denial[2].split("|")[-1]
+    return grant(denial[1], privilege, caller)
+
+
 def grant(path: str, privilege: str, caller: str) -> str:
     """Return the command that grants a privilege to the user and to its token. Both need it."""
     caller = caller or CALLER

@@ -61,7 +61,11 @@ def plan_snapshots(
     }
     asked = _deleted_by_hand(builder, want, guest, creations)
     steps = [step for name, step in creations.items() if name not in asked]
-    unwanted = sorted(existing.keys() - {*declared.keep, *needed}) if declared.prune else []
+    # The snapshot before a change or an update is in no manifest. If it were pruned, the update
+    # would take it again for ever. ``rollback_snapshot.cleanup`` deletes it when its time has come.
+    of_trials = builder.source.history.leftovers.get(want.replica, frozenset())
+    staying = {*declared.keep, *needed, *of_trials}
+    unwanted = sorted(existing.keys() - staying) if declared.prune else []
     waiting: dict[str, Held] = {}
     for name in unwanted:
         if not existing[name].ours or (declared.schedule and is_scheduled(name)):

@@ -11,6 +11,7 @@ from qlop.model.desired.state import DesiredGuest, Snapshots
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import mark_text
+from qlop.model.history.records import History
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.orders.orders import approval_id
@@ -95,6 +96,14 @@ def test_snapshots_are_taken_and_pruned(
     want: DesiredGuest, have: ObservedGuest, actions: tuple[object, ...]
 ) -> None:
     assert planning.actions(planning.plan_one(want, have)) == actions
+
+
+def test_snapshot_that_is_kept_after_a_failed_update_is_not_pruned() -> None:
+    want, names = want_snapshots(prune=True), frozenset({"qlop-1234abcd"})
+    history = History(leftovers={want.replica: names}, kept_snapshots={want.replica: names})
+    source = b.plan_input(b.desired(want), b.observed(guest_with_snapshots(*names)), history)
+
+    assert planning.audited(source).actions == ()
 
 
 def test_snapshots_of_a_removed_schedule_wait_for_an_approval() -> None:

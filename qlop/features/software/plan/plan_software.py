@@ -7,7 +7,7 @@ record or a failed update is reported, and the guest is still healed and changed
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from qlop.features.software.plan import failed_runs, os_updates, provision
+from qlop.features.software.plan import failed_runs, os_updates, provision, unreachable
 from qlop.features.software.plan.run_steps import RunGuest, run_guest
 from qlop.model.action import expect
 from qlop.model.action.action import CloneGuest, CreateGuest
@@ -18,7 +18,6 @@ from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.ids import GuestName, ObjectId
-from qlop.model.messages.text import sentence
 from qlop.model.plan.questions import Questions
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Converged, Held, Hold
@@ -102,7 +101,7 @@ class SoftwarePlan:
                 continue
             reason = provision.reason_to_run(one, wanted, failed)
             if one.unread and not one.is_new:
-                builder.set_object_verdict(subject, _unread(one))
+                builder.set_object_verdict(subject, unreachable.unread_hold(builder, one))
                 continue
             if not reason and not one.is_busy:
                 self._provisioned.append((one, wanted))
@@ -112,7 +111,7 @@ class SoftwarePlan:
                 continue
             if one.unread:
                 builder.replan_at(builder.source.now)
-                builder.hold(name, _unread(one))
+                builder.hold(name, unreachable.unread_hold(builder, one))
             elif failed and name not in failed:
                 self._blocked[name] = failed_runs.hold_of_others(failed)
             elif unknown is not None and not one.is_new and name not in failed:
@@ -137,6 +136,8 @@ class SoftwarePlan:
             or (running and running.intended.verb is Verb.UPDATE_PACKAGES)
         ):
             self._as_guest[subject] = one.want.name
+        elif held := unreachable.windows_hold(one):
+            builder.set_object_verdict(subject, held)
         elif not one.unread:
             proposal = os_updates.plan_update(builder, one, guests, failed)
             self._add_routine(SubjectKind.OS_UPDATES, one, proposal)
@@ -145,7 +146,7 @@ class SoftwarePlan:
         ):
             builder.replan_at(started + agent_limits.BOOT)
         else:
-            builder.set_object_verdict(subject, _unread(one))
+            builder.set_object_verdict(subject, unreachable.unread_hold(builder, one))
 
     def _add(self, one: RunGuest, proposal: Proposal) -> None:
         builder, name = self._builder, one.want.name
@@ -206,16 +207,3 @@ def _is_idle(builder: PlanBuilder, name: GuestName) -> bool:
 
 def _subject(kind: SubjectKind, one: RunGuest) -> ObjectId:
     return Subject(kind, one.want.name).object_id
-
-
-def _unread(one: RunGuest) -> Held:
-    way = "qlop can log in to" if one.place.address else "the guest agent runs in"
-    return Held(
-        reason=Hold.GUEST_UNREACHABLE,
-        message=sentence(
-            "qlop can't read which playbooks, scripts and updates have run in the"
-            f" guest: {one.unread}"
-        ),
-        remedy=agent_limits.remedy(one.unread, one.want.name)
-        or f"If the guest has finished booting, check that {way} {one.want.name}.",
-    )

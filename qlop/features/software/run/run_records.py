@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
-from qlop.model.guest.guest_run import GuestRun, GuestRuns, RunKind, RunPlace, RunState
+from qlop.model.guest.guest_run import NO_LOGIN, GuestRun, GuestRuns, RunKind, RunPlace, RunState
 from qlop.model.reading import Absent, Known
 from qlop.model.secrets.masking import Masker
 from qlop.ports import ErrorKind, GuestLogins, PortError, PveApi
@@ -127,7 +127,7 @@ class RunReader:
     def required_logins(self) -> GuestLogins:
         """Return what opens SSH connections."""
         if self.logins is None:
-            raise PortError(ErrorKind.DENIED, "the setting guest_ssh is missing")
+            raise PortError(ErrorKind.DENIED, NO_LOGIN)
         return self.logins
 
 
