@@ -116,7 +116,10 @@ def test_symbolic_link_is_not_replaced(path: Path) -> None:
 def test_missing_folder_is_an_error(path: Path) -> None:
     path.parent.rmdir()
 
-    assert write(declared(path, "port 81\n"), None) == "the new file could not be written"
+    assert (
+        write(declared(path, "port 81\n"), None)
+        == "the folder of the file does not exist in the guest"
+    )
 
 
 def test_shell_does_not_interpret_the_check(path: Path) -> None:

@@ -39,8 +39,9 @@ def command_for(action: WriteFile) -> tuple[str, ...]:
     )
     check = shlex.join(word.replace(NEW_FILE, new_path) for word in want.check)
     reload = shlex.join(want.apply) or f"systemctl reload-or-restart {shlex.quote(want.reload)}"
+    has_folder = f"test -d {shlex.quote(folder or '/')}"
     if want.is_generated:
-        prepare = f"umask 022 && mkdir -p {shlex.quote(folder)} && {prepare}"
+        has_folder, prepare = "true", f"umask 022 && mkdir -p {shlex.quote(folder)} && {prepare}"
     if want.is_generated and action.digest:
         original = shlex.quote(f"{folder}/.qlop-original.{name}")
         prepare += f" && {{ grep -q qlop/v1 {draft} || {copy_to} {original}; }}"
@@ -49,6 +50,7 @@ def command_for(action: WriteFile) -> tuple[str, ...]:
         step('test -n "$private"', "no temporary folder could be created"),
         step(f"test ! -L {path}", "the path is a symbolic link"),
         step(f"{shlex.join(want.prepare) or 'true'} < /dev/null", "the installation failed"),
+        step(has_folder, "the folder of the file does not exist in the guest"),
         step(f"{prepare} && {write} && sync {new}", "the new file could not be written"),
         step(check or "true", "the check refused the new file"),
         step(unchanged, "somebody changed the file after qlop had read it"),
