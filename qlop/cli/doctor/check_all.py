@@ -13,6 +13,7 @@ from qlop.cli.doctor import (
     early_warnings,
     firewall,
     guest_agents,
+    guest_logins,
     images,
     keeping,
     machine,
@@ -67,6 +68,7 @@ async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
         if early := await early_warnings.check(usable, settings, manifests.desired, observed):
             areas.append(CheckedArea(name="future problems", results=tuple(early)))
     ssh += await drain.check(settings, observed)
+    ssh += guest_logins.check(settings, manifests.desired)
     local = await asyncio.to_thread(_machine_results, settings)
     about_manifests = cluster.check_manifests(manifests.desired, manifests.findings, observed)
     about_manifests += machine.check_secrets(settings.secrets, manifests.desired)
