@@ -115,7 +115,19 @@ def _check_unique_values(services: Sequence[Converted]) -> Iterator[Finding]:
                 hint = "use it once, in a service without replicas"
             elif owner is converted:
                 hint = "write {index} in it, or a list with one value for each guest"
+            if value.kind == "vmid":
+                hint += _replica_hint(converted, value) or _replica_hint(owner, other)
             yield converted.origins.error(value.path, f"duplicate-{value.kind}", message, hint)
+
+
+def _replica_hint(converted: Converted, value: UniqueValue) -> str:
+    """Return the remedy if a VMID is one that ``replicas`` adds after the written one."""
+    if value.guest == converted.service.guests[0]:
+        return ""
+    return (
+        f". Replicas get the VMIDs after vmid, so remove vmid from {converted.service.name}."
+        " Its existing guests keep their VMIDs"
+    )
 
 
 def _check_templates(services: Sequence[Converted]) -> Iterator[Finding]:

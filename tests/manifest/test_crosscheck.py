@@ -59,7 +59,17 @@ def test_duplicate_vmid_of_a_replica_is_an_error() -> None:
 
     assert (finding.code, finding.field) == ("duplicate-vmid", "spec.vmid")
     assert finding.text == "zoo: zoo can't have VMID 10012: web-3 already has it"
-    assert finding.hint == "it is used in a.yaml:15:9"
+    assert finding.hint == (
+        "it is used in a.yaml:15:9. Replicas get the VMIDs after vmid, so remove vmid from web."
+        " Its existing guests keep their VMIDs"
+    )
+
+
+def test_replicas_with_one_name_get_a_warning() -> None:
+    finding = only(loaded(service(VM + "replicas: 2\nguestName: web\n")))
+
+    assert finding.text == "web: all 2 guests would be called web"
+    assert loaded(service(VM + 'replicas: 2\nguestName: "{name}"\n')).findings == ()
 
 
 def test_vmid_of_a_template_is_refused_for_a_guest() -> None:

@@ -30,6 +30,7 @@ def check_each_guest(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Findi
         for keys in _KEYS:
             yield from islice(_check_address(origins, spec, network, path, keys=keys), 1)
         yield from islice(_check_mac(origins, spec, network, path), 1)
+    yield from _check_equal_names(origins, spec)
     yield from islice(_check_name(origins, spec), 1)
     for position, server in enumerate(spec.dns.servers or () if spec.dns is not None else ()):
         if "{" in server:
@@ -115,6 +116,17 @@ def _check_mac(
         if not re.fullmatch(pve_limits.MAC_PATTERN, mac):
             message = f"{name} would get {mac}, which is not a valid unicast MAC address"
             yield origins.error((*path, "mac"), "malformed", message, _USE_LIST)
+
+
+def _check_equal_names(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
+    """Yield a warning if replicas share the ``guestName`` that an import has written."""
+    replicas, pattern = spec.replicas or 1, spec.guest_name
+    if replicas == 1 or pattern is None or "{index" in pattern or "{name}" in pattern:
+        return
+    # An error would refuse manifests that earlier releases accept.
+    message = f"all {replicas} guests would be called {pattern}"
+    hint = 'write guestName: "{name}", which also renames the first guest'
+    yield origins.warning(("guestName",), "duplicate-guest", message, hint)
 
 
 def _check_name(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
