@@ -138,6 +138,10 @@ def test_safe_names_a_failed_restore_test():
     assert "Restore tested: 2 of 25, the last one 2d ago. Failed: app-2." in text_of(
         replace(monday(25), restore_tests=tests)
     )
+    with_runner = RiskReport(helpers=frozenset({monday(25).subjects[0].vmid}))
+    assert "Restore tested: 2 of 24," in text_of(
+        replace(monday(25), restore_tests=tests, risks=with_runner)
+    )
 
 
 MONDAY = datetime(2026, 12, 28, 2, tzinfo=UTC)

@@ -116,6 +116,8 @@ class RiskReport:
     """Backups are still being listed or opened, so more risks may appear in a moment."""
     losses: tuple[GuestLoss, ...] = ()
     """Of all guests that could be read."""
+    helpers: frozenset[VmId] = frozenset()
+    """The guests that qlop has added for its tests. They have no data and no users."""
 
     def guests_with(self, kind: RiskKind) -> list[GuestAtRisk]:
         """Return the guests that have a kind of risk."""

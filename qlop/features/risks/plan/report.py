@@ -95,6 +95,7 @@ def report_of(
         unopened=tuple(sorted(data.storages.unopened)),
         is_reading=data.storages.is_reading,
         losses=tuple(node_loss.losses(guests, source, data, memory, managed)),
+        helpers=frozenset(helpers),
     )
 
 

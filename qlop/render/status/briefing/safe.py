@@ -118,7 +118,9 @@ def _restore_tests(status: Status, now: datetime) -> Safety:
     )
     if tests:
         age = age_text(now - max(one.at for one in tests))
-        text, tone = f"{len(tests)} of {status.wanted}, the last one {age} ago.", Tone.PLAIN
+        helpers = status.risks.helpers if status.risks is not None else frozenset()
+        with_data = max(len(tests), status.wanted - len(helpers))
+        text, tone = f"{len(tests)} of {with_data}, the last one {age} ago.", Tone.PLAIN
     if failed := [one.name for one in tests if not one.backup_works]:
         text, tone = f"{text} Failed: {names_text(failed)}.", Tone.BAD
     return Safety(topic="restore", text=f"Restore tested: {text}", tone=tone)
