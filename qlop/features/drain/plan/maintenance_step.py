@@ -42,6 +42,8 @@ def step_of(source: PlanInput, plan: Plan, node: NodeName) -> MaintenanceStep:
     obstacles = (*_cluster_obstacles(source, plan, node), *stuck) or tuple(
         _later_obstacles(source, moves)
     )
+    if len(source.observed.nodes) == 1:
+        obstacles = (_only_node(node),)
     planned = (
         {} if obstacles else best_targets(source, [move for move in moves if not move.in_flight])
     )
@@ -63,6 +65,13 @@ def step_of(source: PlanInput, plan: Plan, node: NodeName) -> MaintenanceStep:
             *([NO_ROOM_ON_LAST_NODE] if lacking and not needs_spare else []),
         ),
         without_spare=lacking if needs_spare else (),
+    )
+
+
+def _only_node(node: NodeName) -> str:
+    return (
+        f"{node} is the only node, so its guests can't move. Patch and reboot {node} yourself, at a"
+        " time when its guests may be down. See docs/nodes.md#with-one-node."
     )
 
 

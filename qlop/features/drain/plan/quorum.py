@@ -13,6 +13,8 @@ REPAIR_QDEVICE = "Start corosync-qnetd on its machine, and check `pvecm status` 
 
 def lost_without(node: NodeName, observed: Observed) -> tuple[str, str] | None:
     """Return why the quorum would end, and the remedy. Unread votes count as one for each node."""
+    if len(observed.nodes) == 1:
+        return "The cluster has no other node.", "Add nodes, or keep backups on another machine."
     votes, lost = _votes(observed), "the remaining nodes would have no quorum."
     if votes.are_enough(_left(node, observed), observed.nodes):
         return None
@@ -28,6 +30,8 @@ def lost_without(node: NodeName, observed: Observed) -> tuple[str, str] | None:
 
 def against_reboot(node: NodeName, observed: Observed) -> str:
     """Return why the reboot of a node may end the quorum, with the remedy. Empty if it does not."""
+    if len(observed.nodes) == 1:
+        return ""  # No other node is left that could lose it.
     if isinstance(observed.votes, Unknown):
         why = sentence(f"The votes could not be read: {observed.votes.reason}")
         return f"{why} Check `pvecm status`."

@@ -196,6 +196,7 @@ OBSTACLES = {
     "A freeze": cluster(orders=[DRAIN, Freeze(id=OrderId("f"), **HEAD)]),
     "its budget is 0": replace(cluster(ours(kind=GuestKind.CONTAINER)), desired=NO_RESTART),
     "end the quorum": replace(cluster(), observed=b.observed(nodes=map(b.node, b.NODES[:2]))),
+    "is the only node": replace(cluster(), observed=b.observed(nodes=[b.node(b.PVE1)])),
 }
 
 
