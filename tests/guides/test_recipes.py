@@ -27,6 +27,15 @@ base: hospital
 more_storages: [{name: local-zfs, type: zfspool, content: [images, rootdir], options: {pool: tank}}]
 """
 SSH_KEY = "AAAAC3NzaC1lZDI1NTE5AAAAIOUQSN2lFGLYMcyV0Z/6r1oSGt4RLTyxfXh1hKckkCQ8"
+HOSPITAL = """
+apiVersion: qlop/v1
+kind: Cluster
+metadata: {name: hospital}
+spec:
+  nodes: [pve1, pve2, pve3]
+  policy: {timezone: Asia/Jakarta}
+  defaults: {changes: {removed: restore}}
+"""
 FILE = "recipe.yaml"
 WEB, WIKI = "a-web-server-with-packages", "a-container-with-snapshots"
 TO_PVE2 = {FILE: ["spec:\n", "spec:\n  placement: {nodes: [pve2]}\n"]}
@@ -40,7 +49,7 @@ def recipe(section: str) -> str:
 
 
 def play(text: str, *steps: tuple[float, str, Any], until: float | None = None) -> Played:
-    manifests = {"cluster.yaml": recipe("the-cluster"), FILE: text}
+    manifests = {"cluster.yaml": HOSPITAL, "profile.yaml": recipe("the-profile"), FILE: text}
     played = stage.play(
         Story(
             name="recipe",
@@ -76,7 +85,7 @@ def running(played: Played, name: str) -> Any:
 def test_each_recipe_has_at_most_25_lines() -> None:
     found = blocks.of_page("recipes.md")
 
-    assert len(found) == 11, "a new recipe needs a test, here or in test_leaving.py"
+    assert len(found) == 12, "a new recipe needs a test, here or in test_leaving.py"
     assert [one.place for one in found if one.text.count("\n") > 25] == []
 
 
