@@ -21,6 +21,7 @@ _DIRECTORIES = frozenset(
         *("bin", "boot", "dev", "etc", "home", "lib", "media", "mnt", "opt", "proc", "root"),
         *("run", "sbin", "srv", "sys", "tmp", "usr", "usr/bin", "usr/local", "usr/share", "var"),
         *("var/backups", "var/cache", "var/lib", "var/log", "var/tmp", "etc/systemd/system"),
+        *("etc/udev", "etc/udev/rules.d"),
     )
 )
 

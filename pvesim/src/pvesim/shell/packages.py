@@ -36,6 +36,7 @@ _CONTENTS: Mapping[str, tuple[str, ...]] = {
     "postgresql": (),
     "python3": ("python3",),
     "python3-apt": (),
+    "rsyslog": ("rsyslogd", "rsyslog.service"),
     "socat": ("socat",),
     "wireguard-tools": ("wg",),
 }

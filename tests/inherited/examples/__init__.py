@@ -1,0 +1,1 @@
+"""Run each YAML example of the manual alone, on guests that were imported and adopted."""

@@ -1,0 +1,25 @@
+"""List how each YAML block of the manual is tested."""
+
+from tests.inherited.examples import of_adopted_guests, of_new_guests, of_publishing
+
+CASES = (*of_adopted_guests.CASES, *of_publishing.CASES, *of_new_guests.CASES)
+
+SETTINGS = (
+    "git.md#manifests-from-git",
+    "git.md#access",
+    "git.md#comments-on-pull-requests",
+    "install.md#settings",
+    "install.md#on-qlops-machine",
+    "nodes.md#the-ssh-key",
+    "standby.md#the-lease-in-etcd",
+    "standby.md#rings",
+)
+"""Parts of ``qlop.yaml``. They name other machines, so they are only loaded."""
+
+ELSEWHERE = {
+    "recipes.md#a-pipeline": (
+        "tests/guides/test_recipes.py",
+        "test_pipeline_passes_a_change_and_fails_an_error_or_a_refusal",
+    ),
+}
+"""Files of other programs, each with the test that runs it."""
