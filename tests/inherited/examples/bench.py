@@ -71,6 +71,12 @@ class Bench:
         unit = units.find(self.world, guest, unit_name) if guest else None
         return unit is not None and units.state(guest, unit) is UnitState.ACTIVE
 
+    def backends(self, name: str) -> set[str]:
+        """Return the addresses and ports to which the HAProxy in a guest sends requests."""
+        guest = self.running(name)
+        servers = guest.run.haproxy.servers.values() if guest and guest.run.haproxy else ()
+        return {f"{server.address}:{server.port}" for server in servers if server.is_enabled}
+
     def started_copies(self) -> int:
         """Return how often a copy has started on the test network."""
         starts = [task for task in self.world.tasks.values() if task.type == "qmstart"]

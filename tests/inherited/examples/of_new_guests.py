@@ -6,7 +6,6 @@ from pvesim import cluster_spec
 from pvesim.cluster_spec import ClusterSpec, GuestSpec, MirrorFileSpec
 from pvesim.guests import power
 from pvesim.shell import packages
-from qlop.model.features import balancer
 from tests.inherited.examples import case
 from tests.inherited.examples.bench import Bench
 from tests.inherited.examples.case import PRIVILEGES, Case, Change, Need
@@ -55,15 +54,10 @@ def _renew_template(bench: Bench) -> None:
     bench.edit("Template-base", "packages: [curl, git]")
 
 
-def _renew_and_wait_a_week(bench: Bench) -> None:
+def _renew_with_short_grace(bench: Bench) -> None:
+    bench.paste("policy: {prune: {grace: 5m}}", "cluster")
     _renew_template(bench)
-    bench.wait_until(lambda: _has(bench, "web", "git"), minutes=30)
-    first = bench.named("web")[0]
-    bench.site.wait(120)
-    bench.site.do(f"backup {first.vmid} nas", wait_s=60)
-    bench.edit("Template-base", "renew: null")
-    bench.skip_to("sun", 23)
-    bench.skip_to("mon", 3)
+    bench.wait_until(lambda: _is_replaced(bench), minutes=30)
 
 
 CASES = (
@@ -151,7 +145,7 @@ CASES = (
         needs=(PROFILE, PRIVILEGES),
         effect=lambda bench: (
             len(_nodes(bench, "shop-1", "shop-2", "shop-3")) == 3
-            and "10.0.20.33:80" in bench.file("lb-2", balancer.CONFIG_FILE)
+            and "10.0.20.33:80" in bench.backends("lb-2")
         ),
     ),
     Case(
@@ -184,7 +178,9 @@ CASES = (
         examples={"templates.md#short-names:2": "web"},
         needs=(
             case.new_service(
-                "container", "web", "type: container, rootfs: {storage: local-lvm, size: 4GiB}"
+                "container",
+                "web",
+                "type: container, memory: 1GiB, rootfs: {storage: local-lvm, size: 4GiB}",
             ),
             PRIVILEGES,
         ),
@@ -207,9 +203,10 @@ CASES = (
             NEW_VM,
             BASE,
             case.example("follow", "templates.md#follow-a-template", "web"),
+            case.key("`backup: notNeeded`", "cluster", "policy: {prune: {backup: notNeeded}}"),
             PRIVILEGES,
         ),
-        act=_renew_and_wait_a_week,
+        act=_renew_with_short_grace,
         effect=lambda bench: len(bench.named("web")) == 1,
     ),
     Case(

@@ -9,12 +9,16 @@ from tests.inherited.examples.case import PRIVILEGES, Case, Need
 
 BALANCER = case.example("balancer", "load-balancer.md#load-balancer")
 _HEALTH = case.key("health check", "intranet", "health: [{http: {port: 80}}]")
-_BACKEND = "10.10.20.114"
 
 
 def _in_both_balancers(bench: Bench, path: str, *texts: str) -> bool:
     files = [bench.file(name, path) for name in ("lb-1", "lb-2")]
     return all(text in file for text in texts for file in files)
+
+
+def _publishes(bench: Bench, text: str, backend: str) -> bool:
+    is_used = backend in bench.backends("lb-1") & bench.backends("lb-2")
+    return is_used and _in_both_balancers(bench, balancer.CONFIG_FILE, text)
 
 
 def _has_waf(bench: Bench, *texts: str) -> bool:
@@ -60,17 +64,13 @@ CASES = (
             case.key("`address`", "erp-app", "networks: [{slot: net0, address: 10.10.20.104/24}]"),
             PRIVILEGES,
         ),
-        effect=lambda bench: _in_both_balancers(
-            bench, balancer.CONFIG_FILE, "shop.example.org", "10.10.20.104:80"
-        ),
+        effect=lambda bench: _publishes(bench, "shop.example.org", "10.10.20.104:80"),
     ),
     Case(
         examples={"load-balancer.md#certificates": "intranet"},
         guests=("intranet",),
         needs=(BALANCER, case.certificate("simrs-tls", "simrs.hospital.example"), PRIVILEGES),
-        effect=lambda bench: _in_both_balancers(
-            bench, balancer.CONFIG_FILE, ":443 ssl", f"{_BACKEND}:8080"
-        ),
+        effect=lambda bench: _publishes(bench, ":443 ssl", "10.10.20.114:8080"),
     ),
     Case(
         examples={"load-balancer.md#first-report": "intranet"},

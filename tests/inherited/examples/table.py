@@ -1,8 +1,8 @@
 """List how each YAML block of the manual is tested."""
 
-from tests.inherited.examples import of_adopted_guests, of_new_guests, of_publishing
+from tests.inherited.examples import of_care, of_changes, of_new_guests, of_publishing
 
-CASES = (*of_adopted_guests.CASES, *of_publishing.CASES, *of_new_guests.CASES)
+CASES = (*of_changes.CASES, *of_care.CASES, *of_publishing.CASES, *of_new_guests.CASES)
 
 SETTINGS = (
     "git.md#manifests-from-git",
