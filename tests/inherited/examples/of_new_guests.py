@@ -151,12 +151,12 @@ CASES = (
     Case(
         examples={"recipes.md#a-container-with-snapshots": ""},
         site=(case.LOCAL_ZFS,),
-        needs=(PROFILE, PRIVILEGES),
+        needs=(PRIVILEGES,),
         effect=lambda bench: bench.running("wiki") and bench.running("wiki").snapshots,
     ),
     Case(
         examples={"recipes.md#an-oci-container": ""},
-        needs=(PROFILE, case.local_secret("db", "secrets"), PRIVILEGES),
+        needs=(case.local_secret("db", "secrets"), PRIVILEGES),
         effect=lambda bench: "POSTGRES_PASSWORD=s3cr3t" in bench.option("orders", "env"),
     ),
     Case(
