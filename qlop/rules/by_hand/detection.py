@@ -32,7 +32,7 @@ from qlop.rules.existence import lost_time
 from qlop.rules.existence.interrupted_creation import never_started
 from qlop.rules.ownership.marks import config_of, is_pending
 from qlop.rules.ownership.ownership import needs_hardware_id
-from qlop.rules.reverts.fields import key_of, with_values
+from qlop.rules.reverts.fields import ISO, key_of, with_values
 from qlop.rules.stops import during_trial, memory, power_tasks
 from qlop.rules.stops.why_off import Cause, read_older, why_off
 
@@ -368,7 +368,10 @@ def _written(
     }
     # See ``pending_changes.added_by_pve``. A new volume has the size that its storage gives it.
     slots = [*filter(after.is_slot, expected)]
-    by_pve = [*(["boot.order"] if slots else []), *(slot + SIZE for slot in slots)]
+    by_pve = [slot + SIZE for slot in slots]
+    # PVE also appends a CD drive to the boot order when it gets another medium, or none.
+    if slots or any(name.endswith(f".{ISO}") for name in expected):
+        by_pve.append("boot.order")
     by_pve += ["machine.type"] if "ostype" in keys else []
     return (
         dict.fromkeys((name for name in by_pve if name in old), _ANY)

@@ -29,6 +29,7 @@ from qlop.model.plan.plan import Change, PlannedAction, ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.verdict import Converged, Held, Hold
+from qlop.rules.builder import missing_privilege
 from qlop.rules.builder.approvals import approval_of
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_vmid, precondition_of
@@ -133,7 +134,8 @@ def _compare(
             return Held(
                 reason=Hold.OBSERVATION_INCOMPLETE,
                 message=sentence(f"The file could not be read: {reason}"),
-                remedy=agent_limits.remedy(reason, want.name)
+                remedy=missing_privilege.for_agent(reason, builder.source.caller)
+                or agent_limits.remedy(reason, want.name)
                 or unknown.remedy(
                     f"Check that the guest agent runs in {want.name}: `qlop doctor`."
                 ),
