@@ -253,8 +253,7 @@ def _changes(
         steps += rollback_snapshot.cleanup(builder, want, guest, have)
     steps[:0] = _record_update(builder, declared, guest, parts, steps)
     if not steps and not holds:
-        needed = rollback_snapshot.needed_by_replication(builder, want, guest)
-        taken = snapshots.plan_snapshots(builder, want, guest, have, needed)
+        taken = snapshots.plan_snapshots(builder, want, guest, have)
         steps += taken.steps
         holds += [taken.held] if taken.held is not None else []
     if not steps and not holds:

@@ -1,7 +1,7 @@
 """Enter the site ``inherited`` as its team does: with the token of setup, import and adopt.
 
     with adopted(tmp_path, "erp-app", "wiki") as site:
-        site.add("erp-app", "health: [{tcp: 443}]")
+        site.add("erp-app", "health: [{tcp: {port: 443}}]")
         site.do("guest 104 crash-app", wait_s=120)
         assert site.guest("erp-app").is_running
 
@@ -10,6 +10,7 @@ with ``real`` and ``slow``. ``pvesim/src/pvesim/inherited.yaml`` describes the g
 """
 
 import contextlib
+import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
@@ -22,9 +23,11 @@ from pvesim.accidents.colleague import Step
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import ClusterSpec
 from pvesim.core.state import Guest, Task
+from qlop.manifest.load import load
 from qlop.model.status.view import View
 from qlop.notify.notifier import Notifier
 from qlop.render import pveum
+from qlop.sources import files
 from qlop.sources.write.git_writer import GitWriter
 from tests.e2e.served import free_port
 from tests.guides.desk import _without_time
@@ -36,6 +39,13 @@ from tests.virtual_time import BEGAN
 
 _SINCE_BACKUP_S = 35 * 60
 """The simulation begins this long before the test, so that the nightly job has run."""
+
+
+class _Dumper(yaml.SafeDumper):
+    """Quotes times such as 01:00, which qlop refuses without quotes."""
+
+
+_Dumper.add_implicit_resolver("tag:yaml.org,2002:int", re.compile(r"^\d+:\d+$"), "0")
 
 
 class InheritedSite(Office):
@@ -85,7 +95,9 @@ class InheritedSite(Office):
         self.type("git pull -q")
         document = yaml.safe_load(self.manifest(name).read_text())
         document["spec"] = _merged(document["spec"], yaml.safe_load(text))
-        self.manifest(name).write_text(yaml.safe_dump(document, sort_keys=False))
+        self.manifest(name).write_text(yaml.dump(document, Dumper=_Dumper, sort_keys=False))
+        loaded = load(files.load(self.clone))
+        assert loaded.desired is not None, loaded.findings
         self.push(f"Edit {name}")
 
     def push(self, subject: str) -> None:

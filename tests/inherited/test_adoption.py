@@ -25,7 +25,7 @@ def test_adoption_changes_only_the_notes(tmp_path):
 
 def test_crashed_guest_is_started(tmp_path):
     with adopted(tmp_path, "erp-app", "wiki") as site:
-        site.add("erp-app", "health: [{tcp: 443}]")
+        site.add("erp-app", "health: [{tcp: {port: 443}}]")
         site.do("guest 104 crash", wait_s=60)
 
         assert site.guest("erp-app").is_running

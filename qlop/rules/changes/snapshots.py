@@ -1,6 +1,6 @@
 """Take the snapshots in a manifest, and delete snapshots of qlop that were removed from it."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
@@ -27,9 +27,8 @@ def plan_snapshots(
     want: DesiredGuest,
     guest: ObservedGuest,
     have: GuestConfig,
-    needed: Iterable[str],
 ) -> Proposal:
-    """Return the snapshots to take and to delete. Those of other people, and ``needed``, stay."""
+    """Return the snapshots to take and to delete. Those of other people stay."""
     declared = want.snapshots
     if not declared.keep and not declared.prune:
         return Proposal()
@@ -64,7 +63,7 @@ def plan_snapshots(
     # The snapshot before a change or an update is in no manifest. If it were pruned, the update
     # would take it again for ever. ``rollback_snapshot.cleanup`` deletes it when its time has come.
     of_trials = builder.source.history.leftovers.get(want.replica, frozenset())
-    staying = {*declared.keep, *needed, *of_trials}
+    staying = {*declared.keep, *of_trials}
     unwanted = sorted(existing.keys() - staying) if declared.prune else []
     waiting: dict[str, Held] = {}
     for name in unwanted:

@@ -42,13 +42,14 @@ def clone_hold(
     )
 
 
-def hold(key: str, guest: ObservedGuest) -> Held | None:
+def hold(key: str, guest: ObservedGuest, way_out: str = "") -> Held | None:
     """Return the hold of a key that needs Linux if a guest has Windows, else None."""
     os_type = config_of(guest).options.get("ostype")
     if not is_windows(os_type):
         return None
+    way_out = way_out or f"Remove {key} from the manifest."
     return Held(
         reason=Hold.UNSUPPORTED_CHANGE,
         message=f"The VM has Windows (osType {os_type}). Only Linux supports {key}.",
-        remedy=f"Remove {key} from the manifest. {_IF_LINUX}",
+        remedy=f"{way_out} {_IF_LINUX}",
     )

@@ -3,11 +3,11 @@
 from qlop.features.software.plan.run_steps import RunGuest
 from qlop.model.guest import agent_limits
 from qlop.model.guest.guest_run import NO_LOGIN
-from qlop.model.guest.option import is_windows
 from qlop.model.messages.text import sentence
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import missing_privilege
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.config import linux_only
 from qlop.rules.ownership.marks import config_of
 
 
@@ -43,13 +43,8 @@ def _remedy(target: RunGuest) -> str:
 
 def windows_hold(target: RunGuest) -> Held | None:
     """Return the hold of a Windows VM that should get updates, None for other guests."""
-    os_type = config_of(target.guest).options.get("ostype")
-    # A guest with records runs Linux, whatever its OS type in PVE says.
-    if not is_windows(os_type) or target.runs:
+    if target.runs:  # A guest with records runs Linux, whatever its OS type in PVE says.
         return None
-    return Held(
-        reason=Hold.UNSUPPORTED_CHANGE,
-        message=f"qlop installs updates only in Linux, but osType {os_type} is Windows.",
-        remedy=f"Write osUpdates: {{enabled: false}} in the manifest of {target.want.service}."
-        " If the guest runs Linux, write osType: l26.",
-    )
+    # The key may come from the defaults, so the guest's own manifest can't just drop it.
+    way_out = f"Write osUpdates: {{enabled: false}} in the manifest of {target.want.service}."
+    return linux_only.hold("osUpdates", target.guest, way_out)
