@@ -14,6 +14,7 @@ from datetime import UTC, datetime
 from typing import TypeGuard
 from urllib.parse import quote, unquote
 
+from qlop.model.guest import hidden_line
 from qlop.model.guest.lineage import PATTERN, Lineage, lineage_text, parse_lineage
 from qlop.model.guest.value_record import record_in, record_line, strip_record
 from qlop.model.ids import ClusterName, ServiceName, VmId
@@ -29,13 +30,16 @@ OPEN_HARDWARE_ID = "open:"
 """The hardware id in the mark of a new container without a MAC from qlop. After the creation, qlop
 replaces it with the hardware id that PVE has chosen."""
 
+_WITNESS = (
+    r"uuid:[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|mac:(?:[0-9a-f]{2}:){5}[0-9a-f]{2}|\S+"
+)
+"""A UUID and a MAC have a fixed length, so people may type after them without a space."""
 _MARK = re.compile(
-    r"^qlop/v1 cluster=(?P<cluster>\S+) service=(?P<service>\S+) index=(?P<index>\d{1,9}) "
+    r"qlop/v1 cluster=(?P<cluster>\S+) service=(?P<service>\S+) index=(?P<index>\d{1,9}) "
     r"vmid=(?P<vmid>\d{1,9})(?: generation=(?P<generation>\d{1,9}))?(?: build=(?P<build>\S+))?"
     r"(?: yields=(?P<yields>\S+))?(?: carries=(?P<carries>\S+))?(?P<boots> boots)?"
     rf"(?: line=(?P<line>{PATTERN}))?"
-    r"(?: until=(?P<until>\S+))?(?: login=(?P<login>\S+))? witness=(?P<witness>\S+)$",
-    re.MULTILINE,
+    rf"(?: until=(?P<until>\S+))?(?: login=(?P<login>\S+))? witness=(?P<witness>{_WITNESS})"
 )
 _SAFE = ":/+@,."
 """Characters of a build that are not percent-encoded."""
@@ -108,10 +112,9 @@ def mark_text(mark: OwnerMark) -> str:
 
 def parse_mark(description: str) -> OwnerMark | None:
     """Return the owner mark in the notes of a guest: the last one, if there are several."""
-    matches = list(_MARK.finditer(description))
-    if not matches:
+    found = hidden_line.last_match(_MARK, description)
+    if found is None:
         return None
-    found = matches[-1]
     return OwnerMark(
         cluster=ClusterName(found["cluster"]),
         service=ServiceName(found["service"]),
@@ -150,7 +153,7 @@ def signed_description(text: str, mark: OwnerMark) -> str:
 def strip_mark(description: str) -> str:
     """Return the notes without owner marks, the value record, and white space at the end."""
     description = strip_record(description)
-    text = _MARK.sub("", description).rstrip()
+    text = hidden_line.without(_MARK, description, gap=0).rstrip()
     return text.lstrip("\n") if _MARK.match(description) else text
 
 
@@ -198,6 +201,7 @@ def _identity(
 _WORD = re.compile(r"\b(cluster|service|index|vmid|witness)=(\S*)(\s?)", re.IGNORECASE)
 _INDEX = re.compile(r"\d{1,9}")
 _MARK_START = "qlop/v"
+_KEYS = "cluster service index vmid generation build yields carries boots line until login witness"
 _WORDS_NEEDED = 2
 """People may write a single word (``service=dns``) into the notes themselves."""
 
@@ -242,6 +246,23 @@ def parse_damaged_mark(description: str) -> DamagedMark | None:
 
 
 def strip_damaged_mark(description: str) -> str:
-    """Return the notes without lines that start like an owner mark."""
-    lines = description.splitlines()
-    return "\n".join(line for line in lines if not line.lower().startswith(_MARK_START)).rstrip()
+    """Return the notes without the remains of owner marks. Words that people have typed stay."""
+    lines = []
+    for line in description.splitlines():
+        if not line.lower().startswith(_MARK_START):
+            lines.append(line)
+        elif typed := _typed_words(line):
+            lines.append(typed)
+    return "\n".join(lines).rstrip()
+
+
+def _typed_words(damaged_mark: str) -> str:
+    _, *words = damaged_mark.split()
+    keys = _KEYS.split()
+    typed = []
+    for word in words:
+        key, equals, _ = word.lower().partition("=")
+        if word != "boots" and not (equals and key in keys):
+            typed.append(word)
+    is_cut_off = typed == words[-1:] and any(key.startswith("".join(typed)) for key in keys)
+    return "" if is_cut_off else " ".join(typed)

@@ -5,6 +5,8 @@
 The manifest has always named ``memory``. Before it named the other two, ``cores`` was not set, and
 the VLAN was 20. After the colon is a checksum of the value that qlop wrote. PVE does not show a
 comment in the notes. The line is not part of the owner mark, so that older releases can read the mark.
+
+Everybody who may edit the notes can edit the line. So the journal has a proof of each earlier value.
 """
 
 import re
@@ -14,7 +16,9 @@ from functools import lru_cache
 from hashlib import sha256
 from urllib.parse import quote, unquote
 
-_LINE = re.compile(r"^<!-- qlop-was (.*) -->$\n{0,2}", re.MULTILINE)
+from qlop.model.guest import hidden_line
+
+_LINE = re.compile(r"<!-- qlop-was ((?:(?! -->).)*) -->")
 _ENTRY = re.compile(r"([\w.*-]+)(!?)(?::([0-9a-f]+))?(?:=(\S*))?")
 
 
@@ -38,10 +42,21 @@ def checksum(value: str) -> str:
     return sha256(value.lower().encode(errors="replace")).hexdigest()[:4]
 
 
+def proof_of(name: str, earlier: str | None) -> str:
+    """Return what the journal keeps of an entry. Unlike a checksum, it is too long to be forged."""
+    text = name if earlier is None else f"{name}={earlier}"
+    return sha256(text.encode(errors="replace")).hexdigest()[:32]
+
+
+def is_address(name: str) -> bool:
+    """Return whether a field is an address of a VM. The notes have its running value."""
+    return name.startswith("ipconfig")
+
+
 def record_in(notes: str) -> str:
     """Return the entries of the record in the notes of a guest, as text. Empty without a record."""
-    found = _LINE.findall(notes)
-    return found[-1] if found else ""
+    line = hidden_line.last_match(_LINE, notes)
+    return line[1] if line else ""
 
 
 def record_line(text: str) -> str:
@@ -51,7 +66,7 @@ def record_line(text: str) -> str:
 
 def strip_record(notes: str) -> str:
     """Return the notes without the record."""
-    return _LINE.sub("", notes)
+    return hidden_line.without(_LINE, notes, gap=2)
 
 
 @lru_cache(maxsize=1024)

@@ -16,6 +16,7 @@ from dataclasses import replace
 from urllib.parse import parse_qsl, urlencode
 
 from qlop.model.action.action import ConfigureGuest
+from qlop.model.guest import hidden_line
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import base_of, canonical
@@ -25,12 +26,12 @@ from qlop.pve.parsers.payload import Row, reading_of, rows_of, scalar_text, text
 
 _FLAG = "autostart"
 _NOTES = "description"
-_LINE = re.compile(r"^<!-- qlop-booted (\S*) -->\n", re.MULTILINE)
+_LINE = re.compile(r"<!-- qlop-booted (\S*) -->")
 
 
 def without_record(notes: str) -> str:
     """Return the notes of a guest without the line of old addresses."""
-    return _LINE.sub("", notes)
+    return hidden_line.without(_LINE, notes, gap=1)
 
 
 def with_addresses(rows: Sequence[Row]) -> Sequence[Row]:

@@ -9,7 +9,7 @@ from dataclasses import replace
 from qlop.model.action.action import ConfigureGuest, Creation
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.owner_mark import OwnerMark, parse_mark, strip_mark
+from qlop.model.guest.owner_mark import OwnerMark, parse_mark, strip_damaged_mark, strip_mark
 from qlop.model.ids import ReplicaId, VmId
 from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import GuestConfig
@@ -71,8 +71,7 @@ def only_marks(source: PlanInput, planned: PlannedAction, config: GuestConfig) -
         return False
     if precondition.mark != config.mark:
         return False
-    kept = [line for line in strip_mark(text).splitlines() if not line.startswith("qlop/v")]
-    if strip_mark(written) != "\n".join(kept).rstrip():
+    if strip_mark(written) != strip_damaged_mark(strip_mark(text)):
         return False
     replica = (planned.service, planned.index)
     identity = (source.desired.cluster.name, *replica, action.vmid, config.hardware_id)

@@ -47,13 +47,17 @@ def test_owner_mark_is_one_line() -> None:
         pytest.param(f"{LINE}\nhello", b.mark(), id="at-the-top"),
         pytest.param(f"{mark_text(b.mark(vmid=7))}\n{LINE}", b.mark(), id="last-of-two"),
         pytest.param("", None, id="empty-notes"),
-        pytest.param(f"see {LINE}", None, id="with-text-before-it"),
-        pytest.param(f"{LINE} x", None, id="with-text-after-it"),
+        pytest.param(f"see {LINE}", b.mark(), id="with-text-before-it"),
+        pytest.param(f"{LINE} x", b.mark(), id="with-text-after-it"),
+        pytest.param(f"{LINE}added", b.mark(), id="with-text-after-it-and-no-space"),
+        pytest.param(
+            f"{LINE}\nlike {mark_text(b.mark(vmid=7))}", b.mark(), id="quoted-one-is-ignored"
+        ),
         pytest.param(LINE.replace("v1", "v2"), None, id="other-version"),
         pytest.param(LINE.replace("vmid=10000", "vmid=x"), None, id="vmid-not-a-number"),
     ],
 )
-def test_owner_mark_is_found_only_as_a_complete_line(notes: str, mark: OwnerMark | None) -> None:
+def test_owner_mark_is_found_only_if_it_is_complete(notes: str, mark: OwnerMark | None) -> None:
     assert parse_mark(notes) == mark
 
 

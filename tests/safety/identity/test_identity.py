@@ -100,7 +100,7 @@ def claim(**more):
 
 CLAIM = Case(
     steps=[step(ConfigureGuest, **notes())],
-    guests=[vm(owner=None, options={"description": "Call Ani\n\nqlop/v1 damaged"})],
+    guests=[vm(owner=None, options={"description": "Call Ani\n\nqlop/v1 cluster=dam"})],
     orders=[claim()],
 )
 
