@@ -5,6 +5,7 @@ from dataclasses import replace
 from itertools import groupby
 from typing import assert_never
 
+from qlop.audit_trail import own_lines
 from qlop.audit_trail.writer import Trail
 from qlop.model.action import expect
 from qlop.model.action.action_id import approval_key, does
@@ -16,7 +17,7 @@ from qlop.model.history.records import AnyIntended, Finished, History
 from qlop.model.ids import ActionId, Revision
 from qlop.model.orders import active_orders, orders
 from qlop.model.plan import write_group
-from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
+from qlop.model.plan.plan import NOTES, Plan, PlanInput, Planned, PlannedAction
 from qlop.render import by_hand
 from qlop.render.order import what_text
 from qlop.render.plan import action_document
@@ -69,7 +70,7 @@ class DecisionTrail:
         self._trail.write("action-finished", facts)
 
     def _decision(self, source: PlanInput, planned: Planned) -> Document:
-        history, document = self._history(), action_document(planned)
+        history, document = self._history(), action_document(_without_notes(planned))
         name = planned.service if isinstance(planned, PlannedAction) else None
         commits = (
             one.commit for one in history.incomplete_commits.values() if name in one.services
@@ -88,6 +89,20 @@ class DecisionTrail:
             "commit": json_value(next(commits, None)),
             "orders": given,
         }
+
+
+def _without_notes(planned: Planned) -> Planned:
+    """Return an action that says only that it changes the notes."""
+    if not isinstance(planned, PlannedAction):
+        return planned
+    changes = []
+    for change in planned.changes:
+        if change.field == NOTES:
+            old, new = own_lines.of_notes(change.old), own_lines.of_notes(change.new)
+            changes.append(replace(change, old=old, new=new))
+        else:
+            changes.append(change)
+    return replace(planned, changes=tuple(changes))
 
 
 def _orders_for(given: active_orders.Orders, planned: Planned) -> active_orders.Orders:

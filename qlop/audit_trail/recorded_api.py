@@ -5,8 +5,10 @@ from dataclasses import dataclass
 import structlog
 from typing_extensions import override
 
+from qlop.audit_trail import own_lines
 from qlop.audit_trail.writer import Trail
 from qlop.model.guest import variables
+from qlop.model.plan.plan import NOTES
 from qlop.model.secrets.masking import without_queries
 from qlop.ports import Json, PortError, PveApi, PveCall
 from qlop.text.json_value import Document, json_value
@@ -37,6 +39,8 @@ class RecordedApi(PveApi):
             params["url"] = without_queries(str(params["url"]))
         if variables.OPTION in params:
             params[variables.OPTION] = variables.public(str(params[variables.OPTION]))
+        if NOTES in params and _is_about_guest(call):
+            params[NOTES] = own_lines.of_notes(str(params[NOTES]))
         sent = json_value({**params, **call.arrays})
         self.trail.write("api-call", {**facts, "token_id": self.token_id, "params": sent})
         try:
@@ -48,3 +52,8 @@ class RecordedApi(PveApi):
         upid = answer if isinstance(answer, str) else None
         self.trail.write("api-answer", {**facts, "result": "accepted", "upid": upid})
         return answer
+
+
+def _is_about_guest(call: PveCall) -> bool:
+    """Return whether the description in a call is a guest's notes. A snapshot's is from qlop."""
+    return call.path.startswith("/nodes/") and not call.path.endswith("/snapshot")
