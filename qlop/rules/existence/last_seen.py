@@ -6,12 +6,13 @@ is found again, or until qlop creates another one because a person ordered it.
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from datetime import datetime
 
 from qlop.model.addresses import guest_addresses
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID, parse_damaged_mark
-from qlop.model.history.records import GuestsSeen
+from qlop.model.history.records import GuestsSeen, History
 from qlop.model.ids import NodeName, ReplicaId, VmId
 from qlop.model.observed.ha_objects import resource_of
 from qlop.model.observed.last_known import (
@@ -112,9 +113,38 @@ def deletion_of(builder: PlanBuilder, gone: VanishedGuest) -> Deletion | None:
         if task.vmid == vmid and task.verb in _DESTROY_TASKS and task.exit_status
     )
     newest = max(deletions, key=lambda task: (task.started_at, task.upid), default=None)
-    if newest is not None and not _existed_after(newest, tasks):
+    # PVE offers a free VMID again at once, and the start of that new guest is not the old one's.
+    if newest is not None and (
+        _is_reused_after(builder, gone.guest, newest) or not _existed_after(newest, tasks)
+    ):
         return Deletion(vmid=vmid, by=newest.user, at=newest.started_at)
     return Deletion(vmid=vmid) if isinstance(archive, Known) else None
+
+
+def _is_reused_after(builder: PlanBuilder, lost: KnownGuest, deletion: ObservedTask) -> bool:
+    """Return whether a deletion has hit the managed guest, and another one has its VMID now."""
+    source = builder.source
+    other = source.observed.guests.get(lost.vmid)
+    if other is None or not isinstance(other.config, Known):
+        return False
+    if other.config.value.hardware_id == lost.hardware_id:
+        return False
+    # An older deletion was that of an earlier guest with this VMID.
+    since = _managed_since(source.history, lost)
+    return since is not None and deletion.started_at - source.cluster_ahead > since
+
+
+def _managed_since(history: History, guest: KnownGuest) -> datetime | None:
+    """Return when qlop adopted or created a guest, or else when this journal began."""
+    times = []
+    if guest.vmid in history.marked_at:
+        times.append(history.marked_at[guest.vmid])
+    reserved = history.reservations.get(guest.replica) if guest.replica else None
+    if reserved is not None and reserved.vmid == guest.vmid and reserved.at is not None:
+        times.append(reserved.at)
+    if not times and history.runs:
+        return history.runs[0].first.at
+    return max(times, default=None)
 
 
 def _existed_after(deletion: ObservedTask, tasks: Iterable[ObservedTask]) -> bool:
@@ -176,6 +206,8 @@ def _known(
     before = builder.source.history.last_known.get(guest.vmid)
     if guest.template and (replica or (before and before.replica in builder.wanted)):
         return None  # Somebody has converted a managed guest.
+    if ownership.has_false_copy_mark(guest, builder.source.history):
+        return None  # A new entry would make that mark credible.
     hardware_id, name, generation = guest.config.value.hardware_id, guest.name, 0
     if replica is not None:
         # A new clone still has another hardware id than its owner mark.

@@ -159,6 +159,8 @@ def reused_vmid_hold(
     if gone is None or gone.guest.vmid != other.vmid or not isinstance(other.config, Known):
         return None
     deletion = gone.deletion or last_seen.deletion_of(builder, gone)
+    if deletion is None:  # While qlop was stopped, the deletion may have left the recent tasks.
+        builder.ask(Questions(deleted=frozenset({other.vmid})))
     is_new = deletion and deletion.at and other.config.value.hardware_id != gone.guest.hardware_id
     is_adopted = isinstance(want.source, ExistingSource)
     return why_not_recreated(builder, want) if is_new and is_adopted else None

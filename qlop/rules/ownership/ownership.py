@@ -139,6 +139,8 @@ def _copies(
         mark = renames.current(config.mark) if purpose is Purpose.TEMPLATE else config.mark
         if purpose is None or not is_ours(mark, cluster, guest.vmid):
             continue
+        if has_false_copy_mark(guest, history):
+            continue
         is_new = (
             purpose is Purpose.TEMPLATE
             and config.options.get("template") != "1"
@@ -147,6 +149,26 @@ def _copies(
         if mark.hardware_id == config.hardware_id or is_new:
             found.setdefault(renames.copy(mark, history), guest)
     return found
+
+
+def has_false_copy_mark(guest: ObservedGuest, history: History) -> bool:
+    """Return whether a guest that the journal knows as a real one has the mark of a temporary one.
+
+    qlop deletes temporary guests unasked, and everybody who may edit the notes can write that mark.
+    """
+    config = guest.config.value if isinstance(guest.config, Known) else None
+    if config is None or config.mark is None or purpose_of(config.mark.service) is None:
+        return False
+    known = history.last_known.get(guest.vmid)
+    if known is None or known.hardware_id != config.hardware_id:
+        return False
+    if purpose_of(ServiceName(known.marked_as)) is not None:
+        return False
+    if known.hardware is None:
+        return False  # Older versions did not record the marks of temporary guests.
+    return not any(
+        run.vmid == guest.vmid and not run.deleted_at for run in history.copies.values()
+    )
 
 
 def _is_first(mark: OwnerMark) -> bool:
