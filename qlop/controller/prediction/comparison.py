@@ -119,8 +119,8 @@ def _kept_values(source: PlanInput, base: Mapping[GuestName, DesiredGuest]) -> I
     owned, guests = PlanBuilder(source).ownership.owned, dict[str, list[str]]()
     for name, want in sorted(source.desired.guests.items()):
         if (guest := owned.get(want.replica)) is not None:
-            known = kept_values.texts(base[name], guest) if name in base else []
-            for text in kept_values.texts(want, guest):
+            known = kept_values.texts(base[name], guest, source.history) if name in base else []
+            for text in kept_values.texts(want, guest, source.history):
                 guests.setdefault(text, []).extend([] if text in known else [name])
     for text, names in guests.items():
         if names:

@@ -145,7 +145,7 @@ def _compared_rows(
         kinds = want.kind.noun, guest.kind.noun
         yield Row(name=KIND, declared=kinds[0], live=kinds[1], result=Result.DIFFERS)
         return
-    want = removed_keys.with_earlier(want, guest, have)
+    want = removed_keys.with_earlier(want, guest, have, source.history)
     want = drives.with_cloud_init_slot(select_fields.with_removals(want, have), have)
     rows = _declared_rows(want)
     if SOURCE in rows:

@@ -209,6 +209,8 @@ class ProposedAction:
     """Advice for people who read the plan."""
     notes: str = field(default="", repr=False)
     """The notes with a new value record, to send in the same call. No id or approval depends on it."""
+    confirmed: tuple[str, ...] | None = field(default=None, compare=False, repr=False)
+    """For the journal: the proofs of the guest's value record after the action. None: as before."""
     is_by_hand: bool = False
     """The request to undo changes by hand. Its reason names them, and its hints have the choice."""
     shown: tuple[Change, ...] = field(default=(), repr=False)

@@ -120,6 +120,7 @@ def in_sequence(
                 prepares=step.prepares,
                 hints=step.hints,
                 notes=step.notes,
+                confirmed=step.confirmed,
                 is_by_hand=step.is_by_hand,
                 shown=step.shown,
             )

@@ -13,6 +13,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import variables
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
+from qlop.model.history.records import History
 from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import NOTES, Change
@@ -82,7 +83,11 @@ def refused(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> s
 
 
 def for_swap(
-    want: DesiredGuest, old: ObservedGuest, present: DesiredGuest, restored: ObservedGuest
+    want: DesiredGuest,
+    old: ObservedGuest,
+    present: DesiredGuest,
+    restored: ObservedGuest,
+    history: History,
 ) -> DesiredGuest:
     """Return ``present`` for a restored guest, with the old guest's value where a change waits.
 
@@ -90,8 +95,8 @@ def for_swap(
     """
     before, have = config_of(old), config_of(restored)
     with_policy = replace(present, change_policy=want.change_policy)
-    earlier = removed_keys.with_earlier(with_policy, restored, have, want)
-    want = removed_keys.with_earlier(want, old, before)
+    earlier = removed_keys.with_earlier(with_policy, restored, have, history, want)
+    want = removed_keys.with_earlier(want, old, before, history)
     keys = {one.field for one, mode in modes(want, old).items() if mode is not ChangeMode.DO}
     devices = {*before.nics, *before.disks} & {*have.nics, *have.disks}
     values = {

@@ -142,7 +142,8 @@ class DiskData:
                 found[slot] = f"{slot} may have had data ({why}), and comes back empty"
             if holder := self.holder(slot):
                 found[slot] += f". Guest {holder.vmid} has older data of it"
-        for disk in removed_keys.with_earlier(self._want, guest, config_of(guest)).disks:
+        history = self._builder.source.history
+        for disk in removed_keys.with_earlier(self._want, guest, config_of(guest), history).disks:
             if disk.properties.get("backup") == "0" and disk.slot in (
                 self._noticed(guest).saved or ()
             ):

@@ -331,7 +331,9 @@ def _successor_writes(
         )
         present = replace(present, disks=tuple(disks))
         if want.source.replaces is not None:  # The order of a swap approves no change.
-            present = waiting_changes.for_swap(want, guest, present, successor)
+            present = waiting_changes.for_swap(
+                want, guest, present, successor, builder.source.history
+            )
             present = swapped_guest.without_doubtful_revision(builder, present, successor)
             by_hand = restored.undecided(want, builder.watched.get(guest.vmid))
             present = _until_active(restored.with_changes(present, successor, by_hand), later)

@@ -6,11 +6,12 @@ import re
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import manifest_keys, option, variables
 from qlop.model.guest.guest import GuestKind
+from qlop.model.history.records import History
 from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import NOTES
 from qlop.rules.ownership.marks import config_of
-from qlop.rules.reverts import fields, removed_keys
+from qlop.rules.reverts import fields, proofs, removed_keys
 
 _PLAIN = re.compile(
     r"(?!(on|off|yes|no|true|false|null)$)[A-Za-z/][\w./-]*|\d+[A-Za-z]{1,3}|(\d+\.){3}[\d/]+"
@@ -19,20 +20,27 @@ _NOT_QUOTED = {NOTES: ("description", '""'), variables.OPTION: ("container.env",
 """The keys whose values are in no message, each with the value that removes it."""
 
 
-def texts(want: DesiredGuest, guest: ObservedGuest) -> list[str]:
+def texts(want: DesiredGuest, guest: ObservedGuest, history: History) -> list[str]:
     """Return the warnings and the notes."""
-    return [*warnings(want, guest, config_of(guest)), *notes(want, guest, config_of(guest))]
+    return [*warnings(want, guest, history), *notes(want, guest, config_of(guest))]
 
 
-def warnings(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> list[str]:
+def warnings(want: DesiredGuest, guest: ObservedGuest, history: History) -> list[str]:
     """Return a text for each value that ``changes.removed: restore`` would undo."""
     if want.change_policy.restores_removed:
         return []
-    found = [
-        _text(guest, have, name, entry.earlier)
-        for name, entry in removed_keys.removed(want, guest, have).items()
-        if entry.earlier is not None and _stays(guest, have, name, entry.earlier)
-    ]
+    have = config_of(guest)
+    found = []
+    for name, entry in removed_keys.removed(want, guest, have).items():
+        if entry.earlier is None or not _stays(guest, have, name, entry.earlier):
+            continue
+        text = _text(guest, have, name, entry.earlier)
+        if not proofs.is_confirmed(history, guest.vmid, name, entry):
+            # Without this, a person would copy a forged value into the manifest.
+            text += (
+                " (check that value: it is from the notes, and the journal does not confirm it)"
+            )
+        found.append(text)
     ways = "to keep it, write the key again; with `changes: {removed: restore}`, qlop undoes it"
     return [*found[:-1], *(f"{last}; {ways}" for last in found[-1:])]
 

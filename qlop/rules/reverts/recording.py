@@ -26,7 +26,7 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import on_guest, precondition_of
 from qlop.rules.ownership.marks import config_of, mark_of
 from qlop.rules.ownership.ownership import needs_hardware_id
-from qlop.rules.reverts import fields, removed_keys
+from qlop.rules.reverts import fields, proofs, removed_keys
 from qlop.rules.reverts.removed_keys import OTHERS
 
 _NAMED = Entry()
@@ -42,7 +42,8 @@ def first_record(want: DesiredGuest) -> ValueRecord:
 def with_first_record(want: DesiredGuest, step: ProposedAction) -> ProposedAction:
     """Return the write of a new owner mark with the first record."""
     assert isinstance(step.action, ConfigureGuest), "the step writes the notes"
-    return replace(step, notes=with_record(step.action.set[NOTES], first_record(want)))
+    notes = with_record(step.action.set[NOTES], first_record(want))
+    return replace(step, notes=notes, confirmed=())
 
 
 def with_record(notes: str, record: ValueRecord) -> str:
@@ -76,7 +77,9 @@ def added_to(builder: PlanBuilder, guest: ObservedGuest, step: ProposedAction) -
         new = _updated(want, guest, replace(after, pending=frozenset(pending)), undone=undone)
         record = _only_for({*write.set, *write.delete}, record, new) if record else new
         step = replace(step, reason=_reason(want, guest, after, step))
-    if record == removed_keys.record_of(have) and NOTES not in write.set:
+    old = removed_keys.record_of(have)
+    step = replace(step, confirmed=proofs.of_write(builder.source.history, guest, old, record))
+    if record == old and NOTES not in write.set:
         return step
     return replace(step, notes=with_record(write.set.get(NOTES) or _notes(have), record))
 
@@ -148,6 +151,7 @@ def plan_update(
         impact=Impact.NONE,
         precondition=precondition_of(have),
         expects=expect.DIGEST.of(have.digest),
+        confirmed=proofs.of_write(builder.source.history, guest, old, record),
     )
     return (step,)
 

@@ -1,11 +1,13 @@
 """Find the keys that were removed from a manifest, and the values that they should get now.
 
 The result is a desired guest with more values. So a restored value is an ordinary change, with all
-its checks and approvals. A value that a person has changed since qlop wrote it stays.
+its checks and approvals. A value that a person has changed since qlop wrote it stays. So does
+one whose earlier value the journal does not confirm, until a person approves it.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import replace
+from functools import partial
 
 from qlop.model.desired.change_policy import POOL, ChangeMode
 from qlop.model.desired.state import DesiredGuest, DesiredNic
@@ -13,12 +15,13 @@ from qlop.model.guest import option, variables
 from qlop.model.guest.device import boot_order
 from qlop.model.guest.guest import GuestKind, Properties
 from qlop.model.guest.option_table import DISK_BASES, Form
-from qlop.model.guest.value_record import Entry, ValueRecord, checksum, parse_record
+from qlop.model.guest.value_record import Entry, ValueRecord, checksum, is_address, parse_record
+from qlop.model.history.records import History
 from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.rules.ownership.marks import config_of
-from qlop.rules.reverts import fields
+from qlop.rules.reverts import fields, proofs
 
 OTHERS = ".*"
 """The end of the entry with the properties that went with another change, although no manifest
@@ -27,6 +30,8 @@ named them: the MAC of a removed NIC, or a gateway. Its checksum is that of the 
 _IN_EACH_DEVICE = ("audio0.device", "rng0.source")
 """PVE requires these properties. Without one, the whole device goes."""
 _IN_EACH_NIC = {GuestKind.VM: "model", GuestKind.CONTAINER: "name"}
+
+_IsConfirmed = Callable[[str, Entry], bool]
 
 
 def record_of(have: GuestConfig) -> ValueRecord:
@@ -78,18 +83,63 @@ def with_earlier(
     want: DesiredGuest,
     guest: ObservedGuest,
     have: GuestConfig,
+    history: History,
     declared: DesiredGuest | None = None,
 ) -> DesiredGuest:
-    """Return ``want`` with the earlier value of each removed key, if its policy restores them.
+    """Return ``want`` with the confirmed earlier value of each removed key, if its policy restores them.
 
     With each policy, a removed key whose value is only pending keeps the value that is in effect.
     ``declared`` is the whole manifest, if ``want`` is only a part of it.
     """
-    restores, values = want.change_policy.restores_removed, {}
+    restores = want.change_policy.restores_removed
     if not (restores or have.pending):
         return want
-    for name, entry in removed(declared or want, guest, have).items():
-        if restores and entry.earlier is not None:
+    is_confirmed = partial(proofs.is_confirmed, history, guest.vmid)
+    want = _with_removed(want, guest, have, declared or want, is_confirmed)
+    if not restores:
+        return want
+    return fields.with_values(want, have, dict(_returning(want, have, is_confirmed)))
+
+
+def unconfirmed(want: DesiredGuest, guest: ObservedGuest, history: History) -> fields.Values:
+    """Return the earlier values that qlop would restore now, if the journal confirmed them."""
+    have, policy = config_of(guest), want.change_policy
+    if not policy.restores_removed or guest.kind is not want.kind:
+        return {}
+    is_confirmed = partial(proofs.is_confirmed, history, guest.vmid)
+    values = {}
+    for name, entry in removed(want, guest, have).items():
+        if entry.earlier is not None and not is_confirmed(name, entry):
+            values[name] = entry.earlier
+    if any(name.endswith(OTHERS) for name in record_of(have)):
+        restored = _with_removed(want, guest, have, want, is_confirmed)
+        confirmed = dict(_returning(restored, have, is_confirmed))
+        for name, value in _returning(restored, have, lambda _name, _entry: True):
+            if name not in confirmed:
+                values.setdefault(name, value)
+    needed = {}
+    for name, value in values.items():
+        # A pending value is discarded without a question, except for an address.
+        present = have if is_address(name) else as_running(have)
+        is_enforced = policy.of_field(name) not in {ChangeMode.WARN, ChangeMode.IGNORE}
+        if is_enforced and not fields.has_value(guest, present, name, value):
+            needed[name] = value
+    return needed
+
+
+def _with_removed(
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    declared: DesiredGuest,
+    is_confirmed: _IsConfirmed,
+) -> DesiredGuest:
+    values = {}
+    for name, entry in removed(declared, guest, have).items():
+        if is_address(name) and not is_confirmed(name, entry):
+            continue  # Its running value is from the notes too, so a discard could write anything.
+        is_restored = want.change_policy.restores_removed and is_confirmed(name, entry)
+        if is_restored and entry.earlier is not None:
             key, _, part = name.partition(".")
             # The rules that protect backups read this flag, so it is never left to its default.
             default = option.property_default(want.kind, key, part) if part == "backup" else ""
@@ -99,9 +149,8 @@ def with_earlier(
     for key in (fields.key_of(name) for name in _IN_EACH_DEVICE if values.get(name) == ""):
         values |= fields.below(key, dict.fromkeys(fields.properties_of(have, key), ""))
     values = _without_appended_drives(want, have) | values
-    values |= _running_paths(declared or want, guest, have)
-    want = _without_added_nics(fields.with_values(want, have, values), have)
-    return fields.with_values(want, have, dict(_returning(want, have))) if restores else want
+    values |= _running_paths(declared, guest, have)
+    return _without_added_nics(fields.with_values(want, have, values), have)
 
 
 def as_in(
@@ -159,12 +208,14 @@ def _without_added_nics(want: DesiredGuest, have: GuestConfig) -> DesiredGuest:
     return replace(want, nics=kept, networks_declared=True)
 
 
-def _returning(want: DesiredGuest, have: GuestConfig) -> Iterator[tuple[str, str]]:
+def _returning(
+    want: DesiredGuest, have: GuestConfig, is_confirmed: _IsConfirmed
+) -> Iterator[tuple[str, str]]:
     """Yield the ``OTHERS`` of each option whose remaining properties get their old values again."""
     others = {
         fields.key_of(name): entry
         for name, entry in record_of(have).items()
-        if name.endswith(OTHERS)
+        if name.endswith(OTHERS) and is_confirmed(name, entry)
     }
     declared, nics = fields.declared(want) if others else {}, {*have.nics}
     for key, entry in sorted(others.items(), reverse=True):  # A NIC comes before its address.
