@@ -65,6 +65,7 @@ def intended_for(planned: Planned, *, cycle: CycleId, attempt: int, at: datetime
         role=planned.role,
         before=dict(planned.before),
         approval=approval_key(action),
+        confirmed=planned.confirmed,
     )
 
 

@@ -16,6 +16,7 @@ from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
 from qlop.model.cluster.cluster_object import HA_MODE
 from qlop.model.guest.source_file import VOLUME
+from qlop.model.history.folds.earlier_values import proving_records
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.folds.outcomes import FAILS_BY_TARGET
 from qlop.model.history.folds.software import CHANGING_RUNS, fingerprint_of
@@ -87,7 +88,8 @@ def outdated(
         Lifetime.IN_HISTORY: old & unheld,
         Lifetime.ONLY_IN_HISTORY: unheld,
         Lifetime.WITH_ATTEMPT: {index for attempt in ended for index in attempt.indexes},
-        Lifetime.UNTIL_SEEN_AGAIN: _outdated_guests_seen(records, keep_after),
+        Lifetime.UNTIL_SEEN_AGAIN: _outdated_guests_seen(records, keep_after)
+        - proving_records(records, history),
         Lifetime.WITH_COMMIT: _outdated_commits(records, history, keep_after),
         Lifetime.FOR_EVER: (),
     }
@@ -215,6 +217,8 @@ def _guest_entries(attempt: _Attempt, intended: Intended) -> Iterator[tuple[obje
     """Yield the entries that an action on a guest sets."""
     replica = (intended.service, intended.index)
     is_creation = TRAITS[intended.verb].is_creation
+    if intended.confirmed is not None:
+        yield ("confirmed values", intended.vmid, attempt.outcome is Outcome.SUCCEEDED)
     if is_creation:
         yield ("reserved", replica)
         if attempt.outcome is Outcome.FAILED and attempt.was_sent:

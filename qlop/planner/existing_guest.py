@@ -31,6 +31,7 @@ from qlop.rules.changes import (
     refused_values,
     snapshots,
     snippets,
+    unconfirmed_values,
 )
 from qlop.rules.config import (
     allowed_changes,
@@ -108,7 +109,10 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
         return _until_replaced(builder, want, guest, have, proposal)
     if not (swapped_guest.is_ordered(want) or interrupted_watch.is_paused(builder, want, guest)):
         proposal = run_trial.plan_trial(builder, want, guest) or trial.plan_trial(
-            builder, removed_keys.with_earlier(want, guest, have), guest, have
+            builder,
+            removed_keys.with_earlier(want, guest, have, builder.source.history),
+            guest,
+            have,
         )
     if proposal is not None:
         return proposal
@@ -216,7 +220,8 @@ def _changes(
     if (booting := first_boot.plan_end(builder, want, guest)) is not None:
         return booting
     declared, start_hold = builder.wanted.get(want.replica, want), None
-    want = removed_keys.with_earlier(want, guest, have, declared)
+    want = removed_keys.with_earlier(want, guest, have, builder.source.history, declared)
+    want = unconfirmed_values.without_waiting(builder, want, declared, guest)
     if is_new := interrupted_creation.never_started(builder, want, guest):
         start_hold = root_only.start_hold(want, have)
         want = _before_first_start(builder, want, guest, have)
@@ -225,7 +230,8 @@ def _changes(
     has_stopped = guest.power is Power.STOPPED and want.change_policy is not UNUSED_GUEST_POLICY
     plan_writes = stopped_guest.plan_writes if has_stopped else allowed_changes.plan_writes
     parts = plan_writes(builder, want, guest, have)
-    parts.warnings += kept_values.warnings(declared, guest, have)
+    parts.warnings += kept_values.warnings(declared, guest, builder.source.history)
+    parts.add(unconfirmed_values.plan_question(builder, declared, guest))
     stray = pending_changes.warning(want, guest, have)
     builder.stray_changes |= {want.name: stray} if stray else {}
     parts.warnings += filter(None, [other_image, stray])

@@ -136,6 +136,8 @@ class Intended:
     before: Mapping[str, str] = field(default_factory=dict)
     approval: ActionId | None = None
     """The id under which people approve the action. None in records of older versions."""
+    confirmed: tuple[str, ...] | None = None
+    """The proofs of the guest's value record after the action. None: they stay as they are."""
 
     @property
     def replica(self) -> ReplicaId:
@@ -454,6 +456,8 @@ class History:
     gap_confirmed_at: datetime | None = None
     watched: Mapping[VmId, Watched] = field(default_factory=dict, repr=False)
     """The last values of each managed guest, and its changes by hand."""
+    confirmed_values: Mapping[VmId, frozenset[str]] = field(default_factory=dict, repr=False)
+    """The proofs of the entries in each guest's value record that qlop may use unasked."""
     deeds: tuple[Deed, ...] = field(default=(), compare=False, repr=False)
     """What qlop has done, oldest first. Only the status shows it, and no plan depends on it."""
     written_at: datetime | None = field(default=None, compare=False)

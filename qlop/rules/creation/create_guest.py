@@ -36,6 +36,7 @@ from qlop.rules.existence import (
 from qlop.rules.ownership import ownership
 from qlop.rules.placement import choose_node, find_template
 from qlop.rules.preconditions import suspend
+from qlop.rules.reverts import proofs
 from qlop.rules.rollback import bad_revision
 
 
@@ -114,7 +115,7 @@ def creation(
     builder.vmids.add(vmid)
     if isinstance(node, Held):
         return Proposal(held=node)
-    proposal = creation_actions.propose_creation(request, node)
+    proposal = proofs.inherited(builder, creation_actions.propose_creation(request, node))
     image = want.source.image if isinstance(want.source, FileSource) else None
     held = source_images.wait(builder, image, node) if image is not None else None
     held = held or _windows_hold(builder, want, node)

@@ -75,6 +75,7 @@ def added_to(builder: PlanBuilder, guest: ObservedGuest, step: ProposedAction) -
         watched = builder.watched.get(guest.vmid)
         undone = [one.field for one in watched.open if one.approval] if watched else []
         new = _updated(want, guest, replace(after, pending=frozenset(pending)), undone=undone)
+        new = _with_kept(builder, guest, new)
         record = _only_for({*write.set, *write.delete}, record, new) if record else new
         step = replace(step, reason=_reason(want, guest, after, step))
     old = removed_keys.record_of(have)
@@ -129,12 +130,8 @@ def plan_update(
     ``shifted`` are the lists whose entries may mean other devices. Their record stays as it is.
     """
     have = config_of(guest)
-    old, record = removed_keys.record_of(have), _updated(want, guest, have, ahead)
-    for one in builder.watched[guest.vmid].changes if guest.vmid in builder.watched else ():
-        # A revert of qlop's commit brings back the value from before the change in PVE.
-        earlier = one.origin.unnamed if one.origin and one.state is HandState.KEPT else None
-        if earlier is not None and one.field in record.keys() - old.keys():
-            record = {**record, one.field: replace(record[one.field], earlier=earlier)}
+    old = removed_keys.record_of(have)
+    record = _with_kept(builder, guest, _updated(want, guest, have, ahead))
     if shifted:
         keys = (fields.key_of(name).replace("ipconfig", "net") for name in (*old, *record))
         record = _only_for({key for key in keys if base_of(key) not in shifted}, old, record)
@@ -154,6 +151,20 @@ def plan_update(
         confirmed=proofs.of_write(builder.source.history, guest, old, record),
     )
     return (step,)
+
+
+def _with_kept(builder: PlanBuilder, guest: ObservedGuest, record: ValueRecord) -> ValueRecord:
+    """Return a record in which each key that qlop has committed has the value from before.
+
+    So a revert of that commit takes the change in PVE back.
+    """
+    old, watched = removed_keys.record_of(config_of(guest)), builder.watched.get(guest.vmid)
+    for change in watched.changes if watched else ():
+        is_kept = change.state is HandState.KEPT and change.field in record.keys() - old.keys()
+        if is_kept and change.origin and change.origin.unnamed is not None:
+            entry = replace(record[change.field], earlier=change.origin.unnamed)
+            record = {**record, change.field: entry}
+    return record
 
 
 def _notes(have: GuestConfig) -> str:

@@ -26,6 +26,7 @@ from qlop.model.history.by_hand import Watched
 from qlop.model.history.commits import CommitActive, CommitDone, CommitFold
 from qlop.model.history.folds.deeds import DeedFold
 from qlop.model.history.folds.drain import DrainFold
+from qlop.model.history.folds.earlier_values import EarlierValues
 from qlop.model.history.folds.healing import HealingFold
 from qlop.model.history.folds.journal_end import JournalEnd
 from qlop.model.history.folds.objects import ObjectFold
@@ -117,6 +118,7 @@ class HistoryFold:
         self._replacements: dict[ReplicaId, str] = {}
         self._sources: dict[VmId, KnownSource] = {}
         self._watched: dict[VmId, Watched] = {}
+        self._earlier_values = EarlierValues()
         self._offline: dict[NodeName, OfflineNode] = {}
         self._cuts: set[tuple[VmId, str]] = set()
         self._passed_checks: set[tuple[VmId, str]] = set()
@@ -218,6 +220,7 @@ class HistoryFold:
                 last_known=dict(self._last_known),
                 sources=dict(self._sources),
                 watched=dict(self._watched),
+                confirmed_values=dict(self._earlier_values.confirmed),
                 offline_nodes=dict(self._offline),
                 cuts=frozenset(self._cuts),
                 passed_checks=frozenset(self._passed_checks),
@@ -277,6 +280,7 @@ class HistoryFold:
         for one in record.watched:
             self._deeds.watch(self._watched.get(one.vmid), one)
             self._watched[one.vmid] = one
+            self._earlier_values.watch(one)
         for vmid in record.unwatched:
             self._watched.pop(vmid, None)
         self._cuts.update(record.cuts)
@@ -301,6 +305,7 @@ class HistoryFold:
 
     def _intend(self, record: Intended) -> None:
         self._healing.begin(record)
+        self._earlier_values.intend(record)
         self._inflight[record.subject] = Inflight(intended=record)
         self._attempts[record.action] = record.attempt
         if purpose_of(record.service) is not None:
@@ -430,6 +435,7 @@ class HistoryFold:
     def _succeed(self, intended: Intended) -> None:  # noqa: C901, PLR0912 - a case for each verb
         self._update_last_known(intended)
         self._guest_runs.succeed(intended)
+        self._earlier_values.succeed(intended)
         reserved = self._reservations.get(intended.replica)
         own = reserved if reserved is not None and reserved.vmid == intended.vmid else None
         match intended.verb:
