@@ -29,7 +29,7 @@ from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model.desired import state
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
-from qlop.model.desired.contact_address import ip_config
+from qlop.model.desired.contact_address import addresses_of
 from qlop.model.desired.manifest_files import SourceFile
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.formats.stored_text import stored_text
@@ -270,7 +270,7 @@ def _unique_values(
             path: Path = ("networks", position)
             if nic.mac is not None:
                 yield UniqueValue(kind="mac", value=nic.mac, guest=guest.name, path=(*path, "mac"))
-            addresses = ip_config(guest, nic)
+            addresses = addresses_of(guest, nic)
             for key, field in (("ip", "address"), ("ip6", "address6")):
                 text, slash, _ = addresses.get(key, "").partition("/")
                 if slash:

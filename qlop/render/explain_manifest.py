@@ -38,7 +38,7 @@ def manifest_fields(want: DesiredGuest, service: DesiredService | None) -> dict[
         "memory": format_size(want.memory_bytes),
         "pool": "none" if want.leaves_pool else want.pool or "",
         **{disk.slot: disk_text(disk) for disk in want.disks},
-        **{nic.slot: nic_text(nic.properties, want.kind) for nic in want.nics},
+        **{nic.slot: nic_text({**nic.properties, **nic.stated}, want.kind) for nic in want.nics},
         **_option_fields(want),
         **_device_fields(want),
         **rule_fields(want, service),

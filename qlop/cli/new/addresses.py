@@ -9,7 +9,7 @@ from itertools import chain
 
 from qlop.cli.new.read_offer import Offer
 from qlop.cli.terminal import CommandError
-from qlop.model.desired.contact_address import ip_config
+from qlop.model.desired.contact_address import addresses_of
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import Properties
@@ -95,8 +95,8 @@ def find(offer: Offer, tree: SourceTree, desired: Desired | None) -> Addresses:
             neighbours.append(_neighbour(nic.properties, {} if isinstance(given, str) else given))
     for want in desired.guests.values() if desired is not None else ():
         for wanted in want.nics:
-            texts.append((f"the manifest of {want.name}", repr(ip_config(want, wanted))))
-            neighbours.append(_neighbour(wanted.properties, ip_config(want, wanted)))
+            texts.append((f"the manifest of {want.name}", repr(addresses_of(want, wanted))))
+            neighbours.append(_neighbour(wanted.properties, addresses_of(want, wanted)))
     texts += [(file.path, file.content.decode(errors="replace")) for file in tree.files]
     return Addresses(neighbours=tuple(neighbours), taken=dict(_places(texts)), unread=(*unread,))
 

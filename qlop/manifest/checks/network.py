@@ -33,8 +33,8 @@ def check_networks(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding
         if spec.type == "container" and any(isinstance(one, str) for one in network.trunks or ()):
             message = "PVE accepts no ranges in the trunks of a container"
             yield origins.error((*path, "trunks"), "malformed", message, "list each VLAN")
-        if spec.type == "vm" and spec.cloud_init is None and origins.complete:
-            yield from _check_cloud_init(origins, network, path)
+        if devices.states_address(spec, network) and origins.complete:
+            yield from _check_cloud_init(origins, spec, network, path)
 
 
 def _check_mtu(
@@ -71,9 +71,18 @@ def _check_lists(
             yield origins.error((*path, key), "wrong-length", message, hint)
 
 
-def _check_cloud_init(origins: ValueOrigins, network: Network, path: Path) -> Iterator[Finding]:
+def _check_cloud_init(
+    origins: ValueOrigins, spec: ServiceSpec, network: Network, path: Path
+) -> Iterator[Finding]:
+    """Yield the addresses that a new VM would lack, because only cloud-init can set them."""
+    source = spec.source
+    if source is None or (source.clone is None and source.image is None):
+        return  # A person installs the system, or has done so.
     for key, values in (("address", network.address), ("address6", network.address6)):
         if values:
-            message = f"{key} of a VM requires cloudInit"
-            hint = "add cloudInit, or set the address inside the VM and remove it here"
+            message = f"a new VM gets its {key} only from cloudInit"
+            hint = (
+                "add cloudInit: {}; or, if the VM exists and has this address already,"
+                " write source: {existing: true}"
+            )
             yield origins.error((*path, key), "no-cloud-init", message, hint)

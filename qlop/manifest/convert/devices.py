@@ -164,6 +164,7 @@ def nics(spec: ServiceSpec, *, index: int, name: str, service: str) -> tuple[Des
         mac = value_for(network.mac, index)
         if mac is not None:
             mac = fill(mac, index=index, name=name, service=service).upper()
+        addresses = ip_config(network, index=index, name=name, service=service)
         if spec.type == "vm":
             properties = {"model": "virtio"}
             properties |= option_map.to_options(
@@ -174,9 +175,17 @@ def nics(spec: ServiceSpec, *, index: int, name: str, service: str) -> tuple[Des
             properties |= option_map.to_options(
                 values_of(network), manifest_keys.NIC[GuestKind.CONTAINER]
             )
-            properties |= ip_config(network, index=index, name=name, service=service)
-        found.append(DesiredNic(slot=nic_slot(network, position), mac=mac, properties=properties))
+            properties |= addresses
+        stated = addresses if states_address(spec, network) else {}
+        slot = nic_slot(network, position)
+        found.append(DesiredNic(slot=slot, mac=mac, properties=properties, stated=stated))
     return tuple(found)
+
+
+def states_address(spec: ServiceSpec, network: Network) -> bool:
+    """Return whether an interface has an address that only describes a VM without cloud-init."""
+    has_address = bool(network.address or network.address6)
+    return has_address and spec.type == "vm" and spec.cloud_init is None
 
 
 def ip_config(network: Network, *, index: int, name: str, service: str) -> dict[str, str]:

@@ -8,7 +8,7 @@ from datetime import timedelta
 from hashlib import sha256
 from typing import Any
 
-from qlop.manifest.convert import secrets
+from qlop.manifest.convert import devices, secrets
 from qlop.manifest.schema import maintenance_windows
 from qlop.manifest.schema.guest import health_and_updates
 from qlop.manifest.schema.service import ServiceSpec
@@ -133,6 +133,13 @@ def fingerprint(spec: ServiceSpec, secret_versions: Mapping[str, str]) -> str:
         "health": {"__all__": {"heal"}},
         "source": {"clone": {"follow"}},
     }
+    stated = {
+        position: {"address", "gateway", "address6", "gateway6"}
+        for position, network in enumerate(spec.networks or ())
+        if devices.states_address(spec, network)
+    }
+    if stated:
+        left_out["networks"] = stated
     meaning = spec.model_dump_json(exclude_none=True, exclude=left_out) + "".join(
         secret_versions.values()
     )

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
-from qlop.model.desired.contact_address import first_address, first_gateway, ip_config
+from qlop.model.desired.contact_address import addresses_of, first_address, first_gateway
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, OptionValue, Properties
 from qlop.model.guest.option import canonical
@@ -31,7 +31,8 @@ def _present(want: DesiredGuest, guest: ObservedGuest | None) -> list[Properties
 
     An address that the manifest leaves to others is left out: the guest may not use it at all.
     """
-    wanted = {nic.slot: ip_config(want, nic) for nic in want.nics}
+    wanted = {nic.slot: addresses_of(want, nic) for nic in want.nics}
+    stated = {nic.slot: nic.stated for nic in want.nics}
     have = guest.config.value if guest is not None and isinstance(guest.config, Known) else None
     if guest is None or have is None or not have.nics or not any(wanted.values()):
         return [*wanted.values()]
@@ -40,7 +41,7 @@ def _present(want: DesiredGuest, guest: ObservedGuest | None) -> list[Properties
     for slot in (*wanted, *removed):
         key = _address_option(guest.kind, slot)
         unnamed = {"ip", "ip6"} - wanted[slot].keys() if slot in wanted else set()
-        values = _properties(_in_effect(have, key), key)
+        values = stated.get(slot) or _properties(_in_effect(have, key), key)
         if slot in have.nics or slot in have.running_nics:
             found.append({name: one for name, one in values.items() if name not in unnamed})
     return found
@@ -51,7 +52,7 @@ def desired_addresses(want: DesiredGuest | None) -> Iterator[AddressClaim]:
     if want is None:
         return
     for nic in want.nics:
-        yield from _claims(nic.properties, ip_config(want, nic), nic.mac or "")
+        yield from _claims(nic.properties, addresses_of(want, nic), nic.mac or "")
 
 
 def observed_addresses(guest: ObservedGuest | None) -> Iterator[AddressClaim]:
@@ -67,6 +68,19 @@ def observed_addresses(guest: ObservedGuest | None) -> Iterator[AddressClaim]:
         key = _address_option(guest.kind, slot)
         found += _claims(nic.properties, _properties(have, key), nic.mac)
     yield from dict.fromkeys(found)
+
+
+def known_addresses(want: DesiredGuest | None, guest: ObservedGuest | None) -> list[AddressClaim]:
+    """Return ``observed_addresses``, and the addresses that only the manifest of a VM states."""
+    claims = [*observed_addresses(guest)]
+    if want is None or guest is None:
+        return claims
+    for nic in want.nics:
+        if not isinstance(guest.config, Known):
+            claims += _claims(nic.properties, nic.stated, "")
+        elif present := guest.config.value.nics.get(nic.slot):
+            claims += _claims(present.properties, nic.stated, "")
+    return claims
 
 
 def rollback_addresses(guest: ObservedGuest, trial: Trial | None) -> Iterator[AddressClaim]:

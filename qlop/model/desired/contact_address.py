@@ -9,7 +9,7 @@ from qlop.model.guest.guest import GuestKind, Properties
 
 def static_address(want: DesiredGuest) -> str:
     """Return the address that a guest should have. To contact it, use ``present_address``."""
-    return first_address([ip_config(want, nic) for nic in want.nics])
+    return first_address([addresses_of(want, nic) for nic in want.nics])
 
 
 def first_address(configs: Sequence[Properties]) -> str:
@@ -24,7 +24,7 @@ def first_address(configs: Sequence[Properties]) -> str:
 
 def gateway(want: DesiredGuest) -> str:
     """Return the gateway that a guest should have, with its prefix."""
-    return first_gateway([ip_config(want, nic) for nic in want.nics])
+    return first_gateway([addresses_of(want, nic) for nic in want.nics])
 
 
 def first_gateway(configs: Sequence[Properties]) -> str:
@@ -42,8 +42,13 @@ def first_gateway(configs: Sequence[Properties]) -> str:
     return ""
 
 
+def addresses_of(want: DesiredGuest, nic: DesiredNic) -> Properties:
+    """Return the address properties of a network interface, also if qlop does not write them."""
+    return nic.stated or ip_config(want, nic)
+
+
 def ip_config(want: DesiredGuest, nic: DesiredNic) -> Properties:
-    """Return the address properties of a network interface (``ip``, ``gw``, ``ip6``, …).
+    """Return the address properties that qlop writes for an interface (``ip``, ``gw``, ``ip6``, …).
 
     For containers they are in the interface, for VMs in the cloud-init options.
     """

@@ -256,6 +256,8 @@ class DesiredNic:
     slot: str
     mac: str | None
     properties: Properties
+    stated: Properties = field(default_factory=dict)
+    """The addresses of a VM without cloud-init. They describe the VM, and qlop never writes them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from qlop.features.backups.show.backups import HARMLESS
 from qlop.features.survive.show.outlook import outlook_document
-from qlop.model.addresses.guest_addresses import desired_addresses, observed_addresses
+from qlop.model.addresses.guest_addresses import desired_addresses, known_addresses
 from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.risks import RiskKind
 from qlop.model.guest.guest import GuestKind, Power
@@ -142,7 +142,7 @@ def _addresses(view: View, guest: SubjectStatus) -> list[str]:
     source, found = view.source, []
     have = source.observed.guests.get(guest.vmid) if source and guest.vmid else None
     want = source.desired.guests.get(guest.name) if source else None
-    claims = observed_addresses(have) if have is not None else desired_addresses(want)
+    claims = known_addresses(want, have) if have is not None else desired_addresses(want)
     for text in (*(claim[0] for claim in claims), view.found_address(have.vmid) if have else ""):
         with suppress(ValueError):  # A MAC address, or none.
             found.append(str(ip_address(text)))

@@ -1,5 +1,6 @@
 """Put the cloud-init drive of a new clone on its storage, and say when its values take effect."""
 
+from qlop.model.desired.contact_address import first_address
 from qlop.model.desired.state import CloneSource, DesiredDisk, DesiredGuest
 from qlop.model.guest import wording
 from qlop.model.guest.device import CLOUD_INIT_KEYS, CLOUD_INIT_VOLUME
@@ -8,6 +9,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.state import GuestConfig
 from qlop.rules.config import config_diff, drives
+from qlop.rules.reverts import fields
 
 
 def place(diff: config_diff.ConfigDiff, want: DesiredGuest, have: GuestConfig) -> None:
@@ -23,7 +25,24 @@ def place(diff: config_diff.ConfigDiff, want: DesiredGuest, have: GuestConfig) -
 
 
 def note(want: DesiredGuest, have: GuestConfig) -> str:
-    """Return a note about the drive of an existing VM on another storage. qlop leaves it there."""
+    """Return a note about what qlop leaves as it is in the cloud-init drive of an existing VM."""
+    return _other_address(want, have) or _other_storage(want, have)
+
+
+def _other_address(want: DesiredGuest, have: GuestConfig) -> str:
+    """Return a note if cloud-init gives a VM another address than its manifest states."""
+    for nic in want.nics:
+        stated = first_address([nic.stated])
+        given = first_address([fields.properties_of(have, nic.slot.replace("net", "ipconfig"))])
+        if stated and given and stated != given and drives.cloud_init_slot(have):
+            return (
+                f"the manifest states {stated}, but cloud-init gives the VM {given};"
+                " correct the address, or add cloudInit to let qlop set it"
+            )
+    return ""
+
+
+def _other_storage(want: DesiredGuest, have: GuestConfig) -> str:
     if (found := _misplaced(want, have)) is None:
         return ""
     wanted, drive = found

@@ -102,7 +102,7 @@ def _nics(want: DesiredGuest, have: GuestConfig, keeps: Keeps) -> Iterator[Desir
             name: text for name, text in nic.properties.items() if keeps(f"{slot}.{name}")
         }
         mac = nic.mac if keeps(f"{slot}.{MAC}") else None
-        yield DesiredNic(slot=slot, mac=mac, properties=properties)
+        yield replace(nic, mac=mac, properties=properties)
     for slot in sorted(set(have.nics) - set(wanted)):
         if not keeps(slot):
             yield DesiredNic(slot=slot, mac=None, properties={})

@@ -91,7 +91,7 @@ def hold_conflicts(builder: PlanBuilder) -> None:
 def is_taken(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
     """Return whether another guest uses an address of this stopped guest."""
     users = _reserved(builder) | _users(builder)[0]
-    claims = users.keys() & guest_addresses.observed_addresses(guest)
+    claims = users.keys() & guest_addresses.known_addresses(want, guest)
     return any(users[claim].owner != want.replica for claim in claims)
 
 
@@ -100,8 +100,9 @@ def _first_use(builder: PlanBuilder, chain: tuple[PlannedAction, ...]) -> _Use |
     replica = (chain[0].service, chain[0].index)
     is_template = purpose_of(replica[0]) is Purpose.TEMPLATE
     guest = (builder.ownership.copies if is_template else builder.ownership.owned).get(replica)
-    wanted = frozenset(guest_addresses.desired_addresses(builder.wanted.get(replica)))
-    present = frozenset(guest_addresses.observed_addresses(guest))
+    want = builder.wanted.get(replica)
+    wanted = frozenset(guest_addresses.desired_addresses(want))
+    present = frozenset(guest_addresses.known_addresses(want, guest))
     vmid = guest.vmid if guest is not None else None
     is_written = any(isinstance(one.action, Creation) or _changes_network(one) for one in chain)
     for planned in chain:
@@ -153,7 +154,7 @@ def _users(builder: PlanBuilder) -> tuple[dict[AddressClaim, _User], list[Observ
         state = _state_text(builder, guest, replica)
         if guest.template or not state:
             continue
-        claims = _claims(builder, guest)
+        claims = _claims(builder, guest, builder.wanted.get(replica) if replica else None)
         if claims is None:
             never_read.append(guest)
             continue
@@ -183,12 +184,15 @@ def _reserved(builder: PlanBuilder) -> dict[AddressClaim, _User]:
     return found
 
 
-def _claims(builder: PlanBuilder, guest: ObservedGuest) -> tuple[AddressClaim, ...] | None:
+def _claims(
+    builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest | None
+) -> tuple[AddressClaim, ...] | None:
     """Return the last known addresses of a guest, None if they were never read."""
+    claims = tuple(guest_addresses.known_addresses(want, guest))
     if isinstance(guest.config, Known):
-        return tuple(guest_addresses.observed_addresses(guest))
+        return claims
     known = builder.source.history.last_known.get(guest.vmid)
-    return known.claims if known is not None else None
+    return (*known.claims, *claims) if known is not None else None
 
 
 def _state_text(builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId | None) -> str:

@@ -218,7 +218,7 @@ _Macs = Annotated[list[field_types.Mac], field_types.ONE_OR_LIST]
 
 
 class Network(OptionsModel):
-    """A network interface. VMs get their addresses from cloud-init."""
+    """A network interface. qlop sets the addresses of a VM only if it has `cloudInit`."""
 
     removable = keys("vlan trunks rate mtu queues address gateway address6 gateway6")
 
@@ -261,7 +261,8 @@ class Network(OptionsModel):
     address: _Addresses4 | None = Field(
         None,
         description="`dhcp` or an IPv4 address with prefix length, or a list with one per"
-        " guest; `{index}` stands for the guest's number (`10.0.20.1{index}/24`).",
+        " guest; `{index}` stands for the guest's number (`10.0.20.1{index}/24`). In a VM without"
+        " `cloudInit`, it only tells qlop which address the VM has.",
     )
     gateway: field_types.Host | None = Field(None, description="IPv4 gateway of a fixed address.")
     address6: _Addresses6 | None = Field(
