@@ -14,7 +14,7 @@ from qlop.controller.site_restore.open_ports import Answers, Target, accepted, p
 from qlop.model.addresses.guest_addresses import desired_addresses, observed_addresses
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Answer, Reply
+from qlop.model.guest.health import UNSENT_ERRORS, Answer, Reply
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
@@ -25,9 +25,6 @@ from qlop.settings.values import Address
 NODE_PORTS: Final = (8006, 22)
 USUAL_PORTS: Final = (22, 80, 443, 445, 3389)
 """SSH, the web, and the file sharing and the remote desktop of Windows."""
-_UNSENT: Final = frozenset(
-    {errno.ENETUNREACH, errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT, errno.EMFILE, errno.EPERM}
-)
 
 Statuses = Mapping[Address, Members | None]
 """What each endpoint says about the cluster. None without a usable answer."""
@@ -131,7 +128,7 @@ def judge(node: Target, statuses: Statuses, guests: Sequence[Target], answers: A
 
 
 def _was_sent(answer: Answer) -> bool:
-    return answer.reply is not Reply.NOT_SENT and answer.errno not in _UNSENT
+    return answer.reply is not Reply.NOT_SENT and answer.errno not in UNSENT_ERRORS
 
 
 def _api_sign(node: NodeName, statuses: Statuses) -> str:

@@ -81,6 +81,11 @@ class Nic:
     mac: str
     properties: Properties = field(default_factory=dict)
 
+    @property
+    def network(self) -> tuple[str, str]:
+        """Return its bridge and its VLAN."""
+        return self.properties.get("bridge", ""), self.properties.get("tag", "")
+
 
 class MigrationMode(Enum):
     """How a guest moves."""

@@ -4,6 +4,7 @@ A running guest may still not work. qlop repeats the *checks* of its manifest, a
 all checks are its *health*. If a guest can't be checked, its health is unknown, not bad.
 """
 
+import errno
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import Enum
@@ -81,8 +82,8 @@ class QueryCheck(_Check):
 
 NetworkCheck = TcpCheck | HttpCheck
 ProgramCheck = CommandCheck | QueryCheck
-"""It fails only if the guest reports the failure, or PVE reports that the agent has fallen silent.
-So the network is never the cause."""
+"""It fails only if the guest reports the failure, or if the agent has fallen silent in a VM that
+does nothing. So the network is never the cause."""
 Check = RunningCheck | AgentCheck | NetworkCheck | ProgramCheck
 
 
@@ -123,9 +124,24 @@ class Answer:
     text: str = ""
     errno: int | None = field(default=None, compare=False)
     """Why a TCP check got no connection, if the system says so."""
+    is_at_last_address: bool = False
+    """The request went to the last known address, and nothing confirms that the guest still has it."""
 
 
 GOOD = Answer(reply=Reply.GOOD)
+
+UNSENT_ERRORS = frozenset(
+    {
+        errno.ENETUNREACH,
+        errno.EADDRNOTAVAIL,
+        errno.EAFNOSUPPORT,
+        errno.EPERM,
+        errno.EMFILE,
+        errno.ENFILE,
+        errno.ENOBUFS,
+    }
+)
+"""qlop's machine has no route, no permission or no socket. So nothing has reached the guest."""
 
 
 NO_GUEST_ANSWERS = "no guest answers: check that qlop can reach their networks"
@@ -152,7 +168,9 @@ class CheckState:
     is_declined: bool = False
     """One of the last ``failures`` replies was ``DECLINED``."""
     is_silent: bool = False
-    """It is a command or query that has failed because the agent fell silent. The VM may work."""
+    """It has failed only because the agent, or the last known address, fell silent. The VM may work."""
+    is_unasked: bool = False
+    """It is unknown because qlop can't put it to the guest. It had not failed before."""
     is_in_doubt: bool = False
     """It is unhealthy, but may have recovered: see ``HealthMonitor.recheck``."""
     is_awaited: bool = False
@@ -171,6 +189,14 @@ class Health:
     """The health is unknown, because all guests are silent. The fault may be qlop's network."""
     recovered_at: datetime | None = None
     """When a failed check has last stopped failing. None if no check has failed."""
+    answers_at: str = ""
+    """Where a VM has last passed a network check, if it may have one of two addresses."""
+
+    @property
+    def is_unasked(self) -> bool:
+        """Return whether the health is unknown only because qlop can't run some checks."""
+        open_checks = [state for state in self.checks if state.condition is not Condition.HEALTHY]
+        return bool(open_checks) and all(state.is_unasked for state in open_checks)
 
 
 def health_of(checks: tuple[CheckState, ...]) -> Health:

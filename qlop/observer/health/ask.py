@@ -21,7 +21,7 @@ from qlop.model.guest.health import (
     RunningCheck,
     TcpCheck,
 )
-from qlop.model.reading import Known, Unknown
+from qlop.model.reading import Known
 from qlop.model.secrets.masking import Masker
 from qlop.model.secrets.secret import SecretRef
 from qlop.observer.health.checked_guest import CheckedGuest, needs_login
@@ -36,8 +36,14 @@ PVE_TIMEOUT_S = 15.0
 """PVE's own timeout for an agent is three seconds. A busy node needs more time."""
 
 _ABOUT_GUEST = frozenset({ErrorKind.CONFLICT, ErrorKind.INVALID})
-"""Errors about the guest: ``QEMU guest agent is not running``, ``No QEMU guest agent configured``.
-After other errors of PVE the health of the guest is unknown."""
+"""Errors about the guest, such as ``QEMU guest agent is not running``. After other errors of PVE
+the health of the guest is unknown."""
+
+_NO_AGENT = "No QEMU guest agent configured"
+"""With this error of ``assert_agent_available`` (PVE/QemuServer/Agent.pm), PVE has asked nobody."""
+
+_IDLE_MIN_S = 20
+"""A VM with a silent agent may hang only if it has written and sent nothing for so long."""
 
 
 class CheckRunner:
@@ -91,16 +97,14 @@ class CheckRunner:
             raise PortError(ErrorKind.TRANSIENT, "PVE does not answer") from None
 
     async def _ask_inside(self, checked: CheckedGuest, check: ProgramCheck) -> Answer:
-        """Run a command or query. Silence is a failure only if the agent of a VM has fallen silent.
+        """Run a command or query. Silence is a failure only in a VM that seems to hang.
 
         A login may fail because of the network, so then PVE is asked for the agent.
         """
         turn, uses_agent = checked.turn, not needs_login(check, checked.kind)
         answer = await self._run_program(checked, check)
         if answer.reply is Reply.SILENT:
-            if checked.may_hang(check) and (
-                uses_agent or agent_limits.SILENT in (await self._ask_agent(checked)).text
-            ):
+            if await self._seems_to_hang(checked, check):
                 return replace(answer, text="the guest agent has stopped answering")
             return replace(answer, reply=Reply.NOT_SENT)
         is_from_vm = answer.reply is not Reply.NOT_SENT and checked.kind is GuestKind.VM
@@ -109,6 +113,24 @@ class CheckRunner:
             if checked.turn == turn:
                 checked.had_agent = has_agent or bool(checked.had_agent)
         return answer
+
+    async def _seems_to_hang(self, checked: CheckedGuest, check: ProgramCheck) -> bool:
+        """Return whether the agent of a VM has fallen silent, and the VM does nothing."""
+        if not checked.may_hang(check):
+            return False
+        if needs_login(check, checked.kind):
+            agent = await self._ask_agent(checked)
+            if agent_limits.SILENT not in agent.text:
+                return False
+        # PVE reports the same error for a working VM whose agent is stopped.
+        status = await self._call(
+            read_calls.guest_status(checked.kind, checked.node, checked.vmid)
+        )
+        if isinstance(status, Answer) or not isinstance(status.value, dict):
+            return False
+        row = {**status.value, "type": checked.kind.value, "vmid": checked.vmid}
+        idle_s = checked.silence.take([row], {checked.vmid})
+        return idle_s.get(checked.vmid, 0) >= _IDLE_MIN_S
 
     async def _run_program(self, checked: CheckedGuest, check: ProgramCheck) -> Answer:
         if self.programs is None:
@@ -121,7 +143,9 @@ class CheckRunner:
             return Answer(reply=Reply.NOT_SENT, text=text)
         address = await self._address(checked)
         if isinstance(address, Answer):
-            return address
+            if address.reply is not Reply.NOT_SENT or not checked.last_found:
+                return address
+            address = checked.last_found  # The login checks the MAC, so it reaches no other guest.
         async with self._probes:
             return await self.programs.over_ssh(address, checked, check)
 
@@ -144,14 +168,33 @@ class CheckRunner:
         return replace(answer, text=Masker([*values.values(), *tokens]).masked(answer.text))
 
     async def _ask_network(self, checked: CheckedGuest, check: NetworkCheck) -> Answer:
-        address = await self._address(checked)
-        answer = (
-            address if isinstance(address, Answer) else await self._probe(checked, address, check)
-        )
-        if answer.reply is Reply.GOOD or not checked.declared:
+        answer = await self._ask_present_address(checked, check)
+        if not checked.declared:
+            return answer
+        if answer.reply is Reply.GOOD:
+            checked.answers_at = checked.address or checked.found
             return answer
         second = await self._probe(checked, checked.declared, check)
-        return second if second.reply is Reply.GOOD else answer
+        if second.reply is not Reply.GOOD:
+            return answer
+        checked.answers_at = checked.declared
+        return second
+
+    async def _ask_present_address(self, checked: CheckedGuest, check: NetworkCheck) -> Answer:
+        """Probe the address of a guest. If that can't be read now, probe the last known one."""
+        address = await self._address(checked)
+        if not isinstance(address, Answer):
+            return await self._probe(checked, address, check)
+        last = checked.last_found
+        if address.reply is not Reply.NOT_SENT or not last:
+            return address
+        answer = await self._probe(checked, last, check)
+        if answer.reply is Reply.GOOD:
+            checked.found = last  # Each question to a silent agent blocks a worker of PVE.
+        if answer.reply is Reply.SILENT and not checked.passes_other_probe(check):
+            text = f"{answer.text} (its last known address)"
+            return replace(answer, text=text, is_at_last_address=True)
+        return answer
 
     async def _probe(self, checked: CheckedGuest, address: str, check: NetworkCheck) -> Answer:
         if checked.runner is not None:
@@ -179,27 +222,32 @@ class CheckRunner:
             return _answer_of(error)
 
     async def _address(self, checked: CheckedGuest) -> str | Answer:
+        """Return the address of a guest, or the answer to a check that has none to go to."""
         if known := checked.address or checked.found:
             return known
         call = read_calls.guest_interfaces(checked.kind, checked.node, checked.vmid)
         reply = await self._call(call)
         if isinstance(reply, Answer):
-            return replace(reply, text=f"the address of the guest is unknown: {reply.text}")
-        match parse_addresses(checked.kind, reply.value):
-            case Unknown(reason=reason):
-                return Answer(
-                    reply=Reply.NOT_SENT, text=f"the address of the guest is unknown: {reason}"
-                )
-            case Known(value=()):
-                return Answer(reply=Reply.SILENT, text="the guest has no address yet")
-            case Known(value=addresses):
-                checked.found = addresses[0]
-                return checked.found
-            case _ as never:
-                assert_never(never)
+            return _without_address(reply.text)
+        addresses = parse_addresses(checked.kind, reply.value)
+        if not isinstance(addresses, Known):
+            return _without_address(addresses.reason)
+        if not addresses.value:  # The guest itself says so, and no user can reach it either.
+            return Answer(reply=Reply.SILENT, text="the guest has no address yet")
+        checked.found = checked.last_found = addresses.value[0]
+        return checked.found
+
+
+def _without_address(why: str) -> Answer:
+    """Return the answer if the look-up has failed. That says nothing about the application."""
+    text = f"the address of the guest is unknown: {why}"
+    if agent_limits.SILENT in why or _NO_AGENT in why:
+        text += ". Write it as `address` in `networks`"
+    return Answer(reply=Reply.NOT_SENT, text=text)
 
 
 def _answer_of(error: PortError) -> Answer:
-    reply = Reply.SILENT if error.kind in _ABOUT_GUEST else Reply.NOT_SENT
+    was_asked = error.kind in _ABOUT_GUEST and _NO_AGENT not in str(error)
+    reply = Reply.SILENT if was_asked else Reply.NOT_SENT
     denied = "the API token lacks a privilege: " if error.kind is ErrorKind.DENIED else ""
     return Answer(reply=reply, text=f"{denied}{error}")

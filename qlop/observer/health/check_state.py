@@ -40,7 +40,9 @@ class CheckProgress:
     declined_for: int = 0
     """For how many more failures a ``DECLINED`` reply counts."""
     silent_for: int = 0
-    """For how many more failures a ``SILENT`` reply to a command or query counts."""
+    """For how many more failures a silent agent, or a silent last known address, counts."""
+    is_unasked: bool = False
+    """Whether its last request could not be sent, and it had not failed before."""
     doubted_for: int = 0
     """How many more failures must confirm that the check still fails."""
     is_awaited: bool = False
@@ -96,19 +98,18 @@ def valid_for(check: Check) -> timedelta:
 def fold(check: Check, before: CheckProgress, answer: Answer, now: datetime) -> CheckProgress:
     """Return the state of a check after one more answer."""
     before = replace(before, is_awaited=False) if before.is_awaited else before
-    is_unknown = before.condition is Condition.UNKNOWN
     if answer.reply is Reply.NOT_SENT:
-        if is_unknown or now - before.answered_at > valid_for(check):
-            expired = replace(before, declined_for=0)
-            return _with_condition(expired, Condition.UNKNOWN, answer.text, now)
-        return doubted(before)
+        return _without_answer(check, before, answer.text, now)
+    before = replace(before, is_unasked=False)
+    is_unknown = before.condition is Condition.UNKNOWN
     if answer.reply is Reply.GOOD:
         after = replace(before, answered_at=now, good=before.good + 1, bad=0, doubted_for=1)
         if after.good < check.successes:
             return after
         recovered = replace(after, declined_for=0, silent_for=0)
         return _with_condition(recovered, Condition.HEALTHY, "", now)
-    is_silent = answer.reply is Reply.SILENT and isinstance(check, ProgramCheck)
+    may_work = isinstance(check, ProgramCheck) or answer.is_at_last_address
+    is_silent = answer.reply is Reply.SILENT and may_work
     declined_for = check.failures if answer.reply is Reply.DECLINED else before.declined_for - 1
     after = replace(
         before,
@@ -124,6 +125,19 @@ def fold(check: Check, before: CheckProgress, answer: Answer, now: datetime) -> 
     if after.bad < check.failures:
         return after
     return _with_condition(after, Condition.UNHEALTHY, answer.text, now)
+
+
+def _without_answer(check: Check, before: CheckProgress, why: str, now: datetime) -> CheckProgress:
+    """Return the state after a request that could not be sent. The last result stays for a time."""
+    has_failed = before.condition is Condition.UNHEALTHY or before.bad >= check.failures
+    if before.silent_for and not has_failed:
+        # The quiet moments of a working VM with a stopped agent must not add up to a failure.
+        before = replace(before, bad=0, silent_for=0)
+    is_valid = now - before.answered_at <= valid_for(check)
+    if is_valid and before.condition is not Condition.UNKNOWN:
+        return doubted(before)
+    expired = replace(before, declined_for=0, is_unasked=not has_failed)
+    return _with_condition(expired, Condition.UNKNOWN, why, now)
 
 
 def pause_after(check: Check, progress: CheckProgress) -> timedelta:
@@ -156,6 +170,7 @@ def state_of(check: Check, progress: CheckProgress) -> CheckState:
         message=progress.message,
         is_declined=progress.declined_for > 0,
         is_silent=progress.condition is Condition.UNHEALTHY and progress.silent_for > 0,
+        is_unasked=progress.is_unasked,
         is_in_doubt=progress.is_in_doubt,
         is_awaited=progress.is_awaited,
     )

@@ -35,11 +35,14 @@ from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders.renames import Renamings, former_names
 from qlop.model.reading import Known
+from qlop.observer.cluster.silence import SilenceWatch
 from qlop.observer.health import check_state
 from qlop.observer.health.check_state import CheckProgress
 
 _LONG_AGO = datetime(1970, 1, 1, tzinfo=UTC)
 _NO_NAME = GuestName("")
+_OFF_MAX = timedelta(minutes=10)
+"""If a guest was off for longer, DHCP may have given its last address to another machine."""
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
@@ -57,8 +60,10 @@ class CheckedGuest:
     address: str
     power: Power
     declared: str = ""
-    """The address in the manifest of a VM, if PVE shows it for no guest. After an edit of
-    ``ipconfigN`` by hand, the VM still has this address, so it is tried second."""
+    """The address in the manifest of a VM, if it is not ``address`` and no other guest has it. PVE
+    does not show whether a VM has booted since an edit of ``ipconfigN``, so it is tried second."""
+    answers_at: str = ""
+    """At which of the two addresses a check has last passed."""
     runner: tuple[NodeName, VmId] | None = None
     """The VM that runs the network checks of a copy, because only it can reach the copy."""
     gateway: str = ""
@@ -66,6 +71,8 @@ class CheckedGuest:
     name: GuestName = _NO_NAME
     macs: tuple[str, ...] = ()
     """They prove that a login has reached this guest."""
+    networks: tuple[tuple[str, str], ...] = ()
+    """The bridge and the VLAN of each NIC."""
     engine: str = ""
     """The kind of its database server, as its dump declares it."""
     is_locked: bool = False
@@ -76,6 +83,10 @@ class CheckedGuest:
     recovered_at: datetime | None = None
     """When a failed check has last stopped failing."""
     found: str = ""
+    last_found: str = ""
+    """The last address that PVE has reported. Checks use it while the guest can't be asked."""
+    silence: SilenceWatch = field(default_factory=SilenceWatch)
+    """Tells a hung VM from one whose agent is stopped."""
     had_agent: bool | None = None
     """Whether its agent has answered since it was started or changed. None until a command or
     query has run."""
@@ -92,10 +103,19 @@ class CheckedGuest:
         own = (self.kind, self.checks, self.address, self.runner, self.engine)
         return own == (other.kind, other.checks, other.address, other.runner, other.engine)
 
+    def follow(self, newer: "CheckedGuest", now: datetime) -> None:
+        """Take over the latest data of the guest. The results of its checks stay."""
+        was_long_off = self.power is Power.STOPPED and now - self.since > _OFF_MAX
+        if was_long_off or (self.macs, self.networks) != (newer.macs, newer.networks):
+            self.last_found = ""
+        self.node, self.name = newer.node, newer.name
+        self.macs, self.networks = newer.macs, newer.networks
+        self.declared = newer.declared
+
     def begin(self, now: datetime, acted_at: datetime | None = None) -> None:
         """Reset the checks. ``acted_at`` is the start of an action that has just ended."""
         self.turn += 1
-        self.found = ""
+        self.found = self.answers_at = ""
         self.replies.clear()
         known: list[CheckProgress | None] = [*self.progress] or [None for _ in self.checks]
         self.progress = [check_state.begin(now, before, acted_at) for before in known]
@@ -103,7 +123,7 @@ class CheckedGuest:
             self.had_agent = None
 
     def may_hang(self, check: Check) -> bool:
-        """Return whether a silent agent fails ``check``, instead of leaving it unknown.
+        """Return whether a silent agent can fail ``check``, instead of leaving it unknown.
 
         The agent must have answered before. A backup can block it. And if the guest answers
         another check, only the agent has stopped.
@@ -111,6 +131,14 @@ class CheckedGuest:
         others = (reply for at, reply in self.replies.items() if self.checks[at] is not check)
         is_silent = all(reply in {Reply.SILENT, Reply.NOT_SENT} for reply in others)
         return bool(self.had_agent) and not self.is_locked and is_silent
+
+    def passes_other_probe(self, check: Check) -> bool:
+        """Return whether another check over the network passes, which confirms the address."""
+        for number, other in enumerate(self.checks):
+            is_probe = other is not check and isinstance(other, TcpCheck | HttpCheck)
+            if is_probe and self.replies.get(number) is Reply.GOOD:
+                return True
+        return False
 
     def health(self) -> Health:
         """Return the health of the guest from all of its checks."""
@@ -124,7 +152,9 @@ class CheckedGuest:
                 for check, progress in zip(self.checks, self.progress, strict=True)
             )
         )
-        return replace(health, recovered_at=self.recovered_at) if self.recovered_at else health
+        if self.recovered_at or self.answers_at:
+            return replace(health, recovered_at=self.recovered_at, answers_at=self.answers_at)
+        return health
 
     def note_answers(self) -> None:
         """Update ``answered``."""
@@ -136,12 +166,13 @@ class CheckedGuest:
         self.answered = min(answers, key=lambda one: one[0] + one[1], default=None)
 
     def network_replies(self) -> set[Reply]:
-        """Return the last replies to the checks over the network."""
-        return {
+        """Return the last replies to the checks over the network that could be sent."""
+        replies = {
             self.replies[number]
             for number, check in enumerate(self.checks)
             if isinstance(check, TcpCheck | HttpCheck) and number in self.replies
         }
+        return replies - {Reply.NOT_SENT}
 
     def _running(self, check: Check) -> CheckState:
         match self.power:
@@ -190,13 +221,12 @@ def checked_guests(
         if want.service in checked and want.power is Power.RUNNING
     }
     engines = {desired.guests[one.guest].service: one.engine.value for one in desired.dumps}
-    in_use = cache(
-        lambda: {claim[0] for one in observed.guests.values() for claim in observed_addresses(one)}
-    )
+    users = cache(lambda: _users(observed))
     found = copies
     for guest in observed.guests.values():
         want = _want(guest, desired, wanted)
         if want is not None and isinstance(guest.config, Known):
+            nics = guest.config.value.nics.values()
             found[guest.vmid] = CheckedGuest(
                 vmid=guest.vmid,
                 kind=guest.kind,
@@ -204,19 +234,33 @@ def checked_guests(
                 checks=checked[want.service],
                 address=present_address(want, guest),
                 power=guest.power,
-                declared=_declared(want, guest, in_use),
+                declared=_declared(want, guest, users),
                 name=want.name,
-                macs=tuple(nic.mac for nic in guest.config.value.nics.values()),
+                macs=tuple(nic.mac for nic in nics),
+                networks=tuple(nic.network for nic in nics),
                 engine=engines.get(want.service, ""),
                 is_locked=bool(guest.lock),
             )
     return found
 
 
-def _declared(want: DesiredGuest, guest: ObservedGuest, in_use: Callable[[], set[str]]) -> str:
+def _users(observed: Observed) -> dict[str, set[VmId]]:
+    """Return the guests that have each fixed address."""
+    users: dict[str, set[VmId]] = {}
+    for guest in observed.guests.values():
+        for address, _, _ in observed_addresses(guest):
+            users.setdefault(address, set()).add(guest.vmid)
+    return users
+
+
+def _declared(
+    want: DesiredGuest, guest: ObservedGuest, users: Callable[[], dict[str, set[VmId]]]
+) -> str:
     address = static_address(want)
-    differs = guest.kind is GuestKind.VM and address != present_address(want, guest)
-    return address if differs and address not in in_use() else ""
+    if guest.kind is not GuestKind.VM or address == present_address(want, guest):
+        return ""
+    others = users().get(address, set()) - {guest.vmid}
+    return "" if others else address
 
 
 def checked_copies(

@@ -219,9 +219,10 @@ class HealthMonitor:
             self._stale = True
         for vmid, checked in wanted.items():
             known = self._guests.get(vmid)
+            if known is not None:
+                known.follow(checked, self._clock.now())
+                checked.last_found = known.last_found
             if known is not None and known.is_like(checked):
-                known.node, known.name, known.macs = checked.node, checked.name, checked.macs
-                known.declared = checked.declared
                 if known.is_locked and not checked.is_locked:
                     known.progress = [*map(check_state.unlocked, known.checks, known.progress)]
                     self._stale = True
@@ -298,6 +299,9 @@ class HealthMonitor:
         shown = (before.condition, before.message, before.declined_for, was_silent)
         self._stale |= shown != (after.condition, after.message, after.declined_for, is_silent)
         self._stale |= after.silent_for != before.silent_for
+        self._stale |= after.is_unasked != before.is_unasked
+        if published := self._shown.get(checked.vmid):
+            self._stale |= published.answers_at != checked.answers_at
         if after.condition is not before.condition:
             if before.condition is Condition.UNHEALTHY:
                 checked.recovered_at = after.since

@@ -15,7 +15,15 @@ from urllib.parse import quote
 
 from typing_extensions import override
 
-from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply, TcpCheck
+from qlop.model.guest.health import (
+    GOOD,
+    UNSENT_ERRORS,
+    Answer,
+    HttpCheck,
+    NetworkCheck,
+    Reply,
+    TcpCheck,
+)
 from qlop.ports import Prober
 from qlop.settings.connections import SimulatedNetworkSettings
 from qlop.system.tls import client_context, unverified_context
@@ -53,7 +61,7 @@ class NetworkProber(Prober):
         except (ssl.SSLError, ValueError) as error:
             return Answer(reply=Reply.WRONG, text=f"TLS with {where}: {error}")
         except OSError as error:
-            return Answer(reply=Reply.SILENT, text=f"{where}: {error.strerror or repr(error)}")
+            return _unconnected(error, f"{where}: {error.strerror or repr(error)}")
         try:
             writer.write(request)
             return _judged(await _read_status(reader), check)
@@ -66,8 +74,7 @@ class NetworkProber(Prober):
         try:
             _, writer = await self._open(address, port)
         except OSError as error:
-            text = f"{address}:{port}: {error.strerror or error}"
-            return Answer(reply=Reply.SILENT, text=text, errno=error.errno)
+            return _unconnected(error, f"{address}:{port}: {error.strerror or error}")
         writer.close()
         with contextlib.suppress(
             OSError
@@ -99,6 +106,11 @@ class NetworkProber(Prober):
             context = client_context(None) if check.verify else unverified_context()
             self._contexts[check.verify] = context
         return self._contexts[check.verify]
+
+
+def _unconnected(error: OSError, text: str) -> Answer:
+    reply = Reply.NOT_SENT if error.errno in UNSENT_ERRORS else Reply.SILENT
+    return Answer(reply=reply, text=text, errno=error.errno)
 
 
 def _request(address: str, check: HttpCheck) -> bytes | None:

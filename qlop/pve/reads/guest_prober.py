@@ -45,8 +45,8 @@ class GuestProber(Prober):
         except PortError as error:
             text = f"guest {self._runner[1]} can't run the check: {error}"
             return Answer(reply=Reply.NOT_SENT, text=text)
-        if ended is None:
-            return Answer(reply=Reply.SILENT, text=f"{address}:{check.port} does not answer")
+        if ended is None:  # curl has its own time limit, so the runner is at fault.
+            return self._too_slow()
         return answer_of(address, check, ended)
 
     async def connect(self, address: str, check: NetworkCheck) -> Answer:
@@ -60,8 +60,11 @@ class GuestProber(Prober):
                 reply=Reply.NOT_SENT, text=f"guest {self._runner[1]} can't run curl: {error}"
             )
         if ended is None:
-            return Answer(reply=Reply.NOT_SENT, text=f"guest {self._runner[1]} answers too slowly")
+            return self._too_slow()
         return answer_of(address, check, ended)
+
+    def _too_slow(self) -> Answer:
+        return Answer(reply=Reply.NOT_SENT, text=f"guest {self._runner[1]} answers too slowly")
 
     async def _run(self, command: tuple[str, ...], check: NetworkCheck) -> CommandResult | None:
         """Return the result of a program, None if it takes much longer than the check.

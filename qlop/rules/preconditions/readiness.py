@@ -1,12 +1,15 @@
 """Return whether a guest is ready, as far as this is known."""
 
-from datetime import datetime
+from datetime import datetime, timedelta
 
+from qlop.model.action.traits import RESTARTING_TASKS
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.health import Condition, RunningCheck
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.times.local_time import utc_clock_text
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -62,6 +65,40 @@ def readiness_of(builder: PlanBuilder, want: DesiredGuest) -> tuple[Condition, s
         f"the guest was started at {utc_clock_text(started)} and has no health"
         f" checks, so qlop gives it until {utc_clock_text(until)} to boot"
     )
+
+
+def readiness_for_dependents(builder: PlanBuilder, want: DesiredGuest) -> tuple[Condition, str]:
+    """Return the health of a guest for the start or the healing of guests that depend on it.
+
+    If qlop can't run its checks, the guest only gets the time to boot. Otherwise a stopped agent
+    would keep a crashed dependent off for ever.
+    """
+    readiness = readiness_of(builder, want)
+    guest = builder.ownership.owned.get(want.replica)
+    if guest is None or readiness[0] is not Condition.UNKNOWN:
+        return readiness
+    health = builder.source.observed.health.get(guest.vmid)
+    if health is None or not health.is_unasked:
+        return readiness
+    if marks.is_pending(config_of(guest)) or is_unprovisioned(builder, want, guest):
+        return readiness
+    checks = builder.source.desired.services[want.service].checks
+    boot_time = max([agent_limits.BOOT, *(check.start_period for check in checks)])
+    until = starting_until(builder.source, guest, boot_time)
+    if until is None:
+        return Condition.HEALTHY, ""
+    builder.replan_at(until)
+    return readiness
+
+
+def starting_until(source: PlanInput, guest: ObservedGuest, wait: timedelta) -> datetime | None:
+    """Return until when a guest may be starting after a task in PVE, None if it is not."""
+    ends = [
+        (task.ended_at or task.started_at) - source.cluster_ahead + wait
+        for task in source.observed.tasks
+        if task.vmid == guest.vmid and task.verb in RESTARTING_TASKS
+    ]
+    return max((end for end in ends if end > source.now), default=None)
 
 
 def is_unprovisioned(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:

@@ -399,3 +399,58 @@ async def test_wait_for_a_guest_that_does_not_answer_ends_after_the_limit() -> N
     async with setup.running():
         await asyncio.sleep(1)
     assert setup.condition() is Condition.HEALTHY
+
+
+NO_AGENT = PortError(ErrorKind.CONFLICT, "QEMU guest agent is not running")
+
+
+async def test_guest_without_an_address_is_unknown_and_does_not_hide_a_dead_network() -> None:
+    setup = MonitorSetup(replace(HTTP, start_period=timedelta(0)), guests=4)
+    wants = {**setup.desired.guests, "web-4": replace(setup.desired.guests["web-4"], options={})}
+    setup.desired = replace(setup.desired, guests=wants)
+    setup.api.error = NO_AGENT
+    setup.prober.answers = {f"10.0.0.{n}": NO_ANSWER for n in (1, 2, 3)}
+    async with setup.running():
+        await asyncio.sleep(60)
+
+    assert (setup.condition(4), setup.health(4).is_unasked) == (Condition.UNKNOWN, True)
+    assert (setup.condition(1), setup.health(1).no_guest_answers) == (Condition.UNKNOWN, True)
+
+
+@pytest.mark.parametrize(
+    ("off_s", "condition"), [(30, Condition.HEALTHY), (3600, Condition.UNKNOWN)]
+)
+async def test_last_address_outlasts_only_a_short_stop(off_s: int, condition: Condition) -> None:
+    setup = MonitorSetup(HTTP, static=False)
+    async with setup.running():
+        await asyncio.sleep(5)
+        setup.api.error = NO_AGENT
+        for power, wait_s in ((Power.STOPPED, off_s), (Power.RUNNING, 120)):
+            setup.power(power)
+            setup.health()
+            await asyncio.sleep(wait_s)
+
+    assert setup.condition() is condition
+
+
+async def test_silence_at_the_last_address_is_a_doubtful_failure() -> None:
+    setup = MonitorSetup(HTTP, static=False)
+    async with setup.running():
+        await asyncio.sleep(5)
+        setup.api.error, setup.prober.answers["10.0.0.9"] = NO_AGENT, NO_ANSWER
+        await asyncio.sleep(60)
+
+    (state,) = setup.health().checks
+    assert (state.condition, state.is_silent) == (Condition.UNHEALTHY, True)
+    assert state.message == "refused (its last known address)"
+
+
+async def test_guest_that_had_failed_is_not_just_unasked() -> None:
+    setup = MonitorSetup(AgentCheck(start_period=timedelta(0)))
+    setup.api.error = NO_AGENT
+    async with setup.running():
+        await asyncio.sleep(40)
+        setup.api.error = PortError(ErrorKind.TRANSIENT, "connection refused")
+        await asyncio.sleep(120)
+
+    assert (setup.condition(), setup.health().is_unasked) == (Condition.UNKNOWN, False)

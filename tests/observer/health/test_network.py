@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import errno
 from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 
@@ -148,3 +149,13 @@ def test_header_with_a_line_break_is_not_sent() -> None:
     check = HttpCheck(port=1, headers=(("Authorization", "a\r\nX-Admin: 1"),))
 
     assert asyncio.run(ask(check)).reply is Reply.NOT_SENT
+
+
+@pytest.mark.parametrize("check", [TcpCheck(port=80), HttpCheck(port=80)])
+async def test_check_without_a_route_was_not_sent(monkeypatch, check: NetworkCheck) -> None:
+    async def without_route(*_: object, **__: object) -> None:
+        raise OSError(errno.ENETUNREACH, "Network is unreachable")
+
+    monkeypatch.setattr(asyncio, "open_connection", without_route)
+
+    assert (await NetworkProber().probe(HOST, check)).reply is Reply.NOT_SENT

@@ -140,11 +140,20 @@ class Vm(MonitorSetup):
     def __init__(self, *checks):
         super().__init__(*checks)
         self.agent_error = self.login_error = None
+        self.sent_at = lambda _: 1
         self.api.call = self.call
         self.monitor.allow_programs(self.login)
 
     async def call(self, call):
         self.api.paths.append(call.path)
+        if call.path.endswith("status/current"):
+            now = int(asyncio.get_running_loop().time())
+            return {
+                "status": "running",
+                "uptime": now,
+                "diskwrite": 1,
+                "netout": self.sent_at(now),
+            }
         if self.agent_error:
             raise self.agent_error
         return ended(0) if call.path.endswith("exec-status") else {"pid": 7}
@@ -178,17 +187,29 @@ def with_agent_error(kind, text):
 
 
 @pytest.mark.parametrize("check", [COMMAND, QUERY])
-async def test_agent_that_falls_silent_fails_the_check(check):
+async def test_agent_that_falls_silent_in_an_idle_vm_fails_the_check(check):
     state = await Vm(check).state_after(lambda _: None)
 
     assert (state.condition, state.is_silent) == (Condition.UNHEALTHY, True)
     assert state.message == "the guest agent has stopped answering"
 
 
+async def test_quiet_moments_of_a_working_vm_do_not_add_up_to_a_failure():
+    vm = Vm(replace(COMMAND, interval=timedelta(seconds=30)))
+    vm.sent_at = lambda now: 1 + now // 60
+    async with vm.running():
+        await asyncio.sleep(95)
+        vm.agent_error = SILENT
+        for _ in range(30):
+            await asyncio.sleep(30)
+            assert vm.condition() is not Condition.UNHEALTHY
+
+
 @pytest.mark.parametrize("check", [COMMAND, QUERY])
 @pytest.mark.parametrize(
     "event",
     [
+        pytest.param(lambda vm: setattr(vm, "sent_at", lambda now: now), id="still-sends"),
         pytest.param(lambda vm: vm.monitor.touch(10001), id="boots"),
         pytest.param(lambda vm: vm.change(lock="backup"), id="backup"),
         pytest.param(with_agent_error(ErrorKind.TRANSIENT, "No route to host"), id="dead-node"),

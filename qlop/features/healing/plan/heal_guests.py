@@ -11,7 +11,7 @@ from datetime import timedelta
 
 from qlop.features.healing.plan import disconnected, next_step
 from qlop.features.healing.plan.next_step import NextStep, healing_action
-from qlop.features.healing.plan.shared_failure import COOLDOWN, SharedFailures, starting_until
+from qlop.features.healing.plan.shared_failure import COOLDOWN, SharedFailures
 from qlop.model.action import expect
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import RESTARTING_TASKS
@@ -26,7 +26,7 @@ from qlop.model.features.healing import (
     StepTaken,
 )
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.guest.health import Condition, Health
+from qlop.model.guest.health import AgentCheck, Condition, Health
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
@@ -40,11 +40,13 @@ from qlop.rules.gates import interruption
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions import suspend
 from qlop.rules.preconditions.idle import idle_guest
+from qlop.rules.preconditions.readiness import starting_until
 
 SILENCE = timedelta(minutes=2)
 """How long a VM must have written and sent nothing before it is reset."""
 
 _NO_PROOF = "A failed `command` or `query` check would show that the cause is in the guest"
+_FOR_HANGS = "To heal a VM that hangs, add `{agent: true}` to its checks."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -190,13 +192,8 @@ def _step_or_reason(
     being_healed: GuestName | None,
 ) -> Held | NextStep:
     """Return the next step for a guest if it may be taken now, else the reason against it."""
-    if any(check.is_declined for check in unhealthy.health.checks):
-        return _for_people(unhealthy, "The server still answers, so a restart could do harm")
-    if cut_off := _disconnected_hold(unhealthy, failures):
-        return cut_off
-    reason = _untried(builder, unhealthy) or _reason_to_wait(builder, unhealthy, failures)
-    if reason:
-        return _waiting(unhealthy, reason)
+    if held := _hold_of_all_steps(builder, unhealthy, failures):
+        return held
     chosen = next_step.next_step(unhealthy.rules, unhealthy.steps)
     end = next_step.recovery_end(unhealthy.rules[0], unhealthy.steps)
     if end is not None and builder.source.now < end:
@@ -224,10 +221,32 @@ def _step_or_reason(
     return held or chosen
 
 
-def _disconnected_hold(unhealthy: UnhealthyGuest, failures: SharedFailures) -> Held | None:
+def _hold_of_all_steps(
+    builder: PlanBuilder, unhealthy: UnhealthyGuest, failures: SharedFailures
+) -> Held | None:
+    """Return why no step may be taken now, whichever is next. None if one may be."""
+    if any(check.is_declined for check in unhealthy.health.checks):
+        return _for_people(unhealthy, "The server still answers, so a restart could do harm")
+    if cut_off := _disconnected_hold(builder, unhealthy, failures):
+        return cut_off
+    is_own_fault = failures.is_own_fault(
+        unhealthy.want, with_silent=_silence_counts(builder, unhealthy)
+    )
+    if reason := _lasting_reason(builder, unhealthy, is_own_fault=is_own_fault):
+        return _not_healed(unhealthy, reason)
+    if reason := _reason_to_wait(builder, unhealthy, failures):
+        return _waiting(unhealthy, reason)
+    return None if is_own_fault else _doubt_about_path(builder, unhealthy, failures)
+
+
+def _disconnected_hold(
+    builder: PlanBuilder, unhealthy: UnhealthyGuest, failures: SharedFailures
+) -> Held | None:
+    watched = builder.watched.get(unhealthy.guest.vmid)
     slots = disconnected.suspects(
         unhealthy.want,
         config_of(unhealthy.guest),
+        disconnected.kept_since(watched, unhealthy.health.since),
         uses_network=any(rule.uses_network for rule in unhealthy.rules),
         is_own_fault=failures.is_own_fault(unhealthy.want, with_silent=False),
     )
@@ -268,13 +287,20 @@ def _instead_of_restart(
     return replace(held, remedy=f"{held.remedy} {by_hand}")
 
 
-def _untried(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> str:
-    untried = passed_checks.untried(builder, unhealthy.want, unhealthy.guest)
-    edited = min(untried & {rule.check for rule in unhealthy.rules}, default="")
-    return (
-        edited
-        and f"qlop has no record that the check {edited} has passed in this form, so it may be wrong"
-    )
+def _lasting_reason(builder: PlanBuilder, unhealthy: UnhealthyGuest, *, is_own_fault: bool) -> str:
+    """Return a reason against healing that does not end by itself, empty without one."""
+    source, guest = builder.source, unhealthy.guest
+    untried = passed_checks.untried(builder, unhealthy.want, guest)
+    if edited := min(untried & {rule.check for rule in unhealthy.rules}, default=""):
+        return f"qlop has no record that the check {edited} has passed in this form, so it may be wrong"
+    if source.machine.is_guest(guest, source.history.last_known):
+        return "qlop runs in this guest, and does not interrupt it"
+    if power.is_in_unmanaged_ha(builder, guest):
+        if guest.ha_state != "started":
+            return f"PVE HA controls this guest, and has the state {guest.ha_state}"
+        if not is_own_fault:
+            return f"PVE HA controls this guest. {_NO_PROOF}"
+    return ""
 
 
 def _reason_to_wait(
@@ -286,14 +312,6 @@ def _reason_to_wait(
     health or the configuration of a guest changes, and this leads to a new plan anyway.
     """
     source, want = builder.source, unhealthy.want
-    if source.machine.is_guest(unhealthy.guest, source.history.last_known):
-        return "qlop runs in this guest, and does not interrupt it"
-    is_own_fault = failures.is_own_fault(want, with_silent=_silence_counts(builder, unhealthy))
-    if power.is_in_unmanaged_ha(builder, unhealthy.guest):
-        if unhealthy.guest.ha_state != "started":
-            return f"PVE HA controls this guest, and has the state {unhealthy.guest.ha_state}"
-        if not is_own_fault:
-            return f"PVE HA controls this guest. {_NO_PROOF}"
     ready_at = starting_until(source, unhealthy.guest, unhealthy.rules[0].wait)
     if ready_at is not None:
         builder.replan_at(source.now)
@@ -317,25 +335,31 @@ def _reason_to_wait(
     if any(windows.is_open([window], (), source.cluster_now) for window in closed):
         builder.replan_at(source.now)
         return "its manifest forbids healing at this time (notDuring)"
-    return "" if is_own_fault else _doubt_about_path(builder, unhealthy, failures)
+    return ""
 
 
 def _doubt_about_path(
     builder: PlanBuilder, unhealthy: UnhealthyGuest, failures: SharedFailures
-) -> str:
-    """Return why qlop's connection may be the cause, empty if it is not."""
+) -> Held | None:
+    """Return the hold if qlop's connection may be the cause, None if it is not."""
     source, rule = builder.source, unhealthy.rules[0]
     delay = failures.neighbour_answers_after(unhealthy.want, uses_network=rule.uses_network)
     if delay is None:
         where = " in the same network" if rule.uses_network else ""
-        return (
-            f"no other guest{where} answers such a check, so qlop's connection may be the cause."
-            f" {_NO_PROOF}"
+        reason = (
+            f"no other guest{where} answers such a check, so qlop's connection may be the cause"
         )
+        held = _not_healed(unhealthy, f"{reason}. {_NO_PROOF}")
+        checks = source.desired.services[unhealthy.want.service].checks
+        has_agent_check = any(isinstance(check, AgentCheck) for check in checks)
+        if config_of(unhealthy.guest).has_agent and not has_agent_check:
+            return replace(held, remedy=f"{held.remedy} {_FOR_HANGS}")
+        return held
     if source.now < unhealthy.health.since + delay:
         builder.replan_at(source.now)
-        return "qlop first checks whether it can reach other guests, because the fault may be in the network"
-    return ""
+        reason = "qlop first checks whether it can reach other guests, because the fault may be in the network"
+        return _waiting(unhealthy, reason)
+    return None
 
 
 def _changing_guest(builder: PlanBuilder, want: DesiredGuest) -> GuestName | None:
@@ -385,7 +409,7 @@ def _may_work(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> bool:
 
 
 def _silent_checks(health: Health) -> set[str]:
-    """Return the commands and queries that have failed only because the agent fell silent."""
+    """Return the checks that have failed only by a silent agent, or at a last known address."""
     return {check.check for check in health.checks if check.is_silent}
 
 
@@ -400,11 +424,16 @@ def _silence_counts(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> bool:
 
 
 def _waiting(unhealthy: UnhealthyGuest, reason: str) -> Held:
-    outlook = (
-        "If the guest stays unhealthy, qlop continues to heal it by itself."
-        if unhealthy.mode is HealingMode.ACT
-        else "qlop only observes the guest, and will not heal it."
+    return _healing_hold(
+        unhealthy, reason, "When this wait ends, qlop decides about the next step."
     )
+
+
+def _not_healed(unhealthy: UnhealthyGuest, reason: str) -> Held:
+    return _healing_hold(unhealthy, reason, "While this is so, qlop does not heal the guest.")
+
+
+def _healing_hold(unhealthy: UnhealthyGuest, reason: str, outlook: str) -> Held:
     return Held(
         reason=Hold.HEALING,
         message=sentence(f"{_failure(unhealthy)} The guest is not restarted now: {reason}"),

@@ -6,12 +6,11 @@ connection. Restarts would not help then, and would take down what still works.
 
 from collections import Counter
 from collections.abc import Iterator
-from datetime import datetime, timedelta
+from datetime import timedelta
 from functools import cached_property
 
-from qlop.model.action.traits import RESTARTING_TASKS
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import Nic, Power
+from qlop.model.guest.guest import Power
 from qlop.model.guest.health import (
     AgentCheck,
     Check,
@@ -23,11 +22,10 @@ from qlop.model.guest.health import (
 )
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.existence import passed_checks
-from qlop.rules.preconditions.readiness import readiness_of
+from qlop.rules.preconditions.readiness import readiness_for_dependents, starting_until
 from qlop.rules.stops.why_off import Cause, why_off
 
 COOLDOWN = timedelta(minutes=5)
@@ -86,10 +84,10 @@ class SharedFailures:
     def _serves(self, name: GuestName) -> bool:
         """Return whether a dependency works.
 
-        Without health checks, it must have finished starting. A missing guest counts as failed if
-        its manifest wants it to run.
+        Without health checks that qlop can run, it must have finished starting. A missing guest
+        counts as failed if its manifest wants it to run.
         """
-        if name in self._checked:
+        if name in self._checked and not self._is_unasked(name):
             return self._is_healthy(name, RECONNECT)
         source = self._builder.source
         want = source.desired.guests[name]
@@ -98,7 +96,7 @@ class SharedFailures:
             return want.power is not Power.RUNNING
         wait = source.desired.services[want.service].update.ready_after + RECONNECT
         return (
-            readiness_of(self._builder, want)[0] is Condition.HEALTHY
+            readiness_for_dependents(self._builder, want)[0] is Condition.HEALTHY
             and starting_until(source, guest, wait) is None
         )
 
@@ -106,8 +104,8 @@ class SharedFailures:
         """Return whether the checks of a guest alone show that the network is not the cause.
 
         Either the guest reports that its application fails. Or its system hangs: it has stopped
-        answering both over the network and through its agent, at the same time. A command or query
-        that has failed by a silent agent counts only ``with_silent``.
+        answering both over the network and through its agent, at the same time. A check that
+        has failed only by silence (``is_silent``) counts only ``with_silent``.
         """
         source, guest = self._builder.source, self._checked[want.name]
         untried = passed_checks.untried(self._builder, want, guest)
@@ -162,10 +160,12 @@ class SharedFailures:
         """Return the number of all guests, and of unhealthy guests, in each group.
 
         Guests are left out if they are probably unhealthy only because they depend on another one.
-        So are those that somebody has stopped.
+        So are those that somebody has stopped, and those whose checks qlop can't run.
         """
         totals, unhealthy = Counter[str](), Counter[str]()
         for name, guest in self._checked.items():
+            if self._is_unasked(name):
+                continue
             want = self._builder.source.desired.guests[name]
             is_healthy = self._is_healthy(name, COOLDOWN)
             if not is_healthy and self.unhealthy_dependency(want) is not None:
@@ -180,6 +180,10 @@ class SharedFailures:
             unhealthy.update(() if is_healthy else groups)
         return totals, unhealthy
 
+    def _is_unasked(self, name: GuestName) -> bool:
+        health = self._builder.source.observed.health.get(self._checked[name].vmid)
+        return health is not None and health.is_unasked
+
     def _is_healthy(self, name: GuestName, at_least: timedelta) -> bool:
         """Return whether a guest is healthy, and no check has failed for some time."""
         source = self._builder.source
@@ -189,16 +193,6 @@ class SharedFailures:
             and health.condition is Condition.HEALTHY
             and (health.recovered_at is None or source.now - health.recovered_at >= at_least)
         )
-
-
-def starting_until(source: PlanInput, guest: ObservedGuest, wait: timedelta) -> datetime | None:
-    """Return until when a guest may be starting after a task in PVE, None if it is not."""
-    ends = [
-        (task.ended_at or task.started_at) - source.cluster_ahead + wait
-        for task in source.observed.tasks
-        if task.vmid == guest.vmid and task.verb in RESTARTING_TASKS
-    ]
-    return max((end for end in ends if end > source.now), default=None)
 
 
 def _time_to_fail(check: Check) -> timedelta:
@@ -216,8 +210,6 @@ def _groups(want: DesiredGuest, guest: ObservedGuest) -> Iterator[str]:
 
 def _networks(guest: ObservedGuest) -> frozenset[Network]:
     config = guest.config.value if isinstance(guest.config, Known) else None
-    return frozenset(map(_network, config.nics.values())) if config is not None else frozenset()
-
-
-def _network(nic: Nic) -> Network:
-    return nic.properties.get("bridge", ""), nic.properties.get("tag", "")
+    if config is None:
+        return frozenset()
+    return frozenset(nic.network for nic in config.nics.values())
