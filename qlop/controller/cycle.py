@@ -16,6 +16,7 @@ from qlop.controller.cycle_records import (
 )
 from qlop.controller.features import CycleFeatures, site_without_manifests
 from qlop.controller.git import commit_progress
+from qlop.controller.kept_addresses import KeptAddresses
 from qlop.controller.manifests.active import ActiveManifests, ManifestSource
 from qlop.controller.offline_nodes import OfflineNodeWatch
 from qlop.controller.order_watch import OrderWatch, with_true_ends
@@ -156,6 +157,7 @@ class CycleRunner:
     """The rest of the last plan, if it only writes owner marks."""
     _uptime: Uptime = field(default_factory=Uptime)
     _offline: OfflineNodeWatch = field(default_factory=OfflineNodeWatch)
+    _kept_addresses: KeptAddresses = field(default_factory=KeptAddresses)
     _statuses: StatusBuilder = field(default_factory=StatusBuilder)
     _wanted: tuple[Desired, WantedReads] | None = None
     """The wanted reads of the last manifests."""
@@ -327,6 +329,7 @@ class CycleRunner:
             await settle_dead_nodes(executor, observed, self.history())
             settle_lost(executor, observed, self.history(), self.clock.now(), self.observer.touch)
         orders = self.order_watch.read()  # First, because a rename changes the history.
+        observed = self._kept_addresses.added_to(observed, desired, self.history())
         if self.health_monitor is not None:
             health = self.health_monitor.health(desired, observed, orders.renames)
             observed = replace(observed, health=health)

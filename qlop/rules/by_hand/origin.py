@@ -11,6 +11,7 @@ from qlop.model.history.by_hand import SERIES_GAP, HandChange, HandState, Origin
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.by_hand import booted_addresses
 from qlop.rules.by_hand.values import Fields, stored
 from qlop.rules.reverts.fields import key_of
 from qlop.rules.stops import memory, power_tasks
@@ -23,14 +24,18 @@ _MEANS = "means."
 """The stored fact that a value means the same as another text in the manifest."""
 _WENT_BACK = "went.back"
 """The last rollback or restore. Storing it dates the other values after it."""
+_UNKNOWN = "origin.unknown."
+"""The stored fact that the journal can't tell who has made a field pending, with its checksum."""
 
 
 def added(builder: PlanBuilder, live: Fields, now: Watched) -> Watched:
     """Return a guest whose changes have their origin, if the daemon may come to write them."""
     source, policy = builder.source, live.want.change_policy
+    before = source.history.watched.get(now.vmid)
+    if booted := booted_addresses.to_remember(source, live, before, now):
+        now = replace(now, values={**(now.values or {}), **booted})
     if not (policy.keeps_by_hand or (policy.asks_by_hand and not source.writing.refusal)):
         return now
-    before = source.history.watched.get(now.vmid)
     sent_at = source.writing.sent.get(now.name)
     known = {one.field: as_sent(one, sent_at) for one in before.changes} if before else {}
     changes = []
@@ -41,6 +46,7 @@ def added(builder: PlanBuilder, live: Fields, now: Watched) -> Watched:
         change = _with_pending(live, _reopened(source, live, change), source.now)
         changes.append(_with_tasks(builder, live, change))
     values = {**(now.values or {}), **dict(_facts(builder, live, before))}
+    values |= _pending_of_unknown_origin(builder, live, before)
     return replace(now, values=values, changes=tuple(changes))
 
 
@@ -81,6 +87,42 @@ def is_kept_and_pending(live: Fields, change: HandChange) -> bool:
     """Return whether the manifest has a value from PVE that waits for the next start."""
     was_pending = change.origin is not None and change.origin.is_pending
     return was_pending and key_of(change.field) in live.have.pending
+
+
+def pending_from_pve(live: Fields, watched: Watched) -> frozenset[str]:
+    """Return the pending options whose value in the manifest may be a commit of qlop."""
+    keys = booted_addresses.waiting_options(watched)
+    for change in watched.changes:
+        if is_kept_and_pending(live, change):
+            keys.add(key_of(change.field))
+    for name in watched.values or ():
+        if name.startswith(_UNKNOWN):
+            keys.add(key_of(name.removeprefix(_UNKNOWN)))
+    return live.have.pending & keys
+
+
+def _pending_of_unknown_origin(
+    builder: PlanBuilder, live: Fields, before: Watched | None
+) -> dict[str, str]:
+    """Return the facts about fields that have become pending without a record in the journal.
+
+    The lost records may have said that qlop kept the value. Then nobody has asked for a reboot.
+    A fact ends with the next start, or with a commit that gives the field another value.
+    """
+    recorded = before.values if before is not None else {}
+    if recorded is None or not live.have.pending or not builder.has_journal:
+        return {}
+    expected = before.expected if before is not None else {}
+    may_lack_records = before is None or builder.source.checks_journal
+    facts = {}
+    for name in live.declared:
+        if key_of(name) not in live.have.pending or live.differs(name):
+            continue
+        is_recorded = name in expected or recorded.get(name) == stored(name, live.value(name))
+        was_unknown = recorded.get(_UNKNOWN + name) == wanted(live, name)
+        if was_unknown or (may_lack_records and not is_recorded):
+            facts[_UNKNOWN + name] = wanted(live, name)
+    return facts
 
 
 def _with_pending(live: Fields, change: HandChange, now: datetime) -> HandChange:
