@@ -103,6 +103,7 @@ class HealthMonitor:
         self._stale = False
         self._source: tuple[Desired, Mapping[VmId, ObservedGuest]] | None = None
         self._renames: Renamings = ()
+        self._may_have_worked_at: dict[VmId, datetime] = {}
 
     def allow_programs(self, logins: GuestLogins | None) -> None:
         """Also run the checks inside guests. Only a process that may change them does this."""
@@ -228,13 +229,15 @@ class HealthMonitor:
                     self._stale = True
                 known.is_locked = checked.is_locked
                 if known.power is not checked.power:
+                    if known.power is Power.UNKNOWN:  # No check has run meanwhile.
+                        self._may_have_worked_at[vmid] = self._clock.now()
                     known.power, known.since = checked.power, self._clock.now()
                     self._stale = True
                     if checked.power is Power.RUNNING:
                         self._begin(known)
                 continue
             self._guests[vmid] = checked
-            checked.since = self._clock.now()
+            checked.since = self._may_have_worked_at[vmid] = self._clock.now()
             self._begin(checked)
 
     def _begin(self, checked: CheckedGuest, acted_at: datetime | None = None) -> None:
@@ -292,6 +295,8 @@ class HealthMonitor:
         is_silent = answer.reply is Reply.SILENT
         checked.progress[number] = after
         checked.replies[number] = answer.reply
+        if answer.reply not in {Reply.WRONG, Reply.SILENT}:
+            self._may_have_worked_at[checked.vmid] = self._clock.now()
         if answer.reply is not Reply.NOT_SENT:
             checked.note_answers()
         if is_silent:
@@ -314,6 +319,9 @@ class HealthMonitor:
 
     def _health(self) -> Mapping[VmId, Health]:
         found = {vmid: checked.health() for vmid, checked in sorted(self._guests.items())}
+        for vmid, health in found.items():
+            if health.condition is Condition.UNHEALTHY:
+                found[vmid] = replace(health, may_have_worked_at=self._may_have_worked_at[vmid])
         replies = {
             vmid: checked.network_replies()
             for vmid, checked in self._guests.items()
@@ -322,6 +330,7 @@ class HealthMonitor:
         asked = {vmid for vmid, answers in replies.items() if answers}
         if len(asked) < SILENT_FROM or any(replies[vmid] != {Reply.SILENT} for vmid in asked):
             return found
+        self._may_have_worked_at |= dict.fromkeys(asked, self._clock.now())
         return {
             vmid: replace(
                 health,

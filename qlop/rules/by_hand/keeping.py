@@ -30,7 +30,6 @@ from qlop.rules.by_hand import origin, weakening
 from qlop.rules.by_hand.values import OF_VOLUME, PUBLIC, Fields
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions import suspend
-from qlop.rules.reverts.fields import key_of
 from qlop.rules.rollback import bad_revision
 
 EDITS_MAX = 8
@@ -51,11 +50,10 @@ def without_unasked_reboot(
 ) -> DesiredGuest:
     """Return ``want`` with a policy that asks before it reboots for a kept value."""
     policy, have = want.change_policy, config_of(guest)
-    if not (found.changes and have.pending):
+    if not have.pending:
         return want
-    live = Fields(want, guest, have)
-    kept = (one.field for one in found.changes if origin.is_kept_and_pending(live, one))
-    keys = builder.kept_pending[want.name] = frozenset(map(key_of, kept))
+    keys = origin.pending_from_pve(Fields(want, guest, have), found)
+    builder.kept_pending[want.name] = keys
     unasked = {ChangeMode.DO, ChangeMode.WINDOW}
     modes = {
         key: ChangeMode.ASK for key in sorted(keys) if policy.of(key, Impact.REBOOT) in unasked

@@ -16,7 +16,7 @@ from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.dead_node import moved_guest
 from qlop.rules.gates.rollout import is_visible, keeps_order, not_ready_reason
-from qlop.rules.preconditions.readiness import readiness_of
+from qlop.rules.preconditions.readiness import readiness_for_dependents
 
 
 def hold_dependents(builder: PlanBuilder) -> None:
@@ -119,7 +119,7 @@ def start_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
     not_ready = {
         want.name: message
         for want in running
-        for condition, message in (readiness_of(builder, want),)
+        for condition, message in (readiness_for_dependents(builder, want),)
         if condition is not Condition.HEALTHY
     }
     if len(not_ready) < len(running) and len(not_ready) <= service.update.max_unavailable:
