@@ -18,8 +18,8 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
+from qlop.safety.consent import disk_rollbacks
 from qlop.safety.consent.orders import is_approved
-from qlop.safety.data import disk_rollbacks
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config, managed_guests
 
