@@ -15,8 +15,8 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Dispatched, Finished, History, JournalRecord, Outcome
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
-from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, VmId
-from qlop.model.observed.state import Observed, ObservedGuest, ObservedSnapshot
+from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, Upid, VmId
+from qlop.model.observed.state import Observed, ObservedGuest, ObservedSnapshot, ObservedTask
 from qlop.model.observed.thin_pool import ThinPool
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Known
@@ -214,3 +214,17 @@ def plan(
 
 def stopped(index: int) -> ObservedGuest:
     return guest(index, power=Power.STOPPED)
+
+
+def boot_task(vmid: VmId, at: datetime = b.NOW) -> ObservedTask:
+    """Return the reboot that has applied a change."""
+    return ObservedTask(
+        upid=Upid("UPID:reboot"),
+        node=b.PVE1,
+        verb="qmreboot",
+        vmid=vmid,
+        user="qlop@pve!daemon",
+        started_at=at,
+        ended_at=at,
+        exit_status="OK",
+    )

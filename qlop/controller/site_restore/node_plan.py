@@ -95,33 +95,19 @@ class NodePlan(SitePlan):
             if one is None or row.node is None or row.stays:
                 continue
             vmid, jobs = one.guest.vmid, means.jobs_of(one.guest.vmid, self.source.observed)
-            if row.way is Way.REPLICA:
-                # Any other job runs at once on the new node, and would overwrite a newer replica.
-                older = self._older_replicas(one, row.node)
-                jobs = tuple(job for job in jobs if job.target not in older)
+            # An enabled job would run at once on the new node, and overwrite its replica. That may
+            # be newer than qlop knows, because qlop reads the jobs only every few minutes.
             ids = tuple(job.id for job in jobs if not job.is_being_removed)
             kind, node = one.guest.kind, self.node
             yield row, one, ConfigMove(vmid=vmid, kind=kind, node=node, target=row.node, jobs=ids)
 
-    def _older_replicas(self, stranded: Stranded, chosen: NodeName) -> set[NodeName]:
-        """Return the other nodes whose replicas are known to have no newer data than ``chosen``."""
-        lost = self.source.history.offline_nodes.get(self.node)
-        copies = lost.copies if lost is not None else ()
-        times = {
-            copy.target: copy.synced_at for copy in copies if copy.vmid == stranded.guest.vmid
-        }
-        chosen_at = times.pop(chosen, None)
-        if chosen_at is None:
-            return set()
-        return {node for node, at in times.items() if at is None or at <= chosen_at}
-
     def _kept_replicas_note(self, stranded: Stranded, chosen: NodeName) -> str:
-        """Return which other replicas may be newer than the chosen one, empty if there is none."""
-        not_newer = {chosen, self.node, *self._older_replicas(stranded, chosen)}
+        """Return which other replicas are kept, empty if there is none."""
         return " ".join(
             f"Its replica on {job.target} may be newer, so the block disables the job {job.id}."
+            f" To overwrite that replica, and to replicate again: `pvesr enable {job.id}`."
             for job in means.jobs_of(stranded.guest.vmid, self.source.observed)
-            if job.target not in not_newer and not job.is_being_removed
+            if job.target not in {chosen, self.node} and not job.is_being_removed
         )
 
     @property

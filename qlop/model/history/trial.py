@@ -22,6 +22,9 @@ PROMPT = timedelta(minutes=2)
 """After this time since its verdict or its last step, only a guest that still fails is rolled back unasked."""
 LATE = timedelta(minutes=15)
 """After this time since the end of the watch, no rollback begins unasked: users went on working."""
+DISKS_APPROVED_FOR = timedelta(minutes=10)
+"""How long the approval of a rollback of disks lasts. Later, users have written data that the
+person did not give up."""
 SNAPSHOT_AGE_MAX = timedelta(hours=1)
 """How old the snapshot of an earlier attempt may be. qlop replaces older ones, because a rollback
 to them would lose more data than necessary."""

@@ -21,7 +21,7 @@ from qlop.model.verdict import Hold
 DOWN: Final = "down/"
 """The beginning of the key of an outage. All other problems are under "needs you" in the status."""
 NOTE: Final = "note/"
-"""The beginning of the key of news that is about a limit of qlop, and not about its work."""
+"""The beginning of the key of news that is about a limit or a failure, and not about finished work."""
 
 
 class Delay(IntEnum):

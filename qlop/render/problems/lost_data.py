@@ -4,7 +4,7 @@ from datetime import timedelta
 
 from qlop.model.history.deed import Deed
 from qlop.model.status.needs import Need
-from qlop.model.status.problem import Delay, Problem, Problems
+from qlop.model.status.problem import NOTE, Delay, Problem, Problems
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
 
@@ -24,19 +24,23 @@ def rollbacks(status: Status) -> Problems:
 def _news(deed: Deed) -> Problem:
     title = f"qlop rolled back the disks of {deed.subject}."
     remedy = "Tell the users of the guest. They must enter the data of this time again."
+    key = f"disks-rolled-back/{deed.subject}/{deed.at.isoformat()}"
+    detail = f"{deed.detail[:1].upper()}{deed.detail[1:]}."
     if deed.needs_repair:
+        key = f"{NOTE}{key}"  # Other news is sent as DONE.
+        detail = f"At worst, {deed.detail}."
         title = f"A failed rollback has deleted a disk of {deed.subject}."
         remedy = (
             "Do not delete the snapshot: it is the last copy."
             f" `qlop explain {deed.subject}` shows the repair."
         )
     return Problem(
-        key=f"disks-rolled-back/{deed.subject}/{deed.at.isoformat()}",
+        key=key,
         code="disks-rolled-back",
         subjects=(deed.subject,),
         need=Need.INFO,
         title=title,
-        message=f"{deed.detail[:1].upper()}{deed.detail[1:]}.",
+        message=detail,
         remedy=remedy,
         topic=Topic.OUTAGES,
         delay=Delay.NONE,

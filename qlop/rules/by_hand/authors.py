@@ -4,9 +4,11 @@ PVE logs each change of a VM's options with its user (``update_vm_api`` in PVE/A
 none of a container's. Growing or moving a disk is a task, for both kinds. ``rules.stops`` has the stops.
 """
 
+from collections.abc import Sequence
 from datetime import datetime
 
 from qlop.model.guest.guest import Power
+from qlop.model.history.trial import FIRST_START_WITHIN
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.observed.users import ROOT
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -42,7 +44,9 @@ def of_field(
 def of_start(builder: PlanBuilder, guest: ObservedGuest) -> ObservedTask | None:
     """Return the task with which a person has started a running guest, None if nobody did."""
     verbs = power_tasks.HA_REQUESTS if obeys_ha(builder, guest) else power_tasks.SWITCHES
-    task = power_tasks.newest(power_tasks.known(builder, guest), verbs)
+    known = power_tasks.known(builder, guest)
+    switches = [task for task in known if not _ends_reboot(task, known)]
+    task = power_tasks.newest(switches, verbs)
     if task is None or power_tasks.POWER_AFTER[task.verb] is not Power.RUNNING:
         return None
     is_with_node = task.user == ROOT and (
@@ -50,3 +54,15 @@ def of_start(builder: PlanBuilder, guest: ObservedGuest) -> ObservedTask | None:
         or builder.source.has_booted_since(task.node, task.started_at)
     )
     return task if is_person(builder, task.user) and not is_with_node else None
+
+
+def _ends_reboot(task: ObservedTask, others: Sequence[ObservedTask]) -> bool:
+    """Return whether a task is the start with which PVE ends a reboot, always in root's name."""
+    if (task.verb, task.user) != ("qmstart", ROOT):
+        return False
+    for reboot in others:
+        if reboot.verb != "qmreboot" or reboot.ended_at is None:
+            continue
+        if reboot.started_at <= task.started_at <= reboot.ended_at + FIRST_START_WITHIN:
+            return True
+    return False

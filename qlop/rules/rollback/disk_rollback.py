@@ -10,7 +10,6 @@ from qlop.model.action.action import RollbackSnapshot, StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
-from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import PROMPT, Trial, TrialRole, has_lost_volume
@@ -42,12 +41,18 @@ _BOOTING = Proposal.hold(
 
 
 def plan_disks(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial: Trial, rest: Proposal
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    trial: Trial,
+    rest: Proposal,
+    *,
+    has_other_playbook: bool = False,
 ) -> Proposal | str | None:
     """Return the rollback, its question or its obstacle. None if only ``rest`` is planned now.
 
     ``rest`` undoes the change without the disks. If a person has refused the whole rollback,
-    return who keeps the guest.
+    return who keeps the guest. ``has_other_playbook``: the manifest asks for another run.
     """
     assert trial.bad is not None, "only a bad change is undone"
     step = _step(want, guest, trial)
@@ -57,7 +62,8 @@ def plan_disks(
         return Proposal(held=held)
     why = _why_ask(builder, want, guest, trial)
     answer = questions.answer_to(builder, step, trial.bad.at)
-    if why and _is_superseded(builder, want, guest, trial):
+    is_revised = _is_revised(builder, want, guest, trial)
+    if why and is_revised and (has_other_playbook or _commit_goes_first(builder, want, guest)):
         return None
     is_rest_late = bool(late_rollback.why_late(builder, want, guest, trial, rest))
     if answer is not None and answer.is_refusal:
@@ -143,15 +149,17 @@ def _why_ask(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, tri
     return other_causes.doubt(builder, want, guest, trial)
 
 
-def _is_superseded(
+def _is_revised(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial: Trial
 ) -> bool:
-    """Return whether a later commit ends the question."""
+    """Return whether the service has had a commit since the verdict."""
     revised_at = builder.revised_at(want, guest)
-    if revised_at is None or trial.bad is None or revised_at < trial.bad.at:
-        return False
-    is_playbook = trial.run is not None and trial.run.kind is RunKind.PROVISION
-    if is_playbook or want.power is not Power.RUNNING:
+    return revised_at is not None and trial.bad is not None and revised_at >= trial.bad.at
+
+
+def _commit_goes_first(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
+    """Return whether a later commit ends the question."""
+    if want.power is not Power.RUNNING:
         return True
     # People revert a bad commit first. That does not repair a guest whose disks are damaged.
     is_healthy = condition_of(builder, want)[0] is Condition.HEALTHY

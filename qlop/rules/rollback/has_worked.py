@@ -33,7 +33,7 @@ def why(builder: PlanBuilder, guest: ObservedGuest, trial: Trial) -> str:
         return _SINCE_SNAPSHOT  # The snapshot of an earlier attempt is used again.
     else:
         # After a failed reboot, a running guest was never down.
-        is_idle = not trial.failed and _has_only_failed(builder, guest, trial.applied_at)
+        is_idle = not trial.failed and _has_only_failed(builder, guest, trial.applied_at, taken_at)
     return "" if is_idle else _SINCE_CHANGE
 
 
@@ -54,18 +54,21 @@ def _has_never_started(
     return failed_at - builder.source.cluster_ahead <= applied_at + FIRST_START_WITHIN
 
 
-def _has_only_failed(builder: PlanBuilder, guest: ObservedGuest, applied_at: datetime) -> bool:
-    """Return whether qlop has checked the guest since its boot, and each check has failed."""
+def _has_only_failed(
+    builder: PlanBuilder, guest: ObservedGuest, applied_at: datetime, taken_at: datetime
+) -> bool:
+    """Return whether the guest has booted after its snapshot, and each check has failed."""
     health = builder.source.observed.health.get(guest.vmid)
     if guest.power is not Power.RUNNING or health is None or health.may_have_worked_at is None:
         return False
     if interrupted_watch.started_after(builder, guest, applied_at + FIRST_START_WITHIN):
         return False  # The checks begin only when qlop has seen that start.
-    booted_at = applied_at
     boot = power_tasks.newest(
         power_tasks.recent(builder, guest), power_tasks.STARTS | power_tasks.REBOOTS
     )
-    if boot is not None and boot.ended_at is not None:
-        # qlop may have seen the end of the reboot late.
-        booted_at = min(applied_at, boot.ended_at - builder.source.cluster_ahead)
+    if boot is None or boot.ended_at is None or boot.started_at < taken_at:
+        # After a live change of its network, a guest goes on working although qlop can't reach it.
+        return False
+    # qlop may have seen the end of the reboot late.
+    booted_at = min(applied_at, boot.ended_at - builder.source.cluster_ahead)
     return health.may_have_worked_at <= booted_at

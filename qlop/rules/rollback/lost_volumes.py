@@ -64,6 +64,11 @@ def _repair(builder: PlanBuilder, guest: ObservedGuest, trial: Trial, disks: lis
         else:
             group, hint = "GROUP", " `lvs` shows the GROUP."
         commands.append(f"lvcreate -kn -n {volume} -s {group}/snap_{volume}_{trial.snapshot}")
+    volumes = [disk for disk in config_of(guest).disks.values() if not disk.is_cdrom]
+    if len(volumes) > len(disks):
+        hint += (
+            " PVE has stopped at the error, so the other disks may have newer data than this one."
+        )
     if guest.lock:
         commands.append(f"{'qm' if guest.kind is GuestKind.VM else 'pct'} unlock {guest.vmid}")
     return Held(

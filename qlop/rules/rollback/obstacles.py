@@ -1,7 +1,7 @@
 """Find why PVE can't roll back the disks of a guest safely. No approval overrides that."""
 
 from qlop.model.guest.guest import GuestKind
-from qlop.model.history.trial import Trial
+from qlop.model.history.trial import DISKS_APPROVED_FOR, Trial
 from qlop.model.ids import StorageId
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import ObservedGuest
@@ -11,6 +11,7 @@ from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.capacity import storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import power
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.rollback import rollback_snapshot
 
@@ -26,6 +27,13 @@ _DELETES_FIRST = "PVE deletes each disk first, and a full pool can't create it a
 
 def find(builder: PlanBuilder, guest: ObservedGuest, trial: Trial, *, is_due: bool) -> Held | None:
     """Return the obstacle, None if there is none. ``is_due``: the rollback would be sent now."""
+    if power.is_ha_managed(guest):
+        state = f"ha-manager set {power.ha_id(guest)} --state"
+        return _hold(
+            Hold.HA_MANAGED,
+            "PVE HA could start the guest in the middle of the rollback",
+            f"Run `{state} ignored` on a node, and `{state} started` after the rollback.",
+        )
     if not isinstance(guest.snapshots, Known):
         return _hold(
             Hold.OBSERVATION_INCOMPLETE,
@@ -124,9 +132,11 @@ def _full_zfs_pool(builder: PlanBuilder, storage: ObservedStorage) -> Held | Non
 
 
 def _hold(reason: Hold, why: str, remedy: str) -> Held:
+    minutes = DISKS_APPROVED_FOR.seconds // 60
     return Held(
         reason=reason,
         message=f"The disks are not rolled back, because {why}. The snapshot is kept.",
-        remedy=f"{remedy} qlop then asks you. To keep the disks as they are, turn their rollback"
-        " off in the manifest. Other changes of the guest wait.",
+        remedy=f"{remedy} qlop then asks you, unless you have approved in the last {minutes}"
+        " minutes. To keep the disks as they are, turn their rollback off in the manifest. Other"
+        " changes of the guest wait.",
     )

@@ -5,8 +5,10 @@ The same action can follow several results. So only an answer from after the res
 
 from datetime import datetime
 
+from qlop.model.action.action import RollbackSnapshot
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.history.trial import DISKS_APPROVED_FOR
 from qlop.model.orders.orders import Approve, approval_id
 from qlop.model.plan.plan import ProposedAction
 from qlop.rules.builder import approvals
@@ -18,7 +20,15 @@ def answer_to(builder: PlanBuilder, step: ProposedAction, judged_at: datetime) -
     """Return the unused approval or the refusal of a step, if it was given after ``judged_at``."""
     source = builder.source
     answer = approvals.approval_of(builder.orders, source.history, step.action, source.now)
-    return answer if answer is not None and answer.at >= judged_at else None
+    if answer is None or answer.at < judged_at:
+        return None
+    if isinstance(step.action, RollbackSnapshot) and not answer.is_refusal:
+        # An approval that has met an obstacle must not take effect when that ends hours later.
+        ends_at = max(answer.at, answer.since or answer.at) + DISKS_APPROVED_FOR
+        if source.now >= ends_at:
+            return None
+        builder.replan_at(ends_at)
+    return answer
 
 
 def is_valid_now(builder: PlanBuilder, answer: Approve) -> bool:

@@ -239,11 +239,15 @@ def await_recovery(
     now = builder.source.now
     if now < began + SETTLE:
         builder.replan_at(began + SETTLE)
-    elif condition is Condition.HEALTHY or want.power is not Power.RUNNING:
+    elif condition is Condition.HEALTHY:
         judge(builder, want, trial, TrialResult.RESTORED, trial.bad.reason)
         return verifying(
             "qlop has undone its last change, and the guest is healthy again.", _ENDED
         )
+    elif want.power is not Power.RUNNING:
+        # People switch a broken guest off until somebody can look at it. They need its snapshot.
+        judge(builder, want, trial, TrialResult.LOST, f"{trial.bad.reason}; then switched off")
+        return verifying("qlop has undone its last change, and keeps the snapshot.", _ENDED)
     elif now >= began + service.rollback.watch:
         judge(builder, want, trial, TrialResult.LOST, f"{trial.bad.reason}; after that: {why}")
         return verifying(

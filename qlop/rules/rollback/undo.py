@@ -43,6 +43,11 @@ def undo_actions(
         replace(write, impact=impact, role=TrialRole.UNDO)
         for write in allowed_changes.checked_writes(builder, earlier, guest, have, reason(trial))
     ]
+    if power.is_in_unmanaged_ha(builder, guest):
+        # qlop may reboot such a guest, as it did for the change. Only PVE HA stops and starts it.
+        if guest.power is Power.STOPPED:
+            return Proposal(steps=tuple(writes))
+        want = replace(want, may_stop=False)
     return Proposal(steps=(*writes, *_restart(want, guest, have, trial, written=bool(writes))))
 
 
@@ -54,12 +59,6 @@ def why_not_now(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) 
             message=f"The change has to be undone, but the guest is {guest.power.value}.",
             remedy="qlop continues when PVE shows the guest as running or stopped. If this"
             " lasts, look at the guest in PVE.",
-        )
-    if power.is_in_unmanaged_ha(builder, guest):
-        return Held(
-            reason=Hold.HA_MANAGED,
-            message="The change has to be undone, but PVE HA controls the power of the guest.",
-            remedy="Remove the guest from HA, or undo the change by hand.",
         )
     if guest.power is Power.PAUSED and want.power is Power.RUNNING:
         # A full storage may have paused the VM. No question must replace the hold that names it.

@@ -15,20 +15,19 @@ from qlop.safety.managed_guests import known_config
 
 
 def may_have_worked(source: PlanInput, guest: ObservedGuest, trial: Trial) -> bool:
-    """Return False only if the guest can't start, or has failed each check since its change."""
+    """Return False only if the guest can't start, or has failed each check since its reboot."""
     taken_at = _snapshot_times(guest).get(trial.snapshot)
     if trial.run or trial.undone_at or trial.applied_at is None or taken_at is None:
         return True
+    own_tasks = [task for task in source.observed.tasks if task.vmid == guest.vmid]
+    later = [task for task in own_tasks if task.started_at >= taken_at]
+    starts = [task for task in later if task.verb in TRAITS[Verb.START].tasks]
     if guest.power is Power.STOPPED:
-        starts = [
-            task
-            for task in source.observed.tasks
-            if task.vmid == guest.vmid
-            and task.verb in TRAITS[Verb.START].tasks
-            and task.started_at >= taken_at
-        ]
         has_run = any(task.exit_status.startswith(("OK", "WARN")) for task in starts)
         return has_run or all(task.started_at - taken_at > PROMPT for task in starts)
+    reboots = [task for task in later if task.verb in TRAITS[Verb.REBOOT].tasks]
+    if not starts and not reboots:
+        return True  # The change was live, so the guest has never been down.
     if trial.applied_at + source.cluster_ahead - taken_at > PROMPT:
         return True
     health = source.observed.health.get(guest.vmid)

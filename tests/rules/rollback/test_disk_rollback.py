@@ -28,7 +28,9 @@ def plan(journal=BAD, *, cores="4", worked_at=b.NOW, age=timedelta(), guest=None
     listed = (three.snapshot(taken_at=b.NOW - age),)
     seen = three.observed(three.guest(1, cores, snapshots=listed, **guest or {}))
     health = replace(three.health(Condition.UNHEALTHY), may_have_worked_at=worked_at)
-    seen = replace(seen, **{"health": {VMID: health}, **observed})
+    seen = replace(
+        seen, **{"health": {VMID: health}, "tasks": (three.boot_task(VMID),), **observed}
+    )
     return three.plan(DISKS, seen, journal, three.LATER)
 
 
@@ -41,6 +43,8 @@ def restored(**observed):
     [
         pytest.param({}, ("rollback",), id="has-failed-each-check"),
         pytest.param({"worked_at": b.NOW + timedelta(seconds=1)}, SETTINGS, id="has-passed-one"),
+        pytest.param({"tasks": ()}, SETTINGS, id="was-never-down"),
+        pytest.param({"guest": {"ha_state": "started"}}, SETTINGS, id="is-in-ha"),
         pytest.param({"worked_at": None}, SETTINGS, id="not-known"),
         pytest.param({"age": timedelta(minutes=3)}, SETTINGS, id="worked-after-the-snapshot"),
         pytest.param({"thin_pools": three.pools(data=90)}, SETTINGS, id="full-data"),

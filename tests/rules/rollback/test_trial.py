@@ -500,15 +500,12 @@ def test_undo_waits_while_the_power_state_is_unknown(power: Power) -> None:
     )
 
 
-def test_undo_is_held_for_a_guest_in_ha() -> None:
+def test_undo_reboots_a_guest_in_ha() -> None:
     managed = replace(TRIED, ha_state="started")
 
-    assert (
-        answer(
-            three_replicas.plan(ONE_GUEST, observed(managed), BAD_JOURNAL, three_replicas.LATER)
-        )
-        is Hold.HA_MANAGED
-    )
+    assert answer(
+        three_replicas.plan(ONE_GUEST, observed(managed), BAD_JOURNAL, three_replicas.LATER)
+    ) == ("configure", "reboot")
 
 
 def test_snapshot_includes_the_memory_if_declared() -> None:

@@ -16,7 +16,7 @@ from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.orders.orders import EVERYTHING, NO_END, Approve, BreakGlass
 from qlop.model.reading import Known
 from tests import builders as b
-from tests.planner.three_replicas import pools, snapshot
+from tests.planner.three_replicas import boot_task, pools, snapshot
 from tests.safety.cases import (
     OFF,
     UNREAD,
@@ -88,7 +88,7 @@ ROLLBACK = Case(
     guests=with_snapshots(before=True, by_hand=False),
     service={"rollback": Rollback(disks=True)},
     history=on_trial(failed=True, snapshot="before", applied_at=b.NOW),
-    observed={"health": {A: NEVER_WORKED}},
+    observed={"health": {A: NEVER_WORKED}, "tasks": (boot_task(A),)},
 )
 APPROVED = ROLLBACK.but(orders=[order(Approve, action=f"RollbackSnapshot-{A}", at=b.NOW)])
 UPDATE = APPROVED.but(history=after_run(RunKind.UPDATE))
@@ -96,12 +96,13 @@ UPDATE = APPROVED.but(history=after_run(RunKind.UPDATE))
 
 def test_disks_of_a_guest_that_may_have_worked_need_an_approval():
     def worked_at(at):
-        return {"health": {A: replace(NEVER_WORKED, may_have_worked_at=at)}}
+        return {**ROLLBACK.observed, "health": {A: replace(NEVER_WORKED, may_have_worked_at=at)}}
 
     later = b.NOW + timedelta(seconds=1)
     assert_refusals(
         never_worked=ROLLBACK,
         passed_a_check=ROLLBACK.but("consent", observed=worked_at(later)),
+        never_down=ROLLBACK.but("consent", observed={**ROLLBACK.observed, "tasks": ()}),
         not_known=ROLLBACK.but("consent", observed=worked_at(None)),
         approved=APPROVED.but(observed=worked_at(later)),
         off_without_a_failed_start=ROLLBACK.but(

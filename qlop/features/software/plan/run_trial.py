@@ -104,7 +104,14 @@ def _undo(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) ->
         undoing = _previous_playbooks(one, trial, run)
     asked = None
     if bool(updates and updates.rolls_back) if is_update else service.rollback.disks:
-        asked = disk_rollback.plan_disks(builder, one.want, one.guest, trial, undoing)
+        asked = disk_rollback.plan_disks(
+            builder,
+            one.want,
+            one.guest,
+            trial,
+            undoing,
+            has_other_playbook=not is_update and _has_other_playbook(one),
+        )
     if asked is None and (
         why := late_rollback.why_late(builder, one.want, one.guest, trial, undoing)
     ):
@@ -117,6 +124,12 @@ def _undo(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) ->
         return trials.await_recovery(builder, one.want, trial, service)
     trials.judge(builder, one.want, trial, TrialResult.LOST, f"not undone: {trial.bad.reason}")
     return trials.verifying("The playbook, script or update has failed, and is not undone.")
+
+
+def _has_other_playbook(one: RunGuest) -> bool:
+    """Return whether the manifest has other playbooks than those that have run last."""
+    last, wanted = one.runs.get(RunKind.PROVISION), one.service.provision
+    return last is not None and wanted is not None and last.basis != wanted.digest
 
 
 def _installed_nothing(builder: PlanBuilder, one: RunGuest, run: RunOnTrial) -> bool:
