@@ -235,7 +235,7 @@ def test_pull_request_gets_one_comment(site: Site, clone: Clone, tmp_path: Path)
     (text,) = forgejo.texts(7)
     assert re.search(r"\| steady \| \d+s \| running \|", text)
     assert text.index(f"Result of commit {merge[:10]}") < text.index("Predicted impact of commit")
-    clone.git(*text.partition("To undo this commit: `git ")[2].partition("`")[0].split())
+    clone.git(*text.partition("To undo these changes: `git ")[2].partition("`")[0].split())
     assert "768MiB" not in (clone.directory / FILE).read_text()
     assert TOKEN not in daemon.log()
 

@@ -52,7 +52,7 @@ def test_commit_is_told_from_a_reboot_that_waits(tmp_path: Path) -> None:
 
         clone.git("switch", "--quiet", "main")
         clone.push({"late.yaml": service("late")})
-        assert "Update the branch" in plan("backup", "--fail-on-removal").stderr
+        assert plan("backup", "--fail-on-removal").returncode == 2  # A merge keeps the service.
         clone.push({"db.yaml": "kind: ["})
         unknown = plan("backup", "--fail-on-removal")
 

@@ -200,3 +200,17 @@ def test_change_of_one_replica_gets_a_command_that_works(tmp_path):
         site.wait(60)
 
         assert site.guest("web-1").config["onboot"] == "1"
+
+
+def test_login_in_the_notes_keeps_no_later_change_out_of_git(tmp_path):
+    with adopted(tmp_path, "lis", keeps=True) as site:
+        add_note(site, "lis", LOGIN)
+        site.wait(KEPT_S)
+
+        configure(site, "lis", cpuunits="200")
+        site.wait(KEPT_S)
+
+        assert spec_in_git(site, "lis")["cpu"]["units"] == 200
+        assert "Hunter2" not in git_log(site, "-p")
+        assert "Hunter2" in site.guest("lis").config["description"]
+        assert "may contain a password" in said(site, "qlop status")

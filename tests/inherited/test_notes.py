@@ -213,7 +213,10 @@ def test_notes_reach_no_record_of_qlop(tmp_path, monkeypatch):
         site.type("qlop release erp-app", "y")
         site.type("qlop adopt erp-app", "y")
         site.add("erp-app", "cpu: {units: 200}")
-        site.add("erp-app", "{description: Accounts, rollback: auto, health: [{tcp: 443}]}")
+        site.add(
+            "erp-app",
+            "{description: Accounts, rollback: {mode: auto}, health: [{tcp: {port: 443}}]}",
+        )
         site.add("erp-app", "cpu: {units: 300}")
         site.revert()
         site.stop_daemon()

@@ -2,10 +2,12 @@
 
 import asyncio
 import contextlib
+import re
 
 import pytest
 import structlog
 
+from pvesim.storage import volumes
 from tests.inherited.examples import bench as benches
 from tests.inherited.examples import manual
 from tests.inherited.examples.bench import Bench
@@ -168,3 +170,31 @@ def test_disks_of_a_guest_in_ha_go_back_after_the_printed_command(tmp_path):
 
         assert [task.exit for task in rollbacks(site, "pacs")] == ["OK"]
         assert file_of(site, "pacs", "/var/cache/updates")
+
+
+def test_notification_offers_to_keep_the_data(tmp_path):
+    with watched(tmp_path) as site:
+        break_after_work(site)
+        site.wait(400)
+        (message,) = site.told("To keep the data")
+
+        site.type(re.search("`(qlop approve [^`]+)`", message)[1])
+        site.wait(120)
+
+        assert rollbacks(site) == []
+        assert site.guest(APP).snapshots == {}
+
+
+def test_volume_that_a_persons_rollback_has_deleted_gets_its_repair(tmp_path):
+    with adopted(tmp_path, "billing") as site:
+        site.do("storage local-lvm@pve3 fill 100%")
+        site.in_gui("billing", "POST", "/snapshot/before-vendor/rollback")
+        site.wait(60)
+        assert volumes.find(site.cluster.world, "local-lvm:vm-108-disk-0", "pve3") is None
+        repair = command(site, "lvcreate", "billing")
+
+        site.do("storage local-lvm@pve3 fill 50%")
+        site.as_root(repair.replace(" && ", "\n"), "pve3", wait_s=60)
+
+        assert volumes.find(site.cluster.world, "local-lvm:vm-108-disk-0", "pve3") is not None
+        assert not site.guest("billing").lock

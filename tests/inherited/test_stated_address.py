@@ -99,3 +99,24 @@ def test_address_in_the_cloud_init_drive_stays_if_the_manifest_has_no_cloud_init
         assert "cloud-init gives the VM 10.10.20.114" in " ".join(
             site.type("qlop explain intranet").split()
         )
+
+
+HEALING = "heal: {restart: true, reset: true, mode: act}"
+
+
+@pytest.mark.parametrize("name", ["erp-app", "pbx"])
+def test_working_vm_with_a_new_address_is_not_rebooted(tmp_path, name):
+    with adopted(tmp_path, name, "lis") as site:
+        guest = site.guest(name)
+        old = guest.run.addresses["eth0"].partition("/")[0]
+        site.add("lis", "health: [{tcp: {port: 22}}]")
+        state_address(site, name, old)
+        site.add(name, f"health: [{{http: {{port: 80}}, {HEALING}}}, {{tcp: {{port: 22}}}}]")
+        site.wait(200)
+
+        guest.run.addresses = {"eth0": "10.10.20.204/24"}
+        site.sleep_through(900)
+
+        assert site.tasks(name) == []
+        status = " ".join(site.type("qlop status").split())
+        assert ("but the VM has 10.10.20.204" if name == "erp-app" else "Not healthy") in status

@@ -21,7 +21,7 @@ from qlop.model.ids import GuestName
 from qlop.model.messages.finding import Finding
 from qlop.model.messages.text import first_names, sentence
 from qlop.model.plan.keeping import LeftOut, Obstacle, Writing
-from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.plan import NOTES, Plan, PlanInput
 from qlop.ports import ManifestWriter
 from qlop.rules.by_hand import keeping, origin
 from qlop.rules.by_hand.values import Fields
@@ -237,7 +237,8 @@ class Keeper:
         if decided is None or not decided.is_due:  # A new commit has settled it.
             return Patch(guest=patch.guest)
         harmless = {change.field for change in _without_key(patch, changes)}
-        if needed := [why for name, why in patch.left_out.items() if name not in harmless]:
+        skipped = harmless | {NOTES} if patch.diff else harmless  # The notes keep their question.
+        if needed := [why for name, why in patch.left_out.items() if name not in skipped]:
             return replace(patch, problem=" ".join(needed))
         if not patch.diff:
             return patch if harmless else replace(patch, problem=patch.summary)

@@ -49,7 +49,9 @@ def _check_check(
         yield from _check_program(origins, spec, program, (*path, *types))
     if (check.tcp or check.http or check.query) and not _has_address(spec):
         message = "the address of the guest is unknown: it has no fixed address and no agent"
-        yield origins.warning(path, "no-address", message, "add a fixed address, or agent: true")
+        yield origins.warning(
+            path, "no-address", message, "write its address in networks, or agent: true"
+        )
 
 
 def _check_program(

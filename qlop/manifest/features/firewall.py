@@ -242,7 +242,7 @@ def _check(
                 path, "unknown-network", f"{source} is not a network or a service", hint
             )
         elif other is not None and other.guests and not _addresses(source, site, networks):
-            hint = "give the service a fixed address, or write the name of its network"
+            hint = "write the address of that service in its networks, or write the name of its network"
             yield origins.error(path, "missing", f"service {source} has no fixed address", hint)
     if access.mode is AccessMode.ENFORCE and OWN_NETWORK not in networks:
         yield origins.error(

@@ -125,7 +125,7 @@ class Answer:
     errno: int | None = field(default=None, compare=False)
     """Why a TCP check got no connection, if the system says so."""
     is_at_last_address: bool = False
-    """The request went to the last known address, and nothing confirms that the guest still has it."""
+    """The request went to a stated or the last known address, and nothing confirms that the guest has it."""
 
 
 GOOD = Answer(reply=Reply.GOOD)

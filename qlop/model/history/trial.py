@@ -4,6 +4,7 @@ A *trial* is a change that interrupts a guest, in a service with automatic rollb
 with the write and ends with a judgment.
 """
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -47,6 +48,12 @@ def has_lost_volume(error: str) -> bool:
     See ``volume_snapshot_rollback`` in PVE/Storage/LvmThinPlugin.pm.
     """
     return "lvm rollback '" in error
+
+
+def snapshot_in(error: str) -> str:
+    """Return the snapshot in such an error of PVE, empty if it names none."""
+    named = re.search(r"lvm rollback '[^/']+/snap_[^_']+_([\w-]+)'", error)
+    return named[1] if named else ""
 
 
 class TrialRole(Enum):

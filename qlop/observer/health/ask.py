@@ -1,7 +1,8 @@
 """Run one health check of one guest: over the network, through PVE, or inside it."""
 
 import asyncio
-from collections.abc import Callable
+import errno
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import assert_never
 
@@ -184,7 +185,15 @@ class CheckRunner:
         """Probe the address of a guest. If that can't be read now, probe the last known one."""
         address = await self._address(checked)
         if not isinstance(address, Answer):
-            return await self._probe(checked, address, check)
+            answer = await self._probe(checked, address, check)
+            is_stated = checked.is_stated and address == checked.address
+            if (
+                is_stated
+                and answer.reply is Reply.SILENT
+                and not checked.passes_other_probe(check)
+            ):
+                return await self._doubt_stated_address(checked, check, answer)
+            return answer
         last = checked.last_found
         if address.reply is not Reply.NOT_SENT or not last:
             return address
@@ -195,6 +204,26 @@ class CheckRunner:
             text = f"{answer.text} (its last known address)"
             return replace(answer, text=text, is_at_last_address=True)
         return answer
+
+    async def _doubt_stated_address(
+        self, checked: CheckedGuest, check: NetworkCheck, failure: Answer
+    ) -> Answer:
+        """Return what silence at a stated address means. People change addresses inside VMs."""
+        reported = await self._reported_addresses(checked)
+        if isinstance(reported, Answer):
+            if failure.errno == errno.ECONNREFUSED:
+                return failure  # A machine has the address, and its port is closed.
+            return replace(failure, is_at_last_address=True)
+        if not reported or checked.address in reported:
+            return failure
+        elsewhere = await self._probe(checked, reported[0], check)
+        if elsewhere.reply is Reply.SILENT:
+            return failure
+        text = (
+            f"the manifest states the address {checked.address}, but the VM has {reported[0]}."
+            " Correct `address` in `networks`"
+        )
+        return Answer(reply=Reply.NOT_SENT, text=text)
 
     async def _probe(self, checked: CheckedGuest, address: str, check: NetworkCheck) -> Answer:
         if checked.runner is not None:
@@ -225,6 +254,16 @@ class CheckRunner:
         """Return the address of a guest, or the answer to a check that has none to go to."""
         if known := checked.address or checked.found:
             return known
+        reported = await self._reported_addresses(checked)
+        if isinstance(reported, Answer):
+            return reported
+        if not reported:  # The guest itself says so, and no user can reach it either.
+            return Answer(reply=Reply.SILENT, text="the guest has no address yet")
+        checked.found = checked.last_found = reported[0]
+        return checked.found
+
+    async def _reported_addresses(self, checked: CheckedGuest) -> Sequence[str] | Answer:
+        """Return the addresses that a guest reports, or why they are unknown."""
         call = read_calls.guest_interfaces(checked.kind, checked.node, checked.vmid)
         reply = await self._call(call)
         if isinstance(reply, Answer):
@@ -232,10 +271,7 @@ class CheckRunner:
         addresses = parse_addresses(checked.kind, reply.value)
         if not isinstance(addresses, Known):
             return _without_address(addresses.reason)
-        if not addresses.value:  # The guest itself says so, and no user can reach it either.
-            return Answer(reply=Reply.SILENT, text="the guest has no address yet")
-        checked.found = checked.last_found = addresses.value[0]
-        return checked.found
+        return addresses.value
 
 
 def _without_address(why: str) -> Answer:

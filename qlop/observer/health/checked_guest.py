@@ -59,6 +59,8 @@ class CheckedGuest:
     checks: tuple[Check, ...]
     address: str
     power: Power
+    is_stated: bool = False
+    """A person has written ``address`` down, so the VM may have another one by now."""
     declared: str = ""
     """The address in the manifest of a VM, if it is not ``address`` and no other guest has it. PVE
     does not show whether a VM has booted since an edit of ``ipconfigN``, so it is tried second."""
@@ -110,7 +112,7 @@ class CheckedGuest:
             self.last_found = ""
         self.node, self.name = newer.node, newer.name
         self.macs, self.networks = newer.macs, newer.networks
-        self.declared = newer.declared
+        self.declared, self.is_stated = newer.declared, newer.is_stated
 
     def begin(self, now: datetime, acted_at: datetime | None = None) -> None:
         """Reset the checks. ``acted_at`` is the start of an action that has just ended."""
@@ -234,6 +236,7 @@ def checked_guests(
                 checks=checked[want.service],
                 address=present_address(want, guest),
                 power=guest.power,
+                is_stated=any(nic.stated for nic in want.nics),
                 declared=_declared(want, guest, users),
                 name=want.name,
                 macs=tuple(nic.mac for nic in nics),

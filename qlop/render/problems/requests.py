@@ -3,7 +3,7 @@
 from collections import Counter
 from dataclasses import replace
 
-from qlop.model.action.action import RebootGuest, ResumeGuest, StartGuest
+from qlop.model.action.action import RebootGuest, ResumeGuest, RollbackSnapshot, StartGuest
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.value_record import checksum
@@ -191,13 +191,21 @@ def _request(status: Status, planned: Planned, message: str, typed: str) -> Prob
         indent="",
     )
     by_id = command("qlop", "approve", approval_id(key))
+    remedy = Remedy(command("qlop", "approve", typed), *(f"\n{hint}" for hint in hints))
+    lasting_remedy = Remedy("See ", command("qlop", "plan"), ", then run ", by_id, ".")
+    if isinstance(planned.action, RollbackSnapshot):
+        # The guest often works again, and a message must not offer only the loss of its data.
+        refuse = command(*by_id.words, "--refuse")
+        remedy = lasting_remedy = Remedy(
+            "To keep the data: ", refuse, ". To roll back, and lose that data: ", by_id, "."
+        )
     choice = status.keeping.get(GuestName(name))
     return replace(
         found,
         need=Need.INTENDED if choice and choice.own_reboot == planned.id else Need.PERSON,
         title=f"Approval needed: {summary_and_reason(planned)[0]}.",
-        remedy=Remedy(command("qlop", "approve", typed), *(f"\n{hint}" for hint in hints)),
-        lasting_remedy=Remedy("See ", command("qlop", "plan"), ", then run ", by_id, "."),
+        remedy=remedy,
+        lasting_remedy=lasting_remedy,
         details=tuple(plain(values).splitlines()),
     )
 

@@ -1,6 +1,7 @@
 """Decide whether the daemon writes the changes of a guest into its manifest (``byHand: keep``).
 
-All open changes of a guest are one commit, or one question. ``controller/keep/`` does the writing.
+All open changes of a guest are one commit, or one question. Only notes with a login are asked
+about alone. ``controller/keep/`` does the writing.
 """
 
 from collections.abc import Iterator
@@ -38,6 +39,10 @@ LEFT_OUT_SHOWN = timedelta(days=3)
 """How long the status tells of a change that the manifest could not get."""
 _OF_EACH_REPLICA = (".ip", ".ip6", ".mac")
 """A manifest can have another value of these for each replica."""
+_LOGIN = (
+    "The notes may contain a password. Remove it, or leave the notes to PVE with"
+    " `fields: {description: ignore}` under `changes`."
+)
 
 
 def is_unchecked(source: PlanInput) -> bool:
@@ -78,8 +83,11 @@ def decide(builder: PlanBuilder, live: Fields, found: Watched, *, is_answered: b
         return asked
     # One answer settles all changes of a guest, so the question must show every objection.
     objections = (*_objections(builder, live, found, asked), source.why_unwritable)
-    if why := " ".join(dict.fromkeys(filter(None, objections))):
-        return replace(asked, why_asked=f"qlop does not keep this by itself. {why}")
+    reasons = [*dict.fromkeys(filter(None, objections))]
+    # A login may stay in the notes for months, and must not keep all later changes out of git.
+    can_skip_notes = reasons == [_LOGIN] and len(found.open) > 1
+    if reasons and not can_skip_notes:
+        return replace(asked, why_asked=f"qlop does not keep this by itself. {' '.join(reasons)}")
     later = _why_later(builder, live, found)
     due = tuple(origin.as_sent(one, source.now) for one in found.changes)
     if not later and due != found.changes:
@@ -199,10 +207,7 @@ def _doubt_of_secret(live: Fields, change: HandChange, key: str) -> str:
         is_secret = change.is_secret and change.field not in PUBLIC
         return f"The value of {key} may be secret." if is_secret else ""
     if change.is_secret or may_hold_login(live.value(NOTES), live.declared.get(NOTES, "")):
-        return (
-            "The notes may contain a password. Remove it, or leave the notes to PVE with"
-            " `fields: {description: ignore}` under `changes`."
-        )
+        return _LOGIN
     return ""
 
 

@@ -106,7 +106,7 @@ def ask(
     if answer is not None:
         held = approvals.later_hold(answer, f"to roll back. {text}")
     else:
-        reason = f"the rollback needs an approval, because {why}. {text.removesuffix('.')}"
+        reason = f"a change has failed. qlop asks first, since {why}. {text.removesuffix('.')}"
         impact = max(step.impact for step in undoing.steps)
         key = questions.ask(builder, want, replace(first, reason=reason, impact=impact))
         held = Held(

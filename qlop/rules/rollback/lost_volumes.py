@@ -7,7 +7,7 @@ snapshot is the last copy.
 
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Disk, GuestKind, Power
-from qlop.model.history.trial import Trial
+from qlop.model.history.trial import has_lost_volume, snapshot_in
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.vmid_uses import VolumePlace
 from qlop.model.plan.questions import Questions
@@ -15,13 +15,23 @@ from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership.marks import config_of
+from qlop.rules.stops import power_tasks
+
+_UNNAMED = "NAME"
 
 
 def hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
     """Return the hold of a guest that may lack a volume after a failed rollback, else None."""
     trial, observed = builder.trial(want, guest), builder.source.observed
-    if trial is None or not trial.rollback_error or guest.power is Power.RUNNING:
+    error = trial.rollback_error if trial is not None else ""
+    # A person's rollback fails in the same way, and PVE then leaves its lock.
+    if not (error or guest.lock == "rollback") or guest.power is Power.RUNNING:
         return None
+    if trial is not None and error:
+        snapshot = trial.snapshot
+    else:
+        error = _error_of_person(builder, guest)
+        snapshot = snapshot_in(error) or _UNNAMED
     if not observed.is_online(guest.node) or guest.vmid in builder.tasks:
         return None
     missing, unread = [], []
@@ -39,21 +49,30 @@ def hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held
         elif all(stored.volume != disk.volume for stored in listed.value):
             missing.append(disk)
     if missing:
-        return _repair(builder, guest, trial, missing)
+        return _repair(builder, guest, missing, snapshot, error)
     # The hold of a lock would only advise to unlock the guest. And without a start that fails,
     # the trial would end, and qlop would delete the snapshot.
-    if unread and (guest.lock or want.power is not Power.RUNNING):
+    if unread and error and (guest.lock or want.power is not Power.RUNNING):
         return Held(
             reason=Hold.LOCKED,
             message=f"A rollback has failed, and qlop can't see whether {_names(unread)} still"
-            f" exists. Snapshot {trial.snapshot} may be the last copy.",
+            f" exists. Snapshot {snapshot} may be the last copy.",
             remedy=f"Do not delete the snapshot. Check the storage on {guest.node}.",
             is_stuck=True,
         )
     return None
 
 
-def _repair(builder: PlanBuilder, guest: ObservedGuest, trial: Trial, disks: list[Disk]) -> Held:
+def _error_of_person(builder: PlanBuilder, guest: ObservedGuest) -> str:
+    """Return the error of a person's rollback that has lost a volume, empty if none is listed."""
+    tasks = sorted(power_tasks.recent(builder, guest), key=lambda task: task.started_at)
+    errors = [task.exit_status for task in tasks if has_lost_volume(task.exit_status)]
+    return errors[-1] if errors else ""
+
+
+def _repair(
+    builder: PlanBuilder, guest: ObservedGuest, disks: list[Disk], snapshot: str, error: str
+) -> Held:
     pools = builder.source.observed.thin_pools.get(guest.node)
     known = pools.value if isinstance(pools, Known) else {}
     commands, hint = [], ""
@@ -63,19 +82,21 @@ def _repair(builder: PlanBuilder, guest: ObservedGuest, trial: Trial, disks: lis
             group = known[disk.storage].group
         else:
             group, hint = "GROUP", " `lvs` shows the GROUP."
-        commands.append(f"lvcreate -kn -n {volume} -s {group}/snap_{volume}_{trial.snapshot}")
+        commands.append(f"lvcreate -kn -n {volume} -s {group}/snap_{volume}_{snapshot}")
     volumes = [disk for disk in config_of(guest).disks.values() if not disk.is_cdrom]
     if len(volumes) > len(disks):
         hint += (
             " PVE has stopped at the error, so the other disks may have newer data than this one."
         )
+    if snapshot == _UNNAMED:
+        hint += f" Replace {_UNNAMED} by the snapshot in the error of the failed task."
+    cause = f" ({' '.join(error.split()).rstrip('.')})" if error else ""
     if guest.lock:
         commands.append(f"{'qm' if guest.kind is GuestKind.VM else 'pct'} unlock {guest.vmid}")
     return Held(
         reason=Hold.LOCKED if guest.lock else Hold.DATA_LOSS,
-        message=f"A rollback has deleted {_names(disks)}, and could not create it again"
-        f" ({' '.join(trial.rollback_error.split()).rstrip('.')}). Its newer data is lost."
-        f" Snapshot {trial.snapshot} is the last copy.",
+        message=f"A rollback has deleted {_names(disks)}, and could not create it again{cause}."
+        f" Its newer data is lost. Snapshot {snapshot} is the last copy.",
         remedy="Do not delete the snapshot. Enlarge the thin pool or its metadata if it is full."
         f" Then run on {guest.node}: `{' && '.join(commands)}`.{hint}",
         is_stuck=True,

@@ -27,7 +27,7 @@ _DELETES_FIRST = "PVE deletes each disk first, and a full pool can't create it a
 
 def find(builder: PlanBuilder, guest: ObservedGuest, trial: Trial, *, is_due: bool) -> Held | None:
     """Return the obstacle, None if there is none. ``is_due``: the rollback would be sent now."""
-    if power.is_ha_managed(guest):
+    if power.is_in_unmanaged_ha(builder, guest):  # qlop pauses its own resources.
         state = f"ha-manager set {power.ha_id(guest)} --state"
         return _hold(
             Hold.HA_MANAGED,

@@ -117,3 +117,15 @@ def test_volumes_are_looked_up_after_a_failed_rollback(listed, remedy):
     planned = plan((*BAD, *failed), guest=locked, target_volumes={place: listed})
 
     assert remedy in planning.held(planned, "web-1").remedy
+
+
+@pytest.mark.parametrize(("is_listed", "name"), [(True, "before_update"), (False, "NAME")])
+def test_volumes_are_also_looked_up_after_a_persons_rollback(is_listed, name):
+    error = f"lvm rollback 'pve/snap_{VOLUME}_before_update' error: Cannot create new thin volume"
+    task = replace(three.boot_task(VMID), verb="qmrollback", exit_status=error)
+    place = VolumePlace(vmid=VMID, node=b.PVE1, storage="local-lvm")
+    locked = {"power": Power.STOPPED, "lock": "rollback"}
+
+    planned = plan((), guest=locked, target_volumes={place: Known(())}, tasks=(task,) * is_listed)
+
+    assert f"-s pve/snap_{VOLUME}_{name} &&" in planning.held(planned, "web-1").remedy

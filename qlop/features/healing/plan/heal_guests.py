@@ -13,8 +13,9 @@ from qlop.features.healing.plan import disconnected, next_step
 from qlop.features.healing.plan.next_step import NextStep, healing_action
 from qlop.features.healing.plan.shared_failure import COOLDOWN, SharedFailures
 from qlop.model.action import expect
-from qlop.model.action.action_id import action_id
+from qlop.model.action.action_id import action_id, does
 from qlop.model.action.traits import RESTARTING_TASKS
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.healing import (
     HealingCase,
@@ -33,6 +34,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.times import windows
 from qlop.model.times.local_time import utc_clock_text
 from qlop.model.verdict import Converged, Held, Hold, held_in
+from qlop.rules.builder import missing_privilege
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import power
 from qlop.rules.existence import passed_checks
@@ -198,6 +200,9 @@ def _step_or_reason(
     end = next_step.recovery_end(unhealthy.rules[0], unhealthy.steps)
     if end is not None and builder.source.now < end:
         builder.replan_at(end)
+        if grant := _missing_grant(builder, unhealthy.want.name):
+            reason = f"PVE has refused the last step, and the next is due at {utc_clock_text(end)}"
+            return _healing_hold(unhealthy, reason, grant)
         return _waiting(
             unhealthy, f"qlop checks at {utc_clock_text(end)} whether the step has helped"
         )
@@ -285,6 +290,14 @@ def _instead_of_restart(
         return held
     by_hand = f"A reset needs no new start: `qlop restart {want.name} --reset`."
     return replace(held, remedy=f"{held.remedy} {by_hand}")
+
+
+def _missing_grant(builder: PlanBuilder, name: GuestName) -> str:
+    """Return the remedy if the token may not restart a unit in a guest, else empty text."""
+    for action, failure in builder.source.history.failures.items():
+        if does(action, Verb.RESTART_UNIT, name):
+            return missing_privilege.for_agent(failure.message, builder.source.caller)
+    return ""
 
 
 def _lasting_reason(builder: PlanBuilder, unhealthy: UnhealthyGuest, *, is_own_fault: bool) -> str:
