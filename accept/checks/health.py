@@ -40,7 +40,7 @@ def snapshot(site: Site) -> None:
 
 
 def rollback(site: Site) -> None:
-    """A guest that fails after a change gets its settings and its disks back."""
+    """A guest that fails after a change gets its settings back, and its disks after an approval."""
     watch = f"{10 * site.options.patience}m"
     guests = site.guests(
         health=[web_check(site)], rollback={"mode": "auto", "disks": True, "watch": watch}
@@ -49,10 +49,21 @@ def rollback(site: Site) -> None:
     site.step("qlop makes an approved change")
     edit_for_reboot(site, guests)
     site.each(guests, lambda one: require_edit(site, one, is_seen=True), approves=True)
-    site.step("the application fails, and qlop restores the old settings and disks")
-    site.overwrite(guests)
+    site.step("the application fails, and qlop restores the old settings, but keeps the data")
+    with_new_data = site.overwrite(guests)
     site.each(guests, lambda one: site.state(one, "fail"))
-    site.each(guests, lambda one: require_edit(site, one, is_seen=False), 6)
+    site.each(with_new_data, lambda one: require_edit(site, one, is_seen=False), 6)
+    site.step("qlop rolls the disks back after an approval")
+    for guest in guests:
+        site.each([guest], lambda one: _approve_rollback(site, one), 6)
+        site.each([guest], lambda one: require_edit(site, one, is_seen=False))
+
+
+def _approve_rollback(site: Site, guest: Guest) -> None:
+    """Approve only this question. A later one would try the bad change again."""
+    questions = site.questions(guest.name)
+    require(questions, f"qlop does not ask about the disks of {guest.name}")
+    site.qlop.ask("approve", *questions)
 
 
 def healing(site: Site) -> None:

@@ -1,10 +1,13 @@
 """Decide which waiting changes ``qlop approve`` means, and what it must ask first."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
 from typing import Protocol
 
 from qlop.model.action.action_id import action_name
+from qlop.model.action.verb import Verb
 from qlop.model.guest.impact import Impact
+from qlop.model.history.trial import DISKS_APPROVED_FOR
 from qlop.model.ids import ActionId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.messages.remedy import Remedy, command
@@ -78,6 +81,13 @@ def actions_named(state: Waiting, name: str, *, is_refusal: bool = False) -> lis
             f"several actions waiting for approval match {name}", _waiting_text(state)
         )
     return [ActionId(str(one["action"])) for one in found]
+
+
+def end_of_approval(action: ActionId, begin: datetime, wanted: datetime) -> datetime:
+    """Return when an approval ends. That of a rollback of disks can't be made to last longer."""
+    if action_name(action).verb is Verb.ROLLBACK:
+        return min(wanted, begin + DISKS_APPROVED_FOR)
+    return wanted
 
 
 def _waiting_text(state: Waiting) -> str:

@@ -62,7 +62,7 @@ def test_approval_that_has_met_an_obstacle_does_not_act_hours_later(tmp_path):
         site.wait(400)
         approve = command(site, "qlop approve")
         site.do(f"storage {POOL} metadata 75%")
-        site.type(approve)
+        assert "until 2026-11-30 01:2" in " ".join(site.type(f"{approve} --for 4h").split())
         site.wait(120)
         enlarge = command(site, "lvextend")
         site.do("guest 104 write /srv/orders later-work", wait_s=600)
@@ -75,10 +75,10 @@ def test_approval_that_has_met_an_obstacle_does_not_act_hours_later(tmp_path):
         assert len(rollbacks(site)) == 1
 
 
-@pytest.mark.parametrize("name", [APP, "wiki"])
-def test_change_without_a_reboot_rolls_no_disk_back_unasked(tmp_path, monkeypatch, name):
+@pytest.mark.parametrize(("name", "memory"), [(APP, "4GiB"), (APP, "3GiB"), ("wiki", "1GiB")])
+def test_guest_in_a_vlan_that_qlop_cannot_reach_loses_no_data(tmp_path, monkeypatch, name, memory):
     checks = "health: [{http: {port: 8080, path: /}}, {tcp: {port: 22}}]\n"
-    rest = "rollback: {mode: auto, disks: true}\nchanges: {impact: {disconnect: do}}"
+    rest = "rollback: {mode: auto, disks: true}\nchanges: {impact: {disconnect: do, reboot: do}}"
     with watched(tmp_path, name, checks + rest) as site:
         guest, probe = site.guest(name), SimProber.probe
 
@@ -91,8 +91,8 @@ def test_change_without_a_reboot_rolls_no_disk_back_unasked(tmp_path, monkeypatc
         monkeypatch.setattr(SimProber, "probe", not_into_vlan_30)
         manifest = site.manifest(name)
         manifest.write_text(manifest.read_text().replace("vlan: 20", "vlan: 30"))
-        site.push("Move to VLAN 30")
-        site.wait(10)
+        site.add(name, f"memory: {memory}")  # Another size needs a reboot.
+        site.wait(40)
         assert "tag=30" in guest.config["net0"]
 
         site.do(f"guest {guest.vmid} write /srv/orders later-work", wait_s=400)
@@ -139,8 +139,12 @@ def test_revert_of_a_bad_playbook_leaves_the_question_of_a_broken_guest(tmp_path
         bench.wait_until(lambda: file_of(site, APP, "/etc/app") == "two")
         site.do("guest 104 app wrong", wait_s=500)
 
-        site.revert()
-        site.wait(400)
+        site.add(APP, "health: [{http: {port: 8080, path: /}, failures: 4}]")
+        site.wait(60)
+        assert "would be lost" in explained(site)
+        bench.write("provision/a/site.yml", PLAYBOOK.format("one").encode())
+        site.push("Revert the playbook")
+        site.wait(200)
         site.type(command(site, "qlop approve"))
         site.wait(120)
 
@@ -164,12 +168,30 @@ def test_bad_change_of_a_guest_in_ha_is_undone(tmp_path, manifest):
 def test_disks_of_a_guest_in_ha_go_back_after_the_printed_command(tmp_path):
     with bad_update(tmp_path, "pacs") as site:
         site.as_root(command(site, "ha-manager", "pacs"), wait_s=60)
+        assert "--state started" in explained(site, "pacs")
 
         site.type(command(site, "qlop approve", "pacs"))
         site.wait(200)
 
         assert [task.exit for task in rollbacks(site, "pacs")] == ["OK"]
         assert file_of(site, "pacs", "/var/cache/updates")
+
+
+@pytest.mark.parametrize("accident", ["hangs", "cannot-start"])
+def test_commands_for_a_guest_in_ha_bring_it_back(tmp_path, accident):
+    with watched(tmp_path, "pacs") as site, structlog.testing.capture_logs():
+        if accident == "cannot-start":
+            site.do("fault task-fails task=qmstart vmid=107 times=all seconds=0.3")
+        site.add("pacs", "memory: 3GiB")
+        site.wait(100)
+        site.do("guest 107 hang" if accident == "hangs" else "wait 1", wait_s=400)
+        site.do("faults clear")
+
+        first, second = re.findall("`(ha-manager [^`]+)`", explained(site, "pacs"))[:2]
+        site.as_root(first, wait_s=120)
+        site.as_root(second, wait_s=120)
+
+        assert site.guest("pacs").run.devices["memory"] == "4096"
 
 
 def test_notification_offers_to_keep_the_data(tmp_path):
@@ -191,10 +213,11 @@ def test_volume_that_a_persons_rollback_has_deleted_gets_its_repair(tmp_path):
         site.in_gui("billing", "POST", "/snapshot/before-vendor/rollback")
         site.wait(60)
         assert volumes.find(site.cluster.world, "local-lvm:vm-108-disk-0", "pve3") is None
+        site.do("unlock 108", wait_s=60)
         repair = command(site, "lvcreate", "billing")
 
         site.do("storage local-lvm@pve3 fill 50%")
         site.as_root(repair.replace(" && ", "\n"), "pve3", wait_s=60)
 
         assert volumes.find(site.cluster.world, "local-lvm:vm-108-disk-0", "pve3") is not None
-        assert not site.guest("billing").lock
+        assert site.guest("billing").is_running

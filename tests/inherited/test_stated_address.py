@@ -118,5 +118,17 @@ def test_working_vm_with_a_new_address_is_not_rebooted(tmp_path, name):
         site.sleep_through(900)
 
         assert site.tasks(name) == []
-        status = " ".join(site.type("qlop status").split())
-        assert ("but the VM has 10.10.20.204" if name == "erp-app" else "Not healthy") in status
+        assert site.told("but the VM has 10.10.20.204" if name == "erp-app" else "Not healthy")
+
+
+def test_hung_application_in_a_vm_without_an_agent_is_healed(tmp_path):
+    with adopted(tmp_path, "pbx", "cctv") as site:
+        state_address(site, "cctv", "10.10.40.112")
+        site.add("cctv", "health: [{http: {port: 80}}]")
+        state_address(site, "pbx", "10.10.40.111")
+        site.add("pbx", f"health: [{{http: {{port: 80}}, {HEALING}}}]")
+        site.wait(120)
+
+        site.do("guest 111 hang-app", wait_s=300)
+
+        assert [task.type for task in site.tasks("pbx")] == ["qmreboot"]

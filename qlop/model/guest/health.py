@@ -186,7 +186,7 @@ class Health:
     message: str = ""
     checks: tuple[CheckState, ...] = ()
     may_have_worked_at: datetime | None = field(default=None, compare=False)
-    """For an unhealthy guest: when a check has last passed, or qlop could last not ask."""
+    """For a guest that answers wrongly: when a check has last passed, or qlop could last not ask."""
     no_guest_answers: bool = False
     """The health is unknown, because all guests are silent. The fault may be qlop's network."""
     recovered_at: datetime | None = None

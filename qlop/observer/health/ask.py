@@ -211,19 +211,28 @@ class CheckRunner:
         """Return what silence at a stated address means. People change addresses inside VMs."""
         reported = await self._reported_addresses(checked)
         if isinstance(reported, Answer):
-            if failure.errno == errno.ECONNREFUSED:
-                return failure  # A machine has the address, and its port is closed.
-            return replace(failure, is_at_last_address=True)
+            is_there = await self._has_listener(checked, check, failure)
+            return failure if is_there else replace(failure, is_at_last_address=True)
         if not reported or checked.address in reported:
             return failure
-        elsewhere = await self._probe(checked, reported[0], check)
-        if elsewhere.reply is Reply.SILENT:
-            return failure
+        # Users of the stated address are cut off, so the check fails. But a reboot would not help.
         text = (
             f"the manifest states the address {checked.address}, but the VM has {reported[0]}."
-            " Correct `address` in `networks`"
+            " Correct it inside the VM, or in `networks`"
         )
-        return Answer(reply=Reply.NOT_SENT, text=text)
+        return replace(failure, text=text, is_at_last_address=True)
+
+    async def _has_listener(
+        self, checked: CheckedGuest, check: NetworkCheck, failure: Answer
+    ) -> bool:
+        """Return whether a machine has the address. It refuses or accepts a connection."""
+        if failure.errno == errno.ECONNREFUSED:
+            return True
+        if isinstance(check, TcpCheck):
+            return False
+        connection = TcpCheck(port=check.port, timeout=check.timeout)
+        answer = await self._probe(checked, checked.address, connection)
+        return answer.reply is Reply.GOOD or answer.errno == errno.ECONNREFUSED
 
     async def _probe(self, checked: CheckedGuest, address: str, check: NetworkCheck) -> Answer:
         if checked.runner is not None:

@@ -320,7 +320,9 @@ class HealthMonitor:
     def _health(self) -> Mapping[VmId, Health]:
         found = {vmid: checked.health() for vmid, checked in sorted(self._guests.items())}
         for vmid, health in found.items():
-            if health.condition is Condition.UNHEALTHY:
+            # Silence proves nothing: in another VLAN, a guest serves users whom qlop can't see.
+            has_answered_wrongly = Reply.WRONG in self._guests[vmid].replies.values()
+            if health.condition is Condition.UNHEALTHY and has_answered_wrongly:
                 found[vmid] = replace(health, may_have_worked_at=self._may_have_worked_at[vmid])
         replies = {
             vmid: checked.network_replies()

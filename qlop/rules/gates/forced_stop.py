@@ -103,6 +103,15 @@ def instead_of(builder: PlanBuilder, failed: ActionId, guest: ObservedGuest) -> 
 def _ask(
     builder: PlanBuilder, name: GuestName, guest: ObservedGuest, why: str, other_way: str
 ) -> Proposal:
+    if power.is_in_unmanaged_ha(builder, guest):
+        # PVE would pass a stop on to HA, whose state qlop does not manage. Nobody would start it.
+        state = f"ha-manager set {power.ha_id(guest)} --state"
+        return Proposal.hold(
+            Hold.HA_MANAGED,
+            f"{why} Only PVE HA may stop it by force.",
+            f"Run `{state} stopped` on a node. Data that the guest has not written yet is then"
+            f" lost. When it is off, run `{state} started`.",
+        )
     step = _step(builder, name, guest)
     (planned,) = in_sequence([step], *builder.replicas[guest.vmid])
     key = approval_id(approval_key(step.action))

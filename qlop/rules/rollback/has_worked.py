@@ -1,7 +1,7 @@
 """Decide whether a guest may have worked since its change. Its disks then never go back unasked.
 
 Only two guests are known not to have worked: one whose start has failed, and one that has failed
-each check since its boot. In doubt, a guest has worked.
+each check since its boot, and answers wrongly. In doubt, a guest has worked.
 """
 
 from datetime import datetime

@@ -23,6 +23,7 @@ from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal
 from qlop.rules.changes import power
+from qlop.rules.ownership import ha
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions.readiness import condition_of, has_failed_since
 from qlop.rules.rollback import questions, rollback_snapshot
@@ -103,6 +104,9 @@ def ask(
     if isinstance(first.action, RollbackSnapshot) and trial.undone_at is not None:
         text = f"qlop has undone the change, except for the disks. {text}"
     text += f" {sentence(f'The last attempt failed: {failure.message}')}" if failure else ""
+    if guest.ha_state == "ignored" and not ha.is_own(builder, guest):
+        back = f"ha-manager set {power.ha_id(guest)} --state started"
+        text += f" PVE HA ignores the guest now. Afterwards, run `{back}` on a node."
     if answer is not None:
         held = approvals.later_hold(answer, f"to roll back. {text}")
     else:

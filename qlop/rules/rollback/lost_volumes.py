@@ -22,16 +22,12 @@ _UNNAMED = "NAME"
 
 def hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
     """Return the hold of a guest that may lack a volume after a failed rollback, else None."""
-    trial, observed = builder.trial(want, guest), builder.source.observed
-    error = trial.rollback_error if trial is not None else ""
-    # A person's rollback fails in the same way, and PVE then leaves its lock.
-    if not (error or guest.lock == "rollback") or guest.power is Power.RUNNING:
+    observed = builder.source.observed
+    if guest.power is Power.RUNNING:
         return None
-    if trial is not None and error:
-        snapshot = trial.snapshot
-    else:
-        error = _error_of_person(builder, guest)
-        snapshot = snapshot_in(error) or _UNNAMED
+    error, snapshot = _failed_rollback(builder, want, guest)
+    if not error and guest.lock != "rollback":
+        return None
     if not observed.is_online(guest.node) or guest.vmid in builder.tasks:
         return None
     missing, unread = [], []
@@ -63,11 +59,18 @@ def hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held
     return None
 
 
-def _error_of_person(builder: PlanBuilder, guest: ObservedGuest) -> str:
-    """Return the error of a person's rollback that has lost a volume, empty if none is listed."""
+def _failed_rollback(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> tuple[str, str]:
+    """Return the error of the last rollback, empty if none is known, and its snapshot."""
+    trial = builder.trial(want, guest)
+    if trial is not None and trial.rollback_error:
+        return trial.rollback_error, trial.snapshot
+    # A person's rollback fails in the same way. Its lock is the first thing that people remove.
     tasks = sorted(power_tasks.recent(builder, guest), key=lambda task: task.started_at)
     errors = [task.exit_status for task in tasks if has_lost_volume(task.exit_status)]
-    return errors[-1] if errors else ""
+    error = errors[-1] if errors else ""
+    return error, snapshot_in(error) or _UNNAMED
 
 
 def _repair(

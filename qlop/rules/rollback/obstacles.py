@@ -13,7 +13,7 @@ from qlop.rules.builder.capacity import storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import power
 from qlop.rules.ownership.marks import config_of
-from qlop.rules.rollback import rollback_snapshot
+from qlop.rules.rollback import rollback_snapshot, undo
 
 UNREAD = Held(
     reason=Hold.VERIFYING,
@@ -29,7 +29,8 @@ def find(builder: PlanBuilder, guest: ObservedGuest, trial: Trial, *, is_due: bo
     """Return the obstacle, None if there is none. ``is_due``: the rollback would be sent now."""
     if power.is_in_unmanaged_ha(builder, guest):  # qlop pauses its own resources.
         state = f"ha-manager set {power.ha_id(guest)} --state"
-        return _hold(
+        # In the state error, PVE accepts no other state than disabled.
+        return undo.ha_error_hold(guest) or _hold(
             Hold.HA_MANAGED,
             "PVE HA could start the guest in the middle of the rollback",
             f"Run `{state} ignored` on a node, and `{state} started` after the rollback.",

@@ -171,6 +171,8 @@ def _undo(
     assert trial.bad is not None
     service = builder.source.desired.services[want.service]
     undoing = undo.undo_actions(builder, want, guest, trial)
+    if undoing.held is not None:
+        return undoing
     with_disks = None
     if service.rollback.disks and service.rollback.mode is RollbackMode.AUTO:
         with_disks = disk_rollback.plan_disks(builder, want, guest, trial, undoing)

@@ -46,7 +46,7 @@ def undo_actions(
     if power.is_in_unmanaged_ha(builder, guest):
         # qlop may reboot such a guest, as it did for the change. Only PVE HA stops and starts it.
         if guest.power is Power.STOPPED:
-            return Proposal(steps=tuple(writes))
+            return Proposal(steps=tuple(writes), held=None if writes else ha_error_hold(guest))
         want = replace(want, may_stop=False)
     return Proposal(steps=(*writes, *_restart(want, guest, have, trial, written=bool(writes))))
 
@@ -64,6 +64,18 @@ def why_not_now(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) 
         # A full storage may have paused the VM. No question must replace the hold that names it.
         return power.plan_power(builder, want, guest, config_of(guest)).held
     return None
+
+
+def ha_error_hold(guest: ObservedGuest) -> Held | None:
+    """Return the hold of a guest whose start PVE HA has given up, None for other guests."""
+    if guest.ha_state != "error":
+        return None
+    state = f"ha-manager set {power.ha_id(guest)} --state"
+    return Held(
+        reason=Hold.HA_MANAGED,
+        message="PVE HA could not start the guest after its change, and has given up (state: error).",
+        remedy=f"To let it try again, run `{state} disabled` on a node, and then `{state} started`.",
+    )
 
 
 def _restart(

@@ -157,7 +157,7 @@ def approve(
             orders.append(_acknowledgement(fuse, end, given))
         for action in () if fuse else _waiting_actions(state, name):
             head = order_options.head(given, default=APPROVED_FOR)
-            head["at"], head["until"] = now, until
+            head["at"], head["until"] = now, approving.end_of_approval(action, begin or now, until)
             orders.append(Approve(**head, action=action, since=begin))
     approved = {one.action for one in orders if isinstance(one, Approve)}
     chosen = [one for one in state.awaiting_approval if one["action"] in approved]

@@ -12,7 +12,7 @@ from qlop.model.action.action import RebootGuest
 from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
-from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
+from qlop.model.guest.guest_run import GuestRun, RunKind, RunState, run_fingerprint
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import RunOnTrial, Trial, TrialResult, TrialRole
@@ -110,7 +110,7 @@ def _undo(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) ->
             one.guest,
             trial,
             undoing,
-            has_other_playbook=not is_update and _has_other_playbook(one),
+            has_other_playbook=not is_update and _has_other_playbook(one, trial),
         )
     if asked is None and (
         why := late_rollback.why_late(builder, one.want, one.guest, trial, undoing)
@@ -126,10 +126,12 @@ def _undo(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) ->
     return trials.verifying("The playbook, script or update has failed, and is not undone.")
 
 
-def _has_other_playbook(one: RunGuest) -> bool:
-    """Return whether the manifest has other playbooks than those that have run last."""
+def _has_other_playbook(one: RunGuest, trial: Trial) -> bool:
+    """Return whether the manifest has other playbooks than the bad ones, and than the last ones."""
     last, wanted = one.runs.get(RunKind.PROVISION), one.service.provision
-    return last is not None and wanted is not None and last.basis != wanted.digest
+    if last is None or wanted is None or last.basis == wanted.digest:
+        return False
+    return run_fingerprint(RunKind.PROVISION, wanted.digest) != trial.fingerprint
 
 
 def _installed_nothing(builder: PlanBuilder, one: RunGuest, run: RunOnTrial) -> bool:
