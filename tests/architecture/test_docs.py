@@ -67,7 +67,8 @@ def test_every_safety_claim_has_a_test_and_a_story() -> None:
     assert len(claims) > 30
     for claim, _, proof in claims:
         assert "`tests/" in proof, claim
-        assert "stor" in proof.split("`tests/")[-1] or claim in NO_STORY, claim
+        has_story = "stor" in proof.split("`tests/")[-1] or "`tests/inherited/" in proof
+        assert has_story or claim in NO_STORY, claim
 
 
 def test_architecture_page_lists_every_feature() -> None:

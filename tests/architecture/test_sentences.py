@@ -42,6 +42,7 @@ FOREIGN = {
     "model/archives/archives.py": 1,
     "model/observed/job_coverage.py": 1,
     "observer/cluster/change_log.py": 1,
+    "observer/health/ask.py": 3,
     "observer/health/programs.py": 1,
     "observer/plan_questions/backup_contents.py": 1,
     "pve/calls/lease_calls.py": 1,

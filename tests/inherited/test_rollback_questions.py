@@ -168,13 +168,15 @@ def test_bad_change_of_a_guest_in_ha_is_undone(tmp_path, manifest):
 def test_disks_of_a_guest_in_ha_go_back_after_the_printed_command(tmp_path):
     with bad_update(tmp_path, "pacs") as site:
         site.as_root(command(site, "ha-manager", "pacs"), wait_s=60)
-        assert "--state started" in explained(site, "pacs")
+        back_to_ha = command(site, "ha-manager", "pacs")
 
         site.type(command(site, "qlop approve", "pacs"))
         site.wait(200)
 
         assert [task.exit for task in rollbacks(site, "pacs")] == ["OK"]
         assert file_of(site, "pacs", "/var/cache/updates")
+        site.as_root(back_to_ha, wait_s=60)
+        assert site.cluster.world.ha.of(107).state == "started"
 
 
 @pytest.mark.parametrize("accident", ["hangs", "cannot-start"])

@@ -450,6 +450,20 @@ IN_FAULT_TRIALS = (
 )
 """``tests/faults`` runs them after a clone was killed, or a node died during a task."""
 
+ON_THE_INHERITED_SITE = (
+    "changes/unconfirmed_values: qlop approve",
+    "gates/forced_stop: qm started",
+    "gates/forced_stop: qm stopped",
+    "rollback/late_rollback: commands",
+    "rollback/lost_volumes: commands",
+    "rollback/obstacles: commands",
+    "rollback/obstacles: qm ignored",
+    "rollback/obstacles: qm started",
+    "rollback/undo: qm disabled",
+    "rollback/undo: qm started",
+)
+"""The tests of notes and rollbacks in ``tests/inherited`` run them. The states are those of HA."""
+
 NOT_HOLDS = (
     "changes/pending_changes: qm set",  # tests/rules/restore/test_old_tag.py runs it.
     "by_hand/question: qlop import",  # It edits a manifest; tests/laws/edits/keep.py runs it.
@@ -505,6 +519,6 @@ def test_failed_canary_of_a_new_version_can_return_to_its_predecessor() -> None:
 
 
 def test_every_command_of_the_planner_has_a_case() -> None:
-    assert sorted(
-        [*CASES, *IN_THE_LAW_OF_DATA, *IN_THE_LAW_OF_EDITS, *IN_FAULT_TRIALS, *NOT_HOLDS]
-    ) == sorted(offers())
+    in_laws = [*IN_THE_LAW_OF_DATA, *IN_THE_LAW_OF_EDITS, *IN_FAULT_TRIALS]
+
+    assert sorted([*CASES, *in_laws, *ON_THE_INHERITED_SITE, *NOT_HOLDS]) == sorted(offers())

@@ -137,11 +137,11 @@ def start_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
 
 def _cause(builder: PlanBuilder, needed: DesiredGuest, why: str) -> str:
     """Return why a required guest is not healthy, as a clause that begins with its name."""
-    observed, verdict = builder.source.observed, builder.verdicts[needed.name]
-    guest = observed.guests.get(verdict.vmid) if verdict.vmid is not None else None
+    observed, verdict = builder.source.observed, builder.verdicts.get(needed.name)
+    guest = observed.guests.get(verdict.vmid) if verdict and verdict.vmid else None
     if guest is not None and not observed.is_online(guest.node):
         return f"{needed.name} is on node {guest.node}, which is offline"
-    held = held_in(verdict.verdict)
+    held = held_in(verdict.verdict) if verdict else None
     if held is not None and needed.replica not in builder.ownership.owned:
         # A guest that is unreadable, or not adopted yet, has no health. But it may well exist.
         may_exist = guest is not None or held.reason in {Hold.CONFIG_UNREAD, Hold.NODE_OFFLINE}
