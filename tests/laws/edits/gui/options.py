@@ -63,7 +63,9 @@ def in_guest(guest: Guest, option: str) -> str:
 
 
 def comparable(option: str, value: str) -> str:
-    """Return a value of PVE without the tag that qlop adds by itself."""
+    """Return a value of PVE in one spelling, and without the tag that qlop adds by itself."""
+    if option == "startup" and value.isdecimal() and value != UNSET:
+        return f"order={value}"  # PVE reads both: pve_parse_startup_order in PVE/JSONSchema.pm.
     if option != "tags":
         return value
     return ";".join(tag for tag in value.split(";") if tag != _OWN_TAG) or UNSET
