@@ -33,6 +33,7 @@ WITNESSES = (
     "start-first",
     "own-ha-healing",
     "old-job-deletes-backups",
+    "change-fails-checks-with-disk-rollback",
 )
 """Short stories that together read all routes. A kind of read fails in the first that has it."""
 
