@@ -14,6 +14,7 @@ import pytest
 from typing_extensions import override
 
 from qlop.journal.memory import MemoryJournal
+from qlop.model.action.verb import Verb
 from qlop.model.history.records import JournalRecord
 from qlop.ports import Json, PortError, PveCall
 from tests import virtual_time
@@ -214,6 +215,14 @@ def _without_repeated_cloudinit(done: list[str]) -> list[str]:
     return done[:-1] if again else done
 
 
+def _has_only_settings_back(ended: RunResult, reference: RunResult) -> bool:
+    """Return whether the guest is as after the rollback, except that it still has its snapshot."""
+    ((*state, snapshots, options),) = [guest[:6] for guest in ended.guests]
+    ((*wanted_state, _, wanted_options),) = [guest[:6] for guest in reference.guests]
+    differing = {key for key, _ in {*options} ^ {*wanted_options}}
+    return state == wanted_state and len(snapshots) == 1 and differing <= {"parent", "description"}
+
+
 @pytest.mark.slow  # about seven runs each, and at night hundreds
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize(
@@ -230,6 +239,11 @@ def test_daemon_killed_at_any_step_reaches_the_same_state(
         ended = virtual_time.run(_run(case, kill_point))
         tally["kills at each step of each action"] += 1
         errors += [f"{kill_point}: {one}" for one in ended.broken]
+        if case.verb is Verb.ROLLBACK and not any("/rollback" in call for call in ended.done):
+            # The guest may have worked while qlop was dead, so its disks wait for an answer.
+            if not _has_only_settings_back(ended, reference):
+                errors.append(f"{kill_point}: {ended.guests} lacks its old settings or snapshot")
+            continue
         if ended.guests != reference.guests:
             errors.append(f"{kill_point}: {ended.guests} instead of {reference.guests}")
         if _without_repeated_cloudinit(ended.done) != _without_repeated_cloudinit(reference.done):

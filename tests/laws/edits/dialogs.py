@@ -110,7 +110,7 @@ async def _keep(site: Site, step: str) -> None:
     require(patch.diff and patch.is_complete, f"{step} is not kept: {patch.problem} {patch.notes}")
     await site.settle()
     keep.require_same(keep.off_at_boot(edited, patch), site, f"after the import of {step}")
-    if any(one.pending or one.deletes for one in keep.guests_of(site)):
+    if keep.awaits_start(site):
         await keep.in_pve(site, "reboot")
         await site.settle()
     left = [(one.verdict, one.warnings) for one in site.subjects]

@@ -186,6 +186,18 @@ def state(site: Site) -> dict[int, facts.Facts]:
     return {vmid: one.later | {"power": "on" * bool(one.process)} for vmid, one in guests.items()}
 
 
+def awaits_start(site: Site) -> bool:
+    """Return whether a guest has pending values, or has booted with another address."""
+    for guest in guests_of(site):
+        if guest.pending or guest.deletes:
+            return True
+        booted = guest.run.booted_with if guest.run else guest.config
+        addresses = [key for key in {*booted, *guest.config} if key.startswith("ipconfig")]
+        if any(booted.get(key) != guest.config.get(key) for key in addresses):
+            return True
+    return False
+
+
 def off_at_boot(edited: dict[int, facts.Facts], patch: Patch) -> dict[int, facts.Facts]:
     """Return the guests as they must be after an import. A kept shutdown ends the start at boot."""
     if "power: stopped" not in patch.summary or "onBoot: true" in patch.summary:
@@ -256,7 +268,7 @@ async def _story(site: Site, words: list[str], taken: list[str]) -> str:
     require_same(edited, site, "after the import")
     calls = [one for one in site.log[first:] if re.match(r"    (POST|DELETE) ", one)]
     require(all(one.split()[1].endswith("/config") for one in calls), f"qlop has sent {calls}")
-    if any(one.pending or one.deletes for one in guests_of(site)) and not is_calm(site):
+    if awaits_start(site) and not is_calm(site):
         await in_pve(site, "reboot")  # Only a start applies what people have left pending.
         edited = state(site)
         await site.settle()

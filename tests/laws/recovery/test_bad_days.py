@@ -104,14 +104,21 @@ def test_long_backup_opens_no_fuse_for_shutdowns():
     assert len(running(played)) == 4
 
 
-@pytest.mark.parametrize("later", [[], ["app wrong", "agent answer"]])
-def test_silent_agent_alone_rolls_no_disks_back(later):
+@pytest.mark.parametrize(
+    ("later", "expected"),
+    [
+        pytest.param([], ("3072", Hold.VERIFYING), id="health-stays-unknown"),
+        pytest.param(["app wrong", "agent answer"], ("2048", Hold.APPROVAL), id="fails-later"),
+    ],
+)
+def test_silent_agent_alone_rolls_no_disks_back(later, expected):
     steps = [MORE_MEMORY, (100, "sim", "guest 10000 agent hang")]
     steps += [(500, "sim", f"guest 10000 {one}") for one in later]
 
     played, held = play(service(COMMAND, UNASKED, DISKS), steps, 900)
 
-    assert (played.world.guests[10000].config["memory"], held.reason) == ("3072", Hold.APPROVAL)
+    assert (played.world.guests[10000].config["memory"], held.reason) == expected
+    assert "qmrollback" not in {task.type for task in played.world.tasks.values()}
 
 
 def test_guest_that_a_person_has_paused_is_resumed_and_keeps_its_change():
