@@ -9,6 +9,7 @@ from qlop.controller.git.commit_progress import is_settled
 from qlop.controller.git.git_watch import GitWatch
 from qlop.model.messages.finding import Finding
 from qlop.model.messages.text import sentence
+from qlop.model.status.down import outages
 from qlop.model.status.fleet_report import (
     COMMIT_WAITING,
     REPORT_EVERY,
@@ -18,7 +19,7 @@ from qlop.model.status.fleet_report import (
     Reports,
 )
 from qlop.model.status.needs import Need, need_of
-from qlop.model.status.outage import Cause, outages
+from qlop.model.status.outage import Cause
 from qlop.model.status.status import ObjectStatus, Status
 from qlop.model.status.waits import need_in
 from qlop.model.times.local_time import utc_text
@@ -215,7 +216,9 @@ class Soak:
         """Note the status of a cycle. Return why its commit has not passed, empty if it has."""
         if status.commit is None or status.revision is None:
             return "No commit is in force."
-        commit, revision, down = status.commit.id, status.revision, outages(status)
+        commit, revision = status.commit.id, status.revision
+        # A stopped agent must not keep a commit from the other clusters.
+        down = [outage for outage in outages(status) if outage.cause is not Cause.HUNG]
         if down or status.stalled or (self._good_since and self._good_since[0] != revision):
             self._good_since = None
         if any(outage.cause in _OF_GUESTS for outage in down):

@@ -54,6 +54,8 @@ class Outbox(BaseModel):
     """The number of the next notice for each destination."""
     has_first_risks: bool = False
     """The risks that existed at the first start, or at the upgrade, were reported."""
+    keys_version: int = 1
+    """The form of the keys in ``reported``."""
 
     @property
     def end(self) -> int:

@@ -3,7 +3,7 @@
 import pytest
 
 from pvesim.cluster_spec import Timing
-from qlop.model.status.outage import subjects_down
+from qlop.model.status.down import subjects_down
 from qlop.ports import Method, PveCall
 from tests import virtual_time
 from tests.monitoring.small_site import DB, WEB, small_site

@@ -56,6 +56,7 @@ class StatusBuilder:
             nodes=nodes,
             subjects=with_progress(subjects, progress),
             objects=with_progress(status.objects(source.history, source.observed, plan), progress),
+            guests=observed.guests,
             unmanaged=plan.unmanaged,
             unknown=plan.unknown,
             findings=plan.findings,

@@ -277,6 +277,8 @@ def _subject(
     service, index = want.replica if want is not None else _replica_of(name, guest)
     tests = history.restore_tests.get(want.replica, ()) if want is not None else ()
     is_off = name in plan.left_off
+    should_run = want is not None and want.power is Power.RUNNING and not is_off
+    is_in_service = want is not None and _is_in_service(want, guest, history) and not is_off
     found = SubjectStatus(
         name=name,
         service=service,
@@ -298,7 +300,8 @@ def _subject(
         and bool(guest.config.value.pending),
         inflight=in_flight if in_flight is not None and in_flight.ended_at is None else None,
         health=_health(want, guest, observed) if guest is not None and not is_off else None,
-        is_in_service=want is not None and _is_in_service(want, guest, history) and not is_off,
+        is_in_service=is_in_service,
+        awaits_start=should_run and not is_in_service,
         has_checks=want is not None and bool(desired.services[service].checks),
         is_left_off=is_off,
         off_until=plan.left_off.get(name),

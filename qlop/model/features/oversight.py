@@ -1,11 +1,16 @@
-"""Describe what qlop sees of guests without manifests or health checks, and of ZFS pools."""
+"""Describe what a daemon has seen of all guests over time, and of ZFS pools."""
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from datetime import datetime
 from enum import Enum
 
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
+
+SILENT_AGENT = "silent-agent"
+STAYS_OFF = "stays-off"
+"""The names under which a person can accept that a guest does not work."""
 
 
 class Trouble(Enum):
@@ -20,6 +25,9 @@ class Trouble(Enum):
     HALTED = "halted"
     HUNG = "hung"
     STOPPED_IN_OUTAGE = "stopped-in-outage"
+    ASLEEP = "asleep"
+    PAUSED = "paused"
+    HELD_BY_TASK = "held-by-task"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,6 +42,29 @@ class TroubledGuest:
     since: datetime
     lock: str = ""
     ha_state: str = ""
+    task: str = ""
+    """The type of the running task that may be the cause."""
+    is_accepted: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Crash:
+    """A guest has stopped working, and neither a task nor its node explains that.
+
+    Its VMID and ``at`` identify it. Times are those of qlop's clock.
+    """
+
+    vmid: VmId
+    name: str
+    node: NodeName
+    at: datetime
+    """When qlop last saw the guest running."""
+    trouble: Trouble = Trouble.CRASHED
+    """Also ``ASLEEP``, ``PAUSED`` or ``HALTED``."""
+    ended_at: datetime | None = None
+    """When it worked again, None if it does not yet."""
+    started_by: str = ""
+    """Who has started it again, in words: ``qlop``, ``PVE HA`` or a user. Empty if unknown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,10 +95,16 @@ class WatchReport:
     """Guests that may be down: the cause of their stop, or their power, is not known yet."""
     pools: tuple[DamagedPool, ...] = ()
     unseen: tuple[Unseen, ...] = ()
-    unexamined: frozenset[VmId] = frozenset()
-    """The guests that are off, and may be about to start."""
-    off: frozenset[VmId] = frozenset()
-    """The unmanaged guests that do not run, for any reason."""
+    interrupted: frozenset[VmId] = frozenset()
+    """The guests that have run, and are off while a task works on them."""
+    awaiting_turn: frozenset[VmId] = frozenset()
+    """The guests that their node is about to start after its boot."""
+    silent: Mapping[VmId, datetime] = field(default_factory=dict)
+    """Since when qlop waits for the agent of a running VM, which has answered before."""
+    stuck: Mapping[VmId, datetime] = field(default_factory=dict)
+    """Since when a guest has a lock without a task."""
+    crashes: tuple[Crash, ...] = ()
+    """The crashes of the last two days, oldest first, at most 50 of each guest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,3 +113,6 @@ class RunState:
 
     word: str
     uptime_s: int
+
+
+NOTHING_SEEN = WatchReport()

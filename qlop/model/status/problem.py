@@ -9,7 +9,7 @@ from datetime import datetime
 from enum import Enum, IntEnum
 from typing import Final
 
-from qlop.model.ids import OrderId
+from qlop.model.ids import NodeName, OrderId
 from qlop.model.messages.finding import Finding
 from qlop.model.orders.orders import Accept
 from qlop.model.plan.plan import Planned
@@ -42,7 +42,7 @@ class Proof(Enum):
     CLUSTER = "cluster"
     """The cluster was read."""
     WORKING = "working"
-    """The guest runs and is healthy, or should not run any more."""
+    """The record of the guest says that it works."""
     ROUTE = "route"
     """The route is converged, or was removed."""
     VERDICT = "verdict"
@@ -56,7 +56,7 @@ class Proof(Enum):
     SURVIVE = "survive"
     """The guest is ready for the death of its node."""
     WATCHED = "watched"
-    """A guest without health checks runs, and its agent answers if it was silent."""
+    """As ``WORKING``, for the guest whose VMID ends the key."""
     RISK = "risk"
     """The guest runs, and its backups and jobs were read."""
     SPACE = "space"
@@ -67,6 +67,10 @@ class Proof(Enum):
     """The node of the ZFS pool is still in the cluster, and no longer reports its damage."""
     NODES = "nodes"
     """All nodes are online."""
+    NODE = "node"
+    """The node is online, and its services answer."""
+    UNLOCKED = "unlocked"
+    """The guest was read, and has no lock."""
 
 
 class Doubt(Enum):
@@ -88,6 +92,12 @@ class Problem:
     code: str
     """The kind of problem, in the metrics and in JSON."""
     subjects: tuple[str, ...] = ()
+    cause: str = ""
+    """Which of the possible causes it has, as a value that no new wording changes."""
+    former_keys: tuple[str, ...] = ()
+    """The keys under which an earlier release has sent it, or qlop before an adoption."""
+    node: NodeName | None = None
+    """The node of its subject, if it has one."""
     need: Need = Need.PERSON
     title: str = ""
     """A sentence that names the subject. Each problem that needs a person has one."""
@@ -114,6 +124,8 @@ class Problem:
     waits for the same proof."""
     is_news: bool = False
     """It tells of something that has happened, so it is sent although nobody is needed."""
+    told_by: tuple[str, ...] = ()
+    """The keys of outages. If one of them was sent, it has told this news already."""
 
     part_of: tuple[str, ...] = ()
     """The ``names`` of problems that are sent instead. The list keeps only those that
@@ -164,6 +176,25 @@ class Problem:
     def is_shown(self) -> bool:
         """Return whether the status has a note for it."""
         return self.need is not Need.INFO and (self.has_own_row or not self.part_of)
+
+
+def problem_of(outage: Outage, key: str, proof: Proof) -> Problem:
+    """Return the problem that something is down."""
+    return Problem(
+        key=key,
+        code=outage.cause.value,
+        subjects=(outage.subject,),
+        node=outage.node,
+        title=outage.message,
+        message=outage.detail,
+        remedy=outage.remedy,
+        since=outage.since,
+        topic=Topic.OUTAGES,
+        delay=Delay.SHORT,
+        proof=proof,
+        outage=outage,
+        fails_probe=True,
+    )
 
 
 def hold_name(reason: Hold) -> str:

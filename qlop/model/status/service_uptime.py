@@ -15,8 +15,8 @@ from qlop.model.desired.state import Desired, DesiredService
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.ids import GuestName, ServiceName
-from qlop.model.status.outage import subjects_down
+from qlop.model.ids import GuestName, ServiceName, VmId
+from qlop.model.status.down import subjects_down
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
 
@@ -36,6 +36,11 @@ class ServiceState(Enum):
 
 
 States = Mapping[ServiceName, ServiceState]
+
+
+def uptime_name(vmid: VmId) -> ServiceName:
+    """Return the name under which a guest is counted while it has no manifest."""
+    return ServiceName(f"vmid/{vmid}")
 
 
 def service_states(

@@ -12,7 +12,7 @@ from qlop.model.features.drain import NodeDrain, NodeFailure
 from qlop.model.features.dumps import DumpStatus
 from qlop.model.features.firewall import AccessStatus
 from qlop.model.features.gateways import GatewayStatus
-from qlop.model.features.oversight import WatchReport
+from qlop.model.features.oversight import NOTHING_SEEN, WatchReport
 from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.features.risks import RiskReport
 from qlop.model.features.survive import SurviveStatus
@@ -24,6 +24,7 @@ from qlop.model.history.deed import Deed
 from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import CycleId, GuestName, NodeName, ObjectId, Revision, ServiceName, VmId
 from qlop.model.messages.finding import Finding
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.usage import Usage
 from qlop.model.orders.orders import Order
@@ -75,6 +76,8 @@ class SubjectStatus:
     """The guest is managed, but in no manifest."""
     is_in_service: bool = False
     """The manifest says that the guest runs, and the guest is not waiting for its first start."""
+    awaits_start: bool = False
+    """The manifest says that the guest runs, and it is not in service yet."""
     was_deleted: bool = False
     """The guest has run, and somebody has deleted it."""
     is_interrupted: bool = False
@@ -145,6 +148,8 @@ class NodeStatus:
     memory_promised_bytes: int
     seen: bool = True
     has_just_booted: bool = False
+    hides_guests: bool = False
+    """The node is online, and a dead service of PVE keeps qlop from asking its guests."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -235,9 +240,16 @@ class Status:
     unseen: frozenset[GuestName] = frozenset()
     """Guests that should work, and were not seen working in time."""
     watched: WatchReport | None = field(default=None, repr=False)
-    """Unmanaged guests that are down, VMs that hang, and ZFS pools. Only a daemon knows them."""
+    """What a daemon has seen of all guests and of ZFS pools. None in a command."""
+    guests: Mapping[VmId, ObservedGuest] = field(default_factory=dict, compare=False, repr=False)
+    """All guests as PVE lists them. Views read ``GuestRecords`` instead."""
     only_watches: bool = False
     """The daemon runs with ``--watch``. Its ``revision`` is empty, and all guests are unmanaged."""
+
+    @property
+    def seen(self) -> WatchReport:
+        """Return ``watched``, which is empty without a daemon."""
+        return self.watched or NOTHING_SEEN
 
     @property
     def is_read(self) -> bool:

@@ -8,7 +8,6 @@ from functools import cached_property
 from typing import Final, assert_never
 
 from qlop.features.backups.show.backups import HARMLESS
-from qlop.features.oversight.show import in_daemon as oversight
 from qlop.features.risks.show import in_daemon as risks
 from qlop.model.features.backups import BackupState
 from qlop.model.features.survive import SurviveState
@@ -18,7 +17,7 @@ from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.status.waits import key_of
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Act, Hold, held_in
-from qlop.render.problems import space
+from qlop.render.problems import guest_ends, space
 
 _HIDING: Final = frozenset({
     Hold.OBSERVATION_INCOMPLETE, Hold.NO_QUORUM, Hold.NODE_OFFLINE, Hold.CONFIG_UNREAD,
@@ -33,6 +32,7 @@ class Evidence:
 
     def __init__(self, status: Status) -> None:
         self._status = status
+        self._guests = guest_ends.Recoveries(status)
 
     @cached_property
     def _subjects(self) -> dict[str, SubjectStatus | ObjectStatus]:
@@ -57,8 +57,8 @@ class Evidence:
     def is_void(self, key: str, name: str, proof: Proof) -> bool:
         """Return whether the subject of a problem is gone. That has resolved nothing."""
         status = self._status
-        if proof is Proof.WATCHED:
-            return status.is_read and oversight.works(status, key) is False
+        if proof in guest_ends.PROOFS:
+            return status.is_read and self._guests.has_recovered(key, name, proof) is False
         if proof is Proof.POOL:
             return status.is_read and not any(
                 name.endswith(f"@{one.name}") for one in status.nodes
@@ -79,10 +79,8 @@ class Evidence:
         match proof:
             case Proof.NONE | Proof.CLUSTER | Proof.POOL:
                 return True
-            case Proof.WORKING:
-                guest = self._subjects.get(name)
-                is_needed = isinstance(guest, SubjectStatus) and guest.is_in_service
-                return not is_needed or (isinstance(guest, SubjectStatus) and guest.is_working)
+            case Proof.WORKING | Proof.WATCHED | Proof.UNLOCKED | Proof.NODE:
+                return self._guests.has_recovered(key, name, proof) is True
             case Proof.ROUTE:
                 return name not in self._subjects or self._subjects[name].is_ready
             case Proof.VERDICT | Proof.COPY:
@@ -99,8 +97,6 @@ class Evidence:
             case Proof.DUMP:
                 times = (one.verified_at for one in status.dumps if one.name == name)
                 return all(at is not None and at >= since for at in times)
-            case Proof.WATCHED:
-                return oversight.works(status, key) is True
             case Proof.RISK:
                 return self._risks.is_checked(key)
             case Proof.SPACE:

@@ -12,7 +12,9 @@ from qlop.features.oversight.show import in_daemon as oversight
 from qlop.features.risks.show import in_daemon as risks
 from qlop.features.survive.show import in_daemon as survive
 from qlop.model.messages.finding import Severity
+from qlop.model.status.guest_record import GuestRecords
 from qlop.model.status.needs import Need
+from qlop.model.status.outage import Cause
 from qlop.model.status.problem import Problem, Problems
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
 from qlop.render.problems import (
@@ -41,11 +43,13 @@ def problems_of(status: Status, now: datetime | None = None) -> tuple[Problem, .
 
 def _of_facts(status: Status, now: datetime) -> Problems:
     """Yield the problems. If the cluster was not read, its last known ones are left out."""
-    outages = [*guests.down(status)]
-    down = {one.subject for one in outages}
+    records = GuestRecords(status)
+    outages = [*guests.down(status, records)]
+    # The holds of a VM with a silent agent have nothing to do with its outage.
+    down = {one.subject for one in outages if one.code != Cause.HUNG.value}
     yield from outages
     if status.is_read:
-        yield from oversight.problems(status, down)
+        yield from oversight.problems(status)
         yield from requests.fuses(status)
     yield from own_work.findings(status, Severity.ERROR)
     if status.is_read:
@@ -57,7 +61,7 @@ def _of_facts(status: Status, now: datetime) -> Problems:
         yield from survive.problems(status, now, down)
         yield from holds.problems(status, now, down)
         yield from guests.differences(status)
-        yield from guests.doubts(status, down, now)
+        yield from guests.doubts(status, records, now)
     yield from own_work.findings(status, Severity.WARNING)
     yield from gateways.problems(status)
     if status.is_read:

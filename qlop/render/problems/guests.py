@@ -1,21 +1,24 @@
 """Find what is down, the guests that may not work, and those that differ from their manifests."""
 
-from collections.abc import Collection
 from dataclasses import replace
 from datetime import datetime
 
+from qlop.model.features.oversight import SILENT_AGENT, STAYS_OFF
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.value_record import checksum
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import sentence, title_of
+from qlop.model.status.down import cluster_outages, route_outages, unseen_guests
+from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.needs import Need, need_of
-from qlop.model.status.outage import HIDES_OTHERS, Cause, outages, unseen_guests
-from qlop.model.status.problem import DOWN, Delay, Doubt, Problem, Problems, Proof
-from qlop.model.status.status import Status, SubjectStatus
+from qlop.model.status.outage import Cause, Outage
+from qlop.model.status.problem import DOWN, Delay, Doubt, Problem, Problems, Proof, problem_of
+from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
 from qlop.model.status.waits import Unseen, backup_keys, key_of, need_in
-from qlop.model.verdict import Hold, held_in
+from qlop.model.verdict import Held, Hold, held_in
+from qlop.render.problems import nodes
 from qlop.render.status_tables import is_unseen
 from qlop.text.duration import age_text
 
@@ -23,48 +26,77 @@ _BEFORE_START = frozenset({Hold.TASK_RUNNING, Hold.DEPENDENCY, Hold.IN_FLIGHT})
 """After the boot of a node, its guests wait with these holds for their turn in the start order."""
 
 
-def down(status: Status) -> Problems:
-    """Yield what is down. If the cause changes, it stays the same problem of a guest."""
-    found = outages(status)
-    holds = {str(one.name): held_in(one.verdict) for one in status.subjects} if found else {}
-    booted = {one.name for one in status.nodes if one.has_just_booted}
-    for outage in found:
-        cause = f"/{outage.cause.value}" if outage.cause in HIDES_OTHERS else ""
-        message, held = outage.detail, holds.get(outage.subject)
-        if held is not None and outage.cause is Cause.UNHEALTHY:  # It says why qlop does not heal.
-            names_check = held.reason in {Hold.UNHEALTHY, Hold.HEALING}
-            message = held.message if names_check else f"{sentence(message)} {held.message}"
-        awaits_turn = (
-            outage.cause is Cause.NOT_RUNNING
-            and outage.node in booted
-            and (held is None or held.reason in _BEFORE_START)
-        )
-        yield Problem(
-            key=f"{DOWN}{outage.subject}{cause}",
-            code=outage.cause.value,
-            subjects=(outage.subject,),
-            title=outage.message,
-            message=message,
-            remedy=outage.remedy,
-            since=outage.since,
-            topic=Topic.OUTAGES,
-            delay=Delay.SLOW if awaits_turn else Delay.SHORT,
-            proof=Proof.ROUTE if outage.cause is Cause.ROUTE_DOWN else Proof.WORKING,
-            outage=outage,
-            fails_probe=True,
-        )
+def down(status: Status, records: GuestRecords) -> Problems:
+    """Yield what is down: the cluster, nodes, guests, then routes."""
+    for outage in cluster_outages(status):
+        yield problem_of(outage, f"{DOWN}{outage.subject}/{outage.cause.value}", Proof.CLUSTER)
+    if not status.is_read:
+        return
+    yield from nodes.down(status)
+    for guest in records.unusual:
+        if guest.outage is not None:
+            yield _guest_down(status, guest, guest.outage)
+    for outage in route_outages(status):
+        yield problem_of(outage, f"{DOWN}{outage.subject}", Proof.ROUTE)
 
 
-def doubts(status: Status, are_down: Collection[str], now: datetime) -> Problems:
+def down_key(guest: GuestRecord) -> str:
+    """Return the key of a guest's outage. If the cause changes, it stays the same problem."""
+    return f"{DOWN}{guest.name}" if guest.declared else f"{DOWN}vmid/{guest.vmid}"
+
+
+def _guest_down(status: Status, guest: GuestRecord, outage: Outage) -> Problem:
+    problem = problem_of(outage, down_key(guest), Proof.WORKING)
+    troubled = guest.troubled
+    if troubled is not None:
+        problem = replace(problem, other_names=(troubled.name, str(guest.vmid)))
+        if outage.cause is not Cause.ON_OFFLINE_NODE:
+            problem = replace(problem, cause=troubled.trouble.value)
+    if outage.cause is Cause.HUNG:
+        problem = replace(problem, risk=SILENT_AGENT)
+    if outage.cause is Cause.NOT_RUNNING and guest.vmid in status.seen.awaiting_turn:
+        problem = replace(problem, need=Need.WAITS)
+    elif guest.declared is None or not guest.declared.is_in_service:
+        problem = replace(problem, risk=problem.risk or STAYS_OFF)
+    if guest.declared is None:
+        return replace(problem, proof=Proof.WATCHED, fails_probe=status.only_watches)
+    if troubled is not None:
+        problem = replace(
+            problem,
+            former_keys=(f"{DOWN}vmid/{guest.vmid}",),
+            accepted_as=f"{troubled.name} ({guest.vmid})",
+        )
+    return _with_hold(status, problem, outage, held_in(guest.declared.verdict))
+
+
+def _with_hold(status: Status, problem: Problem, outage: Outage, held: Held | None) -> Problem:
+    if held is not None and outage.cause is Cause.UNHEALTHY:  # It says why qlop does not heal.
+        if held.reason in {Hold.UNHEALTHY, Hold.HEALING}:
+            return replace(problem, message=held.message)
+        return replace(problem, message=f"{sentence(outage.detail)} {held.message}")
+    has_booted = any(node.has_just_booted for node in status.nodes if node.name == outage.node)
+    is_next = held is None or held.reason in _BEFORE_START
+    if outage.cause is Cause.NOT_RUNNING and has_booted and is_next:
+        return replace(problem, delay=Delay.SLOW)
+    return problem
+
+
+def doubts(status: Status, records: GuestRecords, now: datetime) -> Problems:
     """Yield the guests that are not down, and were not seen working either."""
     unseen = unseen_guests(status)
-    for guest in status.subjects:
-        name, health = guest.name, guest.health
-        doubt = _doubt(guest) or (Doubt.STATE if name in unseen else None)
-        if doubt is None or name in are_down:
+    for record in records.unusual:
+        name, guest = record.name, record.declared
+        health = guest.health if guest else None
+        doubt = _doubt(record) or (Doubt.STATE if name in unseen else None)
+        if doubt is None or record.outage is not None:
             continue
         found = Problem(
-            key=f"doubt/{name}", code="health", subjects=(name,), need=Need.INFO, doubt=doubt
+            key=f"doubt/{name}" if guest else f"doubt/vmid/{record.vmid}",
+            code="health",
+            subjects=(name,),
+            need=Need.INFO,
+            doubt=doubt,
+            proof=Proof.WORKING,
         )
         if name in unseen:
             yield replace(
@@ -75,11 +107,11 @@ def doubts(status: Status, are_down: Collection[str], now: datetime) -> Problems
                 message=f"qlop can't see whether the guest works. {unseen[name]}".strip(),
                 remedy=Remedy("See ", command("qlop", "explain", name), "."),
                 topic=Topic.OUTAGES,
-                proof=Proof.WORKING,
+                node=record.node,
                 is_unknown=True,
                 fails_probe=True,
             )
-        elif health is not None and health.condition is not Condition.HEALTHY:
+        elif guest and health and health.condition is not Condition.HEALTHY:
             age = age_text(now - health.since)
             state = f"not healthy for {age}" if guest.is_unhealthy else "health unknown"
             need, message = need_of(health.condition), f"{state}: {health.message}"
@@ -88,7 +120,10 @@ def doubts(status: Status, are_down: Collection[str], now: datetime) -> Problems
             yield replace(found, message=doubt.value)
 
 
-def _doubt(guest: SubjectStatus) -> Doubt | None:
+def _doubt(record: GuestRecord) -> Doubt | None:
+    guest = record.declared
+    if guest is None or guest.is_working:
+        return Doubt.STATE if record.state is State.UNKNOWN else None
     if guest.is_left_off and guest.off_until is None:
         return Doubt.LEFT_OFF
     if guest.power is Power.UNKNOWN or (guest.power is None and is_unseen(guest)):

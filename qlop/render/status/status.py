@@ -13,8 +13,8 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.text import sentence
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.orders.orders import Accept
+from qlop.model.status.down import outages
 from qlop.model.status.needs import Need
-from qlop.model.status.outage import outages
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.times.local_time import local_text
 from qlop.model.units import counted

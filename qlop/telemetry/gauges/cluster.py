@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from qlop.model.status.outage import subjects_down
+from qlop.model.status.down import subjects_down
 from qlop.model.status.status import Status
 from qlop.model.subject import IN_GUEST_KINDS, OBJECT_KINDS, Subject, SubjectKind
 from qlop.model.verdict import Act, Converged, Held

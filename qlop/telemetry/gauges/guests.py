@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
+from qlop.model.status.down import subjects_down, unseen_guests
 from qlop.model.status.needs import Need
-from qlop.model.status.outage import subjects_down, unseen_guests
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.status.waits import need_in
 from qlop.model.verdict import Act, Held, Hold, held_in

@@ -12,7 +12,7 @@ import pytest
 
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
-from qlop.model.status.outage import outages
+from qlop.model.status.down import outages
 from qlop.model.status.problem import Delay
 from qlop.model.verdict import held_in
 from qlop.render.problems.find import problems_of

@@ -15,7 +15,7 @@ from qlop.model.action.action import WriteFile
 from qlop.model.desired.commit import Commit
 from qlop.model.features.balancer import CONFIG_FILE
 from qlop.model.history.folds.fold import folding_of
-from qlop.model.status.outage import outages
+from qlop.model.status.down import outages
 from tests.features.balancer.manifests import BASE, SINGLE
 from tests.features.firewall.clinic import manifests, running
 

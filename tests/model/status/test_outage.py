@@ -7,7 +7,8 @@ import pytest
 from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import NO_GUEST_ANSWERS, Condition, Health
-from qlop.model.status.outage import Cause, outages
+from qlop.model.status.down import outages
+from qlop.model.status.outage import Cause
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.verdict import Act, Converged, Held, Hold
 from tests.render.worlds import DB, NOW, PVE2, STATUS, subject

@@ -5,8 +5,8 @@ import re
 
 import pytest
 
+from qlop.model.status.down import outages
 from qlop.model.status.needs import Need
-from qlop.model.status.outage import outages
 from qlop.model.status.service_uptime import ServiceState, service_states
 from qlop.model.status.waits import need_in
 from qlop.telemetry.gauges.guests import GAUGES

@@ -9,7 +9,7 @@ from pvesim.guests import power
 from qlop.controller.prediction.agreed_actions import agreed_action
 from qlop.controller.prediction.lookahead import look_ahead
 from qlop.model.history.folds.fold import folding_of
-from qlop.model.status.outage import outages
+from qlop.model.status.down import outages
 from qlop.model.verdict import held_in
 from qlop.planner import planner
 from qlop.render.plan import action_document

@@ -2,7 +2,7 @@
 
 import pytest
 
-from qlop.model.status.outage import outages
+from qlop.model.status.down import outages
 from qlop.model.verdict import Converged, Hold, held_in
 from tests.laws.test_unseen_changes import play
 from tests.rules.rollback.test_running_values import BAD_CHANGE, SITE, edit

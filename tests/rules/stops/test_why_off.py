@@ -2,7 +2,7 @@
 
 import pytest
 
-from qlop.model.status.outage import outages
+from qlop.model.status.down import outages
 from tests.rules.stops.ward import ASK, CHECKED, add, edit, hold, in_gui, play, runs, times
 
 pytestmark = pytest.mark.slow  # plays stories

@@ -1,6 +1,6 @@
 """What the daemon shows of load balancers."""
 
-from qlop.model.status.outage import subjects_down
+from qlop.model.status.down import subjects_down
 from qlop.model.status.status import Status
 from qlop.model.subject import SubjectKind
 from qlop.text.gauge import Series, StatusGauge

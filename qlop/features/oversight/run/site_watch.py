@@ -56,8 +56,6 @@ class SiteWatch:
             guests=tuple(one for _, one in sorted(memory.troubled.items())),
             undecided=tuple(sorted(self._stops.open.keys() - memory.troubled.keys())),
             pools=memory.pools,
-            unexamined=frozenset(self._stops.open),
-            off=self._stops.off,
             unseen=tuple(one for one in Unseen if one in memory.unseen),
         )
         if report != self._report:  # A restart must not end a problem that was sent.

@@ -1,0 +1,166 @@
+"""Decide whether a guest is down, from what qlop has seen and what its manifest wishes."""
+
+from dataclasses import replace
+
+from qlop.model.action.action_id import does
+from qlop.model.action.verb import Verb
+from qlop.model.features.oversight import Trouble, TroubledGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
+from qlop.model.ids import NodeName
+from qlop.model.status import trouble_text
+from qlop.model.status.outage import Cause, Outage
+from qlop.model.status.status import Status, SubjectStatus
+from qlop.model.verdict import Act, Held, Hold, held_in
+
+_OFF = frozenset({Power.STOPPED, Power.PAUSED, Power.SUSPENDED})
+_STATES = {
+    Cause.ON_OFFLINE_NODE: "is on node {node}, which is offline",
+    Cause.MISSING: "is missing",
+    Cause.NOT_RUNNING: "is not running",
+    Cause.UNHEALTHY: "is unhealthy",
+    Cause.HUNG: "does not answer",
+}
+
+
+def outage_of(
+    status: Status, name: str, declared: SubjectStatus | None, troubled: TroubledGuest | None
+) -> Outage | None:
+    """Return the outage of a guest, None if it works or need not work."""
+    if declared is not None and not _has_users(declared, troubled):
+        return None
+    guest = declared or troubled
+    cause = _cause(status, declared, troubled)
+    if guest is None or cause is None:
+        return None
+    outage = Outage(
+        subject=name,
+        cause=cause,
+        message=f"Guest {name} {_STATES[cause].format(node=guest.node)}.",
+        node=guest.node,
+    )
+    if troubled is not None:
+        outage = _with_trouble(outage, troubled, status)
+    if cause is Cause.NOT_RUNNING and guest.vmid in status.seen.awaiting_turn:
+        return replace(
+            outage,
+            detail=f"Node {guest.node} has booted, and starts its guests in their order.",
+            remedy="No action needed.",
+        )
+    if declared is not None and declared.is_in_service:
+        return _with_manifest(outage, declared, troubled)
+    return outage
+
+
+def _has_users(guest: SubjectStatus, troubled: TroubledGuest | None) -> bool:
+    """Return whether somebody misses a guest of the manifests if it does not work."""
+    if guest.is_in_service:
+        return True
+    if troubled is None:
+        return False
+    if guest.is_left_off:
+        # Stop in the GUI repairs no hung VM. A suspension says that it may stay off.
+        was_down = troubled.trouble in {Trouble.HUNG, Trouble.STOPPED_IN_OUTAGE}
+        return was_down and guest.off_until is None
+    held = held_in(guest.verdict)
+    return held is not None and held.reason is Hold.ORPHANED and not guest.is_kept
+
+
+def _cause(
+    status: Status, declared: SubjectStatus | None, troubled: TroubledGuest | None
+) -> Cause | None:
+    guest = declared or troubled
+    if guest is not None and guest.node is not None and _is_offline(status, guest.node):
+        return Cause.ON_OFFLINE_NODE
+    if declared is not None and (cause := _unmet_wish(status, declared)):
+        return cause
+    if troubled is None:
+        return None
+    return Cause.HUNG if troubled.trouble is Trouble.HUNG else Cause.NOT_RUNNING
+
+
+def _is_offline(status: Status, name: NodeName) -> bool:
+    """Return whether a node is offline, or was removed."""
+    return bool(status.nodes) and not any(
+        node.online and node.name == name for node in status.nodes
+    )
+
+
+def _unmet_wish(status: Status, guest: SubjectStatus) -> Cause | None:
+    """Return the cause that the manifest shows at once, without a look at the guest's past."""
+    if is_missing(guest):
+        return Cause.MISSING
+    has_failed_checks = guest.name in status.unhealthy
+    if guest.power in _OFF:
+        is_planned = guest.is_interrupted or guest.vmid in status.seen.interrupted
+        if is_planned and not has_failed_checks:
+            return None
+        return Cause.NOT_RUNNING
+    if has_failed_checks and guest.health is not None and not guest.health.no_guest_answers:
+        return Cause.UNHEALTHY
+    return None
+
+
+def is_missing(guest: SubjectStatus) -> bool:
+    """Return whether a guest no longer exists. Another guest may have its VMID."""
+    held = held_in(guest.verdict)
+    return guest.was_deleted or (held is not None and held.reason is Hold.MISSING)
+
+
+def _with_trouble(outage: Outage, guest: TroubledGuest, status: Status) -> Outage:
+    if outage.cause is Cause.ON_OFFLINE_NODE:
+        remedy = trouble_text.offline_remedy(guest.node, only_watches=status.only_watches)
+        return replace(outage, remedy=remedy, since=guest.since)
+    return replace(
+        outage,
+        detail=trouble_text.detail(guest),
+        remedy=trouble_text.remedy(guest),
+        since=guest.since,
+    )
+
+
+def _with_manifest(outage: Outage, guest: SubjectStatus, troubled: TroubledGuest | None) -> Outage:
+    """Add the failed checks, and what qlop does about the outage."""
+    if troubled is not None and _is_left_to_people(outage, guest, troubled):
+        return outage
+    held = held_in(guest.verdict)
+    if held is None:
+        outage = replace(outage, remedy=_remedy_without_hold(guest, outage.cause))
+    else:
+        detail = f"{outage.detail} {held.message}".strip()
+        outage = replace(outage, detail=detail, remedy=_remedy(guest, held))
+    if outage.cause is Cause.MISSING and isinstance(guest.verdict, Act) and not outage.detail:
+        detail = "It no longer exists in PVE. qlop plans to restore it, or to create it again."
+        return replace(outage, detail=detail)
+    if outage.cause is Cause.UNHEALTHY and guest.health is not None:
+        detail = guest.health.message
+        if guest.health.condition is Condition.UNKNOWN:
+            detail = f"It has failed a check, and its health is now unknown: {detail}"
+        return replace(outage, detail=detail, since=guest.health.since)
+    return outage
+
+
+def _is_left_to_people(outage: Outage, guest: SubjectStatus, troubled: TroubledGuest) -> bool:
+    """Return whether the plan has no remedy, so that the one of PVE stays."""
+    if outage.cause is Cause.NOT_RUNNING:
+        needs_repair = troubled.trouble in {Trouble.IO_ERROR, Trouble.HELD_BY_TASK}
+        return needs_repair or guest.power is Power.UNKNOWN
+    return outage.cause is Cause.HUNG
+
+
+def _remedy_without_hold(guest: SubjectStatus, cause: Cause) -> str:
+    details = f"For details: `qlop explain {guest.name}`."
+    actions = guest.verdict.actions if isinstance(guest.verdict, Act) else ()
+    if any(does(one, Verb.START, guest.name) for one in actions):
+        return f"qlop plans to start it. {details}"
+    if cause is Cause.UNHEALTHY:
+        return f"Look for the cause in the console of the guest. {details}"
+    return details
+
+
+def _remedy(guest: SubjectStatus, held: Held) -> str:
+    """Return the remedy of a hold for a guest that is down. These holds don't repair it."""
+    if held.reason not in {Hold.FROZEN, Hold.SUSPENDED, Hold.VERIFYING}:
+        return held.remedy
+    rest = "" if held.reason is Hold.VERIFYING else held.way_out or held.remedy
+    return f"Check the guest: `qlop explain {guest.name}`. {rest}".strip()

@@ -1,0 +1,173 @@
+"""Give one record for each guest of the cluster, whoever manages it. All views read it."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime
+from enum import Enum
+from functools import cached_property
+
+from qlop.model.features.oversight import TroubledGuest
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.usage import FileSystem
+from qlop.model.status.guest_outage import is_missing, outage_of
+from qlop.model.status.outage import Outage
+from qlop.model.status.status import Status, SubjectStatus
+
+
+class State(Enum):
+    """Whether a guest works."""
+
+    WORKS = "works"
+    DOWN = "down"
+    INTERRUPTED = "interrupted"
+    """A task has stopped it for a while: a reboot, a backup, a migration."""
+    OFF = "off"
+    """It is off on purpose."""
+    UNKNOWN = "unknown"
+    """It has given no sign of life yet, or qlop can't see it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GuestRecord:
+    """What is true of one guest."""
+
+    name: str
+    """The subject of its problems: its name in the manifests, else ``NAME (VMID)``."""
+    vmid: VmId | None
+    node: NodeName | None
+    state: State
+    outage: Outage | None
+    """Why it does not work, and since when. If a person has accepted that, it is not ``DOWN``."""
+    troubled: TroubledGuest | None
+    in_pve: ObservedGuest | None
+    """Its power, lock, disks and snapshots. None if it does not exist."""
+    declared: SubjectStatus | None
+    """What its manifest adds, None without one."""
+    file_systems: tuple[FileSystem, ...]
+    stuck_since: datetime | None
+    """Since when it has a lock without a task."""
+
+
+class GuestRecords:
+    """The records of a status. Each is made when it is needed, because few guests have news."""
+
+    def __init__(self, status: Status) -> None:
+        self._status = status
+        self._troubled = {guest.vmid: guest for guest in status.seen.guests}
+        self._hiding = {node.name for node in status.nodes if node.hides_guests}
+
+    def __iter__(self) -> Iterator[GuestRecord]:
+        """Yield the guests of the manifests, and then all others. Templates are no guests."""
+        yield from map(self.of, self._status.subjects)
+        for vmid in self._other_names:
+            if vmid not in self._declared:
+                yield self._record(self._other_names[vmid], vmid, None)
+
+    @cached_property
+    def unusual(self) -> tuple[GuestRecord, ...]:
+        """Return the guests that may be down or unknown. All others work, or are off on purpose."""
+        status = self._status
+        online = {node.name for node in status.nodes if node.online}
+        noted = {
+            *self._troubled,
+            *status.seen.undecided,
+            *status.seen.interrupted,
+            *status.seen.silent,
+        }
+        if self._hiding:
+            noted |= {vmid for vmid, guest in status.guests.items() if guest.node in self._hiding}
+        records = []
+        for guest in status.subjects:
+            is_calm = guest.is_ready and guest.is_working and guest.node in online
+            if not is_calm or guest.vmid in noted or guest.name in status.unhealthy:
+                records.append(self.of(guest))
+        others = sorted(noted - {record.vmid for record in records})
+        return (*records, *filter(None, map(self.with_vmid, others)))
+
+    def of(self, guest: SubjectStatus) -> GuestRecord:
+        """Return the record of a guest of the manifests."""
+        return self._record(guest.name, None if is_missing(guest) else guest.vmid, guest)
+
+    def with_vmid(self, vmid: VmId) -> GuestRecord | None:
+        """Return the record of the guest that has a VMID now, None if there is none."""
+        if vmid in self._declared:
+            return self.of(self._declared[vmid])
+        if vmid in self._other_names:
+            return self._record(self._other_names[vmid], vmid, None)
+        return None
+
+    @cached_property
+    def _declared(self) -> dict[VmId | None, SubjectStatus]:
+        return {guest.vmid: guest for guest in self._status.subjects if not is_missing(guest)}
+
+    @cached_property
+    def _other_names(self) -> dict[VmId, str]:
+        names = {}
+        for guest in (*self._status.unmanaged, *self._status.unknown):
+            names[guest.vmid] = str(guest)
+        for vmid, troubled in self._troubled.items():
+            # After some minutes, PVE lists the guests of an offline node without their names.
+            names[vmid] = f"{troubled.name or 'unnamed'} ({vmid})"
+        return names
+
+    def _record(self, name: str, vmid: VmId | None, declared: SubjectStatus | None) -> GuestRecord:
+        status = self._status
+        in_pve = status.guests.get(vmid) if vmid else None
+        troubled = self._troubled.get(vmid) if vmid else None
+        outage = outage_of(status, name, declared, troubled) if status.is_read else None
+        guest = declared or in_pve
+        if not status.is_read or guest is None:
+            state = State.UNKNOWN
+        elif outage is not None and not (troubled and troubled.is_accepted):
+            state = State.DOWN
+        elif guest.power is Power.RUNNING:
+            state = self._while_running(guest)
+        else:
+            state = self._while_off(guest)
+        return GuestRecord(
+            name=name,
+            vmid=vmid,
+            node=guest.node if guest else None,
+            state=state,
+            outage=outage,
+            troubled=troubled,
+            in_pve=in_pve,
+            declared=declared,
+            file_systems=file_systems_of(status, guest) if guest else (),
+            stuck_since=status.seen.stuck.get(vmid) if vmid else None,
+        )
+
+    def _while_running(self, guest: SubjectStatus | ObservedGuest) -> State:
+        if isinstance(guest, SubjectStatus) and (guest.has_checks or guest.health):
+            return State.WORKS if guest.is_working else State.UNKNOWN
+        if guest.vmid in self._status.seen.silent or guest.node in self._hiding:
+            return State.UNKNOWN
+        return State.WORKS
+
+    def _while_off(self, guest: SubjectStatus | ObservedGuest) -> State:
+        seen = self._status.seen
+        if isinstance(guest, SubjectStatus):
+            if not guest.is_in_service:
+                return State.UNKNOWN if guest.awaits_start else State.OFF
+            if guest.is_interrupted or guest.vmid in seen.interrupted:
+                return State.INTERRUPTED
+            return State.UNKNOWN
+        if guest.vmid in seen.interrupted:
+            return State.INTERRUPTED
+        if guest.vmid in seen.undecided:
+            return State.UNKNOWN
+        if self._status.watched is None and guest.power is Power.UNKNOWN:
+            return State.UNKNOWN
+        return State.OFF
+
+
+def file_systems_of(
+    status: Status, guest: SubjectStatus | ObservedGuest
+) -> tuple[FileSystem, ...]:
+    """Return the known file systems of a guest. PVE's list is parsed only for containers."""
+    usage = status.usage
+    known = usage.guests if guest.kind is GuestKind.CONTAINER else usage.details
+    figures = known.get(guest.vmid) if guest.vmid is not None else None
+    return figures.file_systems if figures is not None else ()
