@@ -1,5 +1,6 @@
 """Read how much CPU, memory and space is used."""
 
+import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -12,10 +13,12 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import is_ours
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import ClusterName, NodeName, StorageId, VmId
+from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import Load, StorageUsage, Usage, VmDetails, daily_growth
 from qlop.model.reading import Known, Unknown
+from qlop.model.times.pauses import grown
 from qlop.ports import Clock, Json, PveApi, PveCall
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_usage
@@ -31,7 +34,11 @@ GUEST_EVERY = timedelta(minutes=1)
 STORAGE_EVERY = timedelta(hours=1)
 
 CALL_PAUSE = timedelta(milliseconds=500)
-"""The pause after each call. An agent that hangs blocks a worker of PVE, so calls never overlap."""
+"""The pause after each call. An agent that hangs blocks a worker of PVE, so a round waits for each."""
+
+OTHERS_EVERY = timedelta(minutes=5)
+OTHERS_PAUSE = timedelta(seconds=5)
+"""Unmanaged VMs have a slow round of their own, so that they delay no managed one."""
 
 IDLE_PAUSE = timedelta(seconds=3)
 
@@ -60,6 +67,8 @@ class UsageReader:
         self._last: tuple[ClusterName, Observed] | None = None
         self._reads: dict[VmId, _Reads] = {}
         self._details: dict[VmId, VmDetails] = {}
+        self._other_reads: dict[VmId, _Reads] = {}
+        self._others: dict[VmId, VmDetails] = {}
         self._growth: dict[StorageKey, float | None] = {}
         self._growth_due: dict[StorageKey, datetime] = {}
 
@@ -72,7 +81,7 @@ class UsageReader:
         node_rows: Sequence[Row],
     ) -> Observed:
         """Return ``observed`` with the usage in the entries of the list of resources."""
-        details = self._details.copy()
+        details = self._others | self._details
         usage = Usage(
             guests=GuestLoads(guest_loads, observed.guests, details),
             details=details,
@@ -100,6 +109,37 @@ class UsageReader:
 
     async def run(self) -> NoReturn:
         """Read the figures that are due, as long as the whole cluster is known. Never returns."""
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._read_others())
+            await self._read_managed()
+
+    async def _read_others(self) -> NoReturn:
+        while True:
+            await self._clock.sleep(GUEST_EVERY)
+            listed = self._last[1].guests if self._last is not None else {}
+            for vmid in sorted((listed.keys() - self._reads.keys()) | self._other_reads.keys()):
+                await self._read_other(vmid)
+
+    async def _read_other(self, vmid: VmId) -> None:
+        """Read the file systems of an unmanaged VM, if they are due."""
+        if self._last is None:
+            return
+        cluster, observed = self._last
+        guest = observed.guests.get(vmid)
+        if guest is None or _is_running_own_vm(guest, cluster) or not _can_ask(guest, observed):
+            self._other_reads.pop(vmid, None)
+            self._others.pop(vmid, None)
+            return
+        now = self._clock.now()
+        reads = self._other_reads.setdefault(vmid, _Reads(at=now - OTHERS_EVERY))
+        # An agent that was never installed blocks a worker of PVE at each question.
+        if guest.lock or now - reads.at < grown(OTHERS_EVERY, STORAGE_EVERY, reads.failures):
+            return
+        reads.at = now
+        self._others[vmid] = await self._ask_agent(guest, reads, self._others.get(vmid))
+        await self._clock.sleep(OTHERS_PAUSE)
+
+    async def _read_managed(self) -> NoReturn:
         while True:
             await self._clock.sleep(IDLE_PAUSE)
             if self._last is None:
@@ -129,10 +169,15 @@ class UsageReader:
             faults = await self._ask(call, parse_usage.parse_page_faults)
             reads.page_faults = faults.value if isinstance(faults, Known) else None
         has_agent = isinstance(guest.config, Known) and guest.config.value.has_agent
-        details = await self._ask_agent(guest, reads) if has_agent else VmDetails()
+        details = VmDetails()
+        if has_agent:
+            details = await self._ask_agent(guest, reads, self._details.get(vmid))
+            details = replace(details, has_just_answered=not reads.failures)
         self._details[vmid] = replace(details, page_faults_per_s=_fault_rate(before, reads))
 
-    async def _ask_agent(self, guest: ObservedGuest, reads: _Reads) -> VmDetails:
+    async def _ask_agent(
+        self, guest: ObservedGuest, reads: _Reads, before: VmDetails | None
+    ) -> VmDetails:
         call = read_calls.agent_file_systems(guest.node, guest.vmid)
         found = await self._ask(call, parse_usage.parse_file_systems)
         if isinstance(found, Known):
@@ -141,7 +186,7 @@ class UsageReader:
         reads.failures += 1
         if reads.failures >= FAILURES_MAX:
             return VmDetails(agent_answers=False)
-        return self._details.get(guest.vmid, VmDetails())
+        return before or VmDetails()
 
     async def _read_storages(self) -> None:
         stores = active_storages(self._last[1]) if self._last is not None else {}
@@ -170,6 +215,12 @@ def _is_running_own_vm(guest: ObservedGuest, cluster: ClusterName) -> bool:
     if config is None or not is_ours(config.mark, cluster, guest.vmid):
         return False
     return config.mark.hardware_id == config.hardware_id and not purpose_of(config.mark.service)
+
+
+def _can_ask(guest: ObservedGuest, observed: Observed) -> bool:
+    has_agent = isinstance(guest.config, Known) and guest.config.value.has_agent
+    is_running = guest.power is Power.RUNNING and is_lasting(guest)
+    return has_agent and is_running and observed.may_ask_agent(guest.vmid)
 
 
 def _fault_rate(before: _Reads | None, now: _Reads) -> float | None:

@@ -6,28 +6,14 @@ from datetime import datetime
 from enum import Enum
 
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import NodeName, VmId
 
+MISSING_POOL = "missing"
+"""The health of a damaged pool that its node no longer lists."""
 SILENT_AGENT = "silent-agent"
 STAYS_OFF = "stays-off"
 """The names under which a person can accept that a guest does not work."""
-
-
-class Trouble(Enum):
-    """Why a guest does not work."""
-
-    CRASHED = "crashed"
-    START_FAILED = "start-failed"
-    AFTER_NODE = "after-node"
-    AFTER_BACKUP = "after-backup"
-    UNEXPLAINED = "unexplained"
-    IO_ERROR = "io-error"
-    HALTED = "halted"
-    HUNG = "hung"
-    STOPPED_IN_OUTAGE = "stopped-in-outage"
-    ASLEEP = "asleep"
-    PAUSED = "paused"
-    HELD_BY_TASK = "held-by-task"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,6 +51,8 @@ class Crash:
     """When it worked again, None if it does not yet."""
     started_by: str = ""
     """Who has started it again, in words: ``qlop``, ``PVE HA`` or a user. Empty if unknown."""
+    is_exact: bool = True
+    """False if qlop was away after ``at``. The guest may then have run for longer."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -74,6 +62,11 @@ class DamagedPool:
     node: NodeName
     name: str
     health: str
+
+    @property
+    def subject(self) -> str:
+        """Return its name in problems and orders."""
+        return f"{self.name}@{self.node}"
 
 
 class Unseen(Enum):
@@ -104,7 +97,7 @@ class WatchReport:
     stuck: Mapping[VmId, datetime] = field(default_factory=dict)
     """Since when a guest has a lock without a task."""
     crashes: tuple[Crash, ...] = ()
-    """The crashes of the last two days, oldest first, at most 50 of each guest."""
+    """The open crashes and those of the last two days, at most 50 of each guest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -416,6 +416,12 @@ class Observed:
         """Return whether PVE HA is known to leave starts and stops to PVE (PVE/HA/Config.pm)."""
         return isinstance(self.ha_services, Known) and self.ha_services.value.ignores_guests
 
+    def may_ask_agent(self, vmid: VmId) -> bool:
+        """Return whether the token is not known to lack the privilege for the agent of a VM."""
+        rights = self.own_rights
+        privileges = ("VM.GuestAgent.Audit", "VM.GuestAgent.Unrestricted", "VM.Monitor")
+        return rights is None or not all(rights.lacks(name, f"/vms/{vmid}") for name in privileges)
+
     def is_online(self, name: NodeName) -> bool:
         """Return whether a node exists and is online."""
         node = self.nodes.get(name)

@@ -43,6 +43,8 @@ class VmDetails:
     """None if the guest agent was not asked."""
     page_faults_per_s: float | None = None
     """How often the VM reads memory pages back from its disks. None if this was not measured."""
+    has_just_answered: bool = field(default=False, compare=False)
+    """The agent is asked in each round, and has answered in the last one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

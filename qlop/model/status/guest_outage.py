@@ -4,9 +4,10 @@ from dataclasses import replace
 
 from qlop.model.action.action_id import does
 from qlop.model.action.verb import Verb
-from qlop.model.features.oversight import Trouble, TroubledGuest
+from qlop.model.features.oversight import TroubledGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
+from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import NodeName
 from qlop.model.status import trouble_text
 from qlop.model.status.outage import Cause, Outage
@@ -44,7 +45,7 @@ def outage_of(
     if cause is Cause.NOT_RUNNING and guest.vmid in status.seen.awaiting_turn:
         return replace(
             outage,
-            detail=f"Node {guest.node} has booted, and starts its guests in their order.",
+            detail="It has stopped with its node, and waits for its turn to start.",
             remedy="No action needed.",
         )
     if declared is not None and declared.is_in_service:
@@ -76,6 +77,8 @@ def _cause(
         return cause
     if troubled is None:
         return None
+    if declared and declared.is_interrupted and troubled.trouble is Trouble.UNEXPLAINED:
+        return None  # The journal explains the stop.
     return Cause.HUNG if troubled.trouble is Trouble.HUNG else Cause.NOT_RUNNING
 
 

@@ -2,8 +2,9 @@
 
 from typing import Final
 
-from qlop.model.features.oversight import Trouble, TroubledGuest
+from qlop.model.features.oversight import TroubledGuest
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import NodeName
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.task_words import task_text

@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.messages.text import first_names
+from qlop.model.observed.lasting import is_lasting
 from qlop.model.units import counted
 from qlop.render.handbook import cells, recovery
 from qlop.render.handbook.facts import Facts, Month
-from qlop.rules.lasting import is_lasting
 
 FILE = "monthly-report.md"
 NAMES_SHOWN = 5

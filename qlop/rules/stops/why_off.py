@@ -68,12 +68,19 @@ class Off:
         return task.started_at if task is not None and has_failed else None
 
 
-def why_off(builder: PlanBuilder, guest: ObservedGuest, *, must_know: bool = False) -> Off:
-    """Return why a managed guest is stopped, paused or hibernated.
+def why_off(
+    builder: PlanBuilder,
+    guest: ObservedGuest,
+    *,
+    must_know: bool = False,
+    ran_at: datetime | None = None,
+) -> Off:
+    """Return why a guest is stopped, paused or hibernated.
 
     With ``must_know``, the nodes are asked for older tasks if the list of the cluster has none.
+    ``ran_at`` is when the guest was last seen running, for a caller without a journal.
     """
-    off = _from_journal(builder, guest) or _from_tasks(builder, guest, must_know=must_know)
+    off = _from_journal(builder, guest) or _from_tasks(builder, guest, ran_at, must_know=must_know)
     failing = memory.recalled(builder, guest, memory.FAILING)
     if off.cause is Cause.PERSON and off.at is not None and failing:
         return replace(off, was_failing=datetime.fromisoformat(failing) <= off.at)
@@ -104,13 +111,15 @@ def _from_journal(builder: PlanBuilder, guest: ObservedGuest) -> Off | None:
     return Off(Cause.NODE if has_followed else Cause.PERSON, change.by, change.at)
 
 
-def _from_tasks(builder: PlanBuilder, guest: ObservedGuest, *, must_know: bool) -> Off:
+def _from_tasks(
+    builder: PlanBuilder, guest: ObservedGuest, ran_at: datetime | None, *, must_know: bool
+) -> Off:
     if guest.lock == "backup":
         return Off(Cause.BACKUP)
     if must_know and (unread := read_older(builder, guest)):
         return Off(Cause.UNKNOWN, unread=unread)
     task = _last_switch(builder, guest)
-    if rollback := _stopping_rollback(builder, guest, task):
+    if rollback := _stopping_rollback(builder, guest, task, ran_at):
         return Off(Cause.PERSON, rollback.user, rollback.started_at - builder.source.cluster_ahead)
     if guest.power is Power.UNKNOWN or (task is None and not must_know):
         return Off(Cause.UNKNOWN)
@@ -120,6 +129,7 @@ def _from_tasks(builder: PlanBuilder, guest: ObservedGuest, *, must_know: bool) 
         task is None
         or power_tasks.POWER_AFTER[task.verb] is not guest.power
         or task.upid == memory.recalled(builder, guest, memory.OUTLIVED)
+        or _has_run_since(task, ran_at)
     ):
         was_cut = task and builder.source.has_booted_since(task.node, task.started_at)
         if task is not None and was_cut is None and task.node == guest.node:
@@ -142,18 +152,28 @@ def _last_switch(builder: PlanBuilder, guest: ObservedGuest) -> ObservedTask | N
 
 
 def _stopping_rollback(
-    builder: PlanBuilder, guest: ObservedGuest, last: ObservedTask | None
+    builder: PlanBuilder, guest: ObservedGuest, last: ObservedTask | None, ran_at: datetime | None
 ) -> ObservedTask | None:
     """Return the rollback with which a person has just stopped a guest. That stop has no task.
 
     An older one explains nothing, because a snapshot with memory starts the VM without a task.
     """
-    task = power_tasks.newest(power_tasks.recent(builder, guest), TRAITS[Verb.ROLLBACK].tasks)
+    task = power_tasks.newest(power_tasks.known(builder, guest), TRAITS[Verb.ROLLBACK].tasks)
     if task is None or guest.power is not Power.STOPPED:
         return None
     is_last = last is None or (last.verb in STARTS and last.started_at < task.started_at)
-    is_recent = builder.source.cluster_now < (task.ended_at or task.started_at) + power_tasks.LAG
-    return task if is_last and is_recent and power_tasks.is_person(builder, task.user) else None
+    if not is_last or _has_run_since(task, ran_at or builder.source.cluster_now):
+        return None
+    # With a journal, the rules of the rollback follow qlop's own.
+    return task if ran_at or power_tasks.is_person(builder, task.user) else None
+
+
+def _has_run_since(stop: ObservedTask, ran_at: datetime | None) -> bool:
+    """Return whether the guest ran after this stop. A backup starts a VM without a task."""
+    if ran_at is None or stop.verb in power_tasks.HA_REQUESTS:
+        return False
+    ended_at = stop.ended_at or stop.started_at
+    return power_tasks.has_succeeded(stop) and ended_at + power_tasks.LAG <= ran_at
 
 
 def _is_rebooting(builder: PlanBuilder, guest: ObservedGuest, last: ObservedTask | None) -> bool:

@@ -1,16 +1,14 @@
 """Notice that the guest agent of a running VM no longer answers."""
 
 import heapq
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from qlop.features.oversight.plan.stops import is_busy
 from qlop.features.oversight.run.memory import Memory
-from qlop.features.oversight.run.stops import TIMEOUT_S, run_state
-from qlop.model.features.oversight import Trouble
+from qlop.features.oversight.run.stop_reads import TIMEOUT_S, run_state
 from qlop.model.guest import agent_limits
-from qlop.model.guest.guest import Power
+from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
@@ -19,18 +17,19 @@ from qlop.model.times.pauses import grown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.reads import api_reads
+from qlop.rules.stops import excuses
 
 EVERY = timedelta(minutes=1)
 NEVER_ANSWERED_EVERY = timedelta(hours=1)
 """The longest pause for an agent that may not be installed. Each question blocks a worker of PVE."""
 HUNG_AFTER = timedelta(minutes=5)
-_PRIVILEGES = ("VM.GuestAgent.Audit", "VM.GuestAgent.Unrestricted", "VM.Monitor")
+BOOTING_EVERY = timedelta(seconds=15)
+"""The end of a crash, and of a restore, waits for the first answer."""
 
 
 @dataclass(slots=True, kw_only=True)
 class _Agent:
     due: datetime
-    silent_since: datetime | None = None
     failures: int = 0
 
 
@@ -40,24 +39,51 @@ class AgentWatch:
 
     api: PveApi
     memory: Memory
+    silent: dict[VmId, datetime] = field(default_factory=dict)
+    """Since when an agent that has answered before does not."""
     _agents: dict[VmId, _Agent] = field(default_factory=dict)
     _turns: list[tuple[datetime, VmId]] = field(default_factory=list)
     _silent: list[tuple[datetime, VmId]] = field(default_factory=list)
     """Both are heaps of the times at which agents are due."""
     _prefers_silent: bool = False
 
-    def note_guests(self, guests: Mapping[VmId, ObservedGuest], now: datetime) -> None:
-        """Note which VMs run with an agent."""
-        before, self._agents = self._agents, {}
+    def note_guests(
+        self, guests: Mapping[VmId, ObservedGuest], checked: Collection[VmId | None], now: datetime
+    ) -> None:
+        """Note which VMs run with an agent. Health checks judge the ``checked`` ones instead."""
+        before = self._agents
+        self._agents = {}
         for vmid, guest in guests.items():
-            if isinstance(guest.config, Known) and not guest.config.value.has_agent:
-                self.memory.guests[vmid].has_answered = False
+            known = self.memory.guests[vmid]
+            is_read = isinstance(guest.config, Known)
+            if vmid in checked or (
+                isinstance(guest.config, Known) and not guest.config.value.has_agent
+            ):
+                known.has_answered = False
                 self._end_hang(guest, now)
-            elif guest.power is Power.RUNNING and vmid in before:
+            elif known.is_running and vmid in before:
                 self._agents[vmid] = before[vmid]
-            elif guest.power is Power.RUNNING and isinstance(guest.config, Known):
+            elif known.is_running and (is_read or known.has_answered):
                 self._agents[vmid] = _Agent(due=now)
+                if known.is_awaited:
+                    self.silent[vmid] = now
                 self._queue(vmid)
+        self.silent = {vmid: since for vmid, since in self.silent.items() if vmid in self._agents}
+
+    def note_start(self, vmid: VmId, now: datetime) -> None:
+        """Expect a new answer of a VM that was started between two cycles."""
+        known = self.memory.guests[vmid]
+        if vmid in self._agents and known.has_answered:
+            known.is_awaited = True
+            self.silent.setdefault(vmid, now)
+            self._agents[vmid] = _Agent(due=now)
+            self._queue(vmid)
+
+    def forget(self, vmid: VmId) -> None:
+        """Expect no answer of an agent, until it gives one."""
+        known = self.memory.guests[vmid]
+        known.has_answered = known.is_silent = known.is_awaited = False
+        self.silent.pop(vmid, None)
 
     async def read_next(self, source: PlanInput, now: datetime) -> bool:
         """Ask one agent. Return False if none is due."""
@@ -76,35 +102,54 @@ class AgentWatch:
 
     def _queue(self, vmid: VmId) -> None:
         if agent := self._agents.get(vmid):
-            is_silent = agent.silent_since is not None or vmid in self.memory.troubled
+            is_silent = vmid in self.silent or vmid in self.memory.troubled
             heapq.heappush(self._silent if is_silent else self._turns, (agent.due, vmid))
 
     async def _check(
         self, guest: ObservedGuest, agent: _Agent, observed: Observed, now: datetime
     ) -> None:
         known = self.memory.guests[guest.vmid]
-        since, agent.silent_since = agent.silent_since, None
-        if is_busy(guest, observed) or not may_ask_agent(guest, observed):
+        if not observed.may_ask_agent(guest.vmid):
+            self.silent.pop(guest.vmid, None)
             return
         error = await self._error_of(guest, observed)
+        if self._agents.get(guest.vmid) is not agent:  # The VM was stopped or started meanwhile.
+            return
         if not error:
             known.has_answered = True
             self._end_hang(guest, now)
         elif not known.has_answered:
             agent.due = now + grown(EVERY, NEVER_ANSWERED_EVERY, agent.failures)
             agent.failures += 1
-        elif agent_limits.SILENT not in error:  # PVE has not asked the agent.
-            agent.silent_since = since
-        elif await self._has_booted(guest) and self._agents.get(guest.vmid) is agent:
-            agent.silent_since = since or now
-            if now - agent.silent_since >= HUNG_AFTER:
-                known.is_silent = True
-                self.memory.note(guest, Trouble.HUNG, agent.silent_since)
+        elif agent_limits.SILENT in error:  # With other errors, PVE has not asked the agent.
+            await self._note_silence(guest, agent, observed, now)
+
+    async def _note_silence(
+        self, guest: ObservedGuest, agent: _Agent, observed: Observed, now: datetime
+    ) -> None:
+        known = self.memory.guests[guest.vmid]
+        since = self.silent.setdefault(guest.vmid, now)
+        if known.is_awaited and now - since < agent_limits.BOOT:
+            agent.due = now + BOOTING_EVERY
+        task = excuses.running_task(guest, observed.tasks)
+        patience = excuses.EXCUSED_FOR if task else HUNG_AFTER
+        if now - since < patience:
+            return
+        is_excused = now - since < excuses.EXCUSED_FOR and not await self._has_booted(guest)
+        if not is_excused and self._agents.get(guest.vmid) is agent:
+            # A task that began during the hang is not its cause.
+            is_cause = task is not None and (not known.is_silent or self._has_task(guest.vmid))
+            known.is_silent = True
+            self.memory.note(guest, Trouble.HUNG, since, task.verb if task and is_cause else "")
+
+    def _has_task(self, vmid: VmId) -> bool:
+        return vmid in self.memory.troubled and bool(self.memory.troubled[vmid].task)
 
     async def _error_of(self, guest: ObservedGuest, observed: Observed) -> str:
         details = observed.usage.details.get(guest.vmid)
-        if details is not None and details.agent_answers:  # A managed VM is asked anyway.
-            return ""
+        is_calm = not guest.lock and guest.vmid not in self.silent
+        if is_calm and details is not None and details.has_just_answered:
+            return ""  # It is asked for its file systems in each minute anyway.
         call = read_calls.agent_info(guest.node, guest.vmid)
         answer = await api_reads.read(self.api, call, 2 * TIMEOUT_S)
         return "" if isinstance(answer, Known) else answer.reason
@@ -114,17 +159,12 @@ class AgentWatch:
         return (
             isinstance(state, Known)
             and state.value.word == "running"
-            and state.value.uptime_s >= agent_limits.BOOT.total_seconds()
+            and state.value.uptime_s >= (agent_limits.BOOT + HUNG_AFTER).total_seconds()
         )
 
     def _end_hang(self, guest: ObservedGuest, now: datetime) -> None:
         if known := self.memory.guests.get(guest.vmid):
-            known.is_silent = False
+            known.is_silent = known.is_awaited = False
+        self.silent.pop(guest.vmid, None)
         if self.memory.trouble_of(guest.vmid) is Trouble.HUNG:
             self.memory.note(guest, None, now)
-
-
-def may_ask_agent(guest: ObservedGuest, observed: Observed) -> bool:
-    """Return whether the token is not known to lack the privilege."""
-    rights, path = observed.own_rights, f"/vms/{guest.vmid}"
-    return rights is None or not all(rights.lacks(one, path) for one in _PRIVILEGES)

@@ -7,9 +7,10 @@ from pathlib import Path
 import structlog
 from pydantic import TypeAdapter, ValidationError
 
-from qlop.model.features.oversight import DamagedPool, Trouble, TroubledGuest, Unseen
-from qlop.model.ids import VmId
-from qlop.model.observed.state import ObservedGuest
+from qlop.model.features.oversight import Crash, DamagedPool, TroubledGuest, Unseen
+from qlop.model.guest.trouble import Trouble
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.system import atomic_file
 
 log = structlog.get_logger(__name__)
@@ -21,11 +22,27 @@ class Remembered:
 
     hardware_id: str = ""
     is_running: bool = False
+    node: NodeName | None = None
+    """Where it last ran."""
     ran_at: datetime | None = None
     """When a guest last ran. None while it runs, and after it was stopped on purpose."""
     has_answered: bool = False
     is_silent: bool = False
     """It has hung, and its agent has not answered since. A new start does not end that."""
+    is_awaited: bool = False
+    """It was started, and its agent has not answered since."""
+    replica: str = ""
+    """Its service and its number there. A restored guest has the same."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Restart:
+    """A start of a guest that was running on ``node`` at ``ran_at``. It may follow a crash."""
+
+    task: ObservedTask
+    vmid: VmId
+    node: NodeName
+    ran_at: datetime
 
 
 @dataclass(slots=True, kw_only=True)
@@ -35,6 +52,11 @@ class Memory:
     at: datetime | None = None
     guests: dict[VmId, Remembered] = field(default_factory=dict)
     troubled: dict[VmId, TroubledGuest] = field(default_factory=dict)
+    crashes: list[Crash] = field(default_factory=list)
+    restarts: list[Restart] = field(default_factory=list)
+    """The starts whose cause was not read yet."""
+    lost_agents: dict[str, datetime] = field(default_factory=dict)
+    """When a VM whose agent had answered was deleted, by its UUID and by its replica."""
     pools: tuple[DamagedPool, ...] = ()
     unseen: set[Unseen] = field(default_factory=set)
 
@@ -42,9 +64,14 @@ class Memory:
         """Return why a guest does not work, None if nothing is known against it."""
         return self.troubled[vmid].trouble if vmid in self.troubled else None
 
-    def note(self, guest: ObservedGuest, trouble: Trouble | None, since: datetime) -> None:
+    def note(
+        self, guest: ObservedGuest, trouble: Trouble | None, since: datetime, task: str = ""
+    ) -> None:
         """Begin, change or end the trouble of a guest. A change keeps the time of its beginning."""
         before = self.troubled.pop(guest.vmid, None)
+        lacks_only_agent = before and before.is_accepted and before.trouble is Trouble.HUNG
+        if lacks_only_agent and trouble is not Trouble.HUNG:
+            before = None  # The guest has worked until now.
         if trouble is not None:
             self.troubled[guest.vmid] = TroubledGuest(
                 vmid=guest.vmid,
@@ -55,6 +82,8 @@ class Memory:
                 since=before.since if before else since,
                 lock=guest.lock,
                 ha_state=guest.ha_state,
+                task=task,
+                is_accepted=before is not None and before.is_accepted,
             )
 
 
@@ -85,7 +114,7 @@ class MemoryFile:
         """Write the file, once there was an observation."""
         if self._saves and memory.at is not None:
             try:
-                atomic_file.write(self.path, self._format.dump_json(memory))
+                atomic_file.write(self.path, self._format.dump_json(memory, exclude_defaults=True))
             except OSError as error:
                 self.error = error.strerror or str(error)
             else:

@@ -1,12 +1,14 @@
 """Read the health of the ZFS pools of each node."""
 
-from dataclasses import dataclass, field
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from qlop.features.oversight.run.memory import Memory
-from qlop.features.oversight.run.stops import TIMEOUT_S
-from qlop.model.features.oversight import DamagedPool, Unseen
+from qlop.features.oversight.run.stop_reads import TIMEOUT_S
+from qlop.model.features.oversight import MISSING_POOL, DamagedPool, Unseen
 from qlop.model.ids import NodeName
+from qlop.model.orders.orders import Accept
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi
@@ -25,6 +27,7 @@ class PoolWatch:
 
     api: PveApi
     memory: Memory
+    accepted: Sequence[Accept] = ()
     _due: dict[NodeName, datetime] = field(default_factory=dict)
     _failures: dict[NodeName, int] = field(default_factory=dict)
 
@@ -45,11 +48,21 @@ class PoolWatch:
         self._failures[node] = 0
         if all(self._failures.get(one) == 0 for one in online):
             memory.unseen.discard(Unseen.POOLS)
-        pools = [one for one in memory.pools if one.node != node and one.node in nodes]
-        pools += (
-            DamagedPool(node=node, name=name, health=health)
-            for name, health in (found.value.items() if isinstance(found, Known) else ())
-            if health != "ONLINE"
-        )
-        memory.pools = tuple(sorted(pools, key=lambda one: (one.node, one.name)))
+        self._note(node, found.value if isinstance(found, Known) else {}, nodes)
         return True
+
+    def _note(
+        self, node: NodeName, listed: Mapping[str, str], nodes: Collection[NodeName]
+    ) -> None:
+        pools = []
+        for name, health in listed.items():
+            if health != "ONLINE":
+                pools.append(DamagedPool(node=node, name=name, health=health))
+        removed = {order.subject for order in self.accepted if order.risk == "zfs-missing"}
+        for pool in self.memory.pools:
+            if pool.node != node and pool.node in nodes:
+                pools.append(pool)
+            elif pool.node == node and pool.name not in listed and pool.subject not in removed:
+                # After a boot, a node does not list a pool that it could not import.
+                pools.append(replace(pool, health=MISSING_POOL))
+        self.memory.pools = tuple(sorted(pools, key=lambda pool: (pool.node, pool.name)))

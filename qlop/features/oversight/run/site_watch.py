@@ -1,25 +1,30 @@
-"""Give each cycle the facts about watched guests and pools, and read them beside the cycles."""
+"""Give each cycle the facts about all guests and pools, and read them beside the cycles."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
-from qlop.features.oversight.run.agents import AgentWatch, may_ask_agent
-from qlop.features.oversight.run.memory import MemoryFile, Remembered
+from qlop.features.oversight.run import identities
+from qlop.features.oversight.run.agents import AgentWatch
+from qlop.features.oversight.run.crashes import CrashLog
+from qlop.features.oversight.run.memory import MemoryFile
 from qlop.features.oversight.run.pools import PoolWatch
 from qlop.features.oversight.run.stops import StopWatch
-from qlop.model.features.oversight import Trouble, Unseen, WatchReport
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.features.oversight import SILENT_AGENT, STAYS_OFF, Unseen, WatchReport
+from qlop.model.guest.trouble import Trouble
+from qlop.model.ids import VmId
 from qlop.model.messages.finding import Finding, titled_warning
-from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.observed.lasting import is_lasting
+from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.orders.orders import Accept
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.model.status.guest_record import GuestRecords
 from qlop.model.status.status import Status
 from qlop.ports import Clock, PveApi
-from qlop.rules.lasting import is_lasting
+from qlop.rules.stops import excuses, power_tasks
 
 READ_PAUSE = timedelta(milliseconds=500)
 """The pause after each guest or node. It limits the calls for any number of guests."""
@@ -28,92 +33,128 @@ SAVED_EVERY = timedelta(minutes=1)
 
 
 class SiteWatch:
-    """Follows the unmanaged guests, and the agents of managed VMs without health checks."""
+    """Follows all guests in the same way, whoever manages them."""
 
     def __init__(self, api: PveApi, clock: Clock, file: MemoryFile, caller: str) -> None:
-        self._clock, self._file = clock, file
+        self._clock, self._file, self._caller = clock, file, caller
         self._memory = file.read()
-        self._stops = StopWatch(api, self._memory, caller)
+        self._crashes = CrashLog(api, self._memory)
+        self._stops = StopWatch(api, self._memory, self._crashes)
         self._agents = AgentWatch(api, self._memory)
         self._pools = PoolWatch(api, self._memory)
         self._source: PlanInput | None = None
         """The data of the last cycle, None if it is incomplete."""
         self._noted: tuple[object, ...] = ()
-        self._report: WatchReport | None = None
+        self._tasks: tuple[ObservedTask, ...] | None = None
+        self._locked: list[ObservedGuest] = []
+        self._report = WatchReport()
 
     def added_to(self, status: Status, source: PlanInput) -> Status:
         """Return the status with the facts. If no guest has changed, this takes no time."""
-        observed, memory = source.observed, self._memory
-        self._source = source if observed.complete else None
-        if observed.complete:
-            noted = observed.guests, observed.own_rights, status.subjects, len(observed.storages)
-            if noted != self._noted:
-                self._note_guests(source, status)
-            self._forget_removed_agents(status)
-            self._stops.note_tasks(observed, source.now)
-            self._noted, memory.at = noted, source.cluster_now
-        report = WatchReport(
-            guests=tuple(one for _, one in sorted(memory.troubled.items())),
-            undecided=tuple(sorted(self._stops.open.keys() - memory.troubled.keys())),
+        memory = self._memory
+        report = self._report
+        self._source = source if source.observed.complete else None
+        if source.observed.complete:
+            self._note(source, status)
+            report = replace(self._stops.in_between(source), stuck=self._stuck(source))
+        report = replace(
+            report,
+            guests=tuple(guest for _, guest in sorted(memory.troubled.items())),
+            silent=dict(self._agents.silent),
             pools=memory.pools,
-            unseen=tuple(one for one in Unseen if one in memory.unseen),
+            unseen=tuple(limit for limit in Unseen if limit in memory.unseen),
         )
+        if memory.crashes and source.observed.complete:
+            records = GuestRecords(replace(status, watched=report))
+            self._crashes.end_mended(records, source.now)
+        report = replace(report, crashes=tuple(sorted(memory.crashes, key=lambda crash: crash.at)))
         if report != self._report:  # A restart must not end a problem that was sent.
             self._report = report
             self._file.save(memory)
-        return replace(status, watched=report)
+        return replace(status, watched=self._report)
 
-    def _forget_removed_agents(self, status: Status) -> None:
-        """Expect no answer of an agent whose silence a person has accepted, until it gives one."""
-        for order in status.orders:
-            if isinstance(order, Accept) and order.risk == "silent-agent":
-                for vmid, one in self._memory.troubled.items():
-                    if str(vmid) in order.other_names and one.since <= order.at:
-                        known = self._memory.guests[vmid]
-                        known.has_answered = known.is_silent = False
+    def _note(self, source: PlanInput, status: Status) -> None:
+        observed = source.observed
+        ended = self._note_tasks(source)
+        noted = observed.guests, observed.own_rights, status.subjects, len(observed.storages)
+        if noted != self._noted or self._stops.in_backup:
+            self._note_guests(source, status)
+        for task in ended:
+            self._stops.note_ended(task, source)
+        self._note_accepted(status, observed)
+        self._noted = noted
+        self._memory.at = source.cluster_now
+
+    def _note_tasks(self, source: PlanInput) -> list[ObservedTask]:
+        """Note the new starts, and return the tasks that have ended since the last cycle."""
+        observed, looked_at = source.observed, self._memory.at
+        if observed.tasks == self._tasks or not observed.has_tasks or looked_at is None:
+            return []
+        before = {task.upid: task for task in self._tasks or ()}
+        if self._tasks is not None:
+            # A new task may be listed late. A node that returns lists its old tasks again.
+            looked_at -= power_tasks.LAG
+        self._tasks = observed.tasks
+        for task in reversed(observed.tasks):
+            is_new = task.upid not in before and task.started_at >= looked_at.replace(
+                microsecond=0
+            )
+            if is_new and task.verb in power_tasks.STARTS:
+                self._note_start(task, source)
+        return [
+            task for task in observed.tasks if task.exit_status and task != before.get(task.upid)
+        ]
+
+    def _note_start(self, task: ObservedTask, source: PlanInput) -> None:
+        if task.vmid in self._memory.guests and task.vmid in source.observed.guests:
+            self._crashes.note_start(task, source.observed.guests[task.vmid], self._caller)
+            self._agents.note_start(task.vmid, source.now)
+
+    def _note_accepted(self, status: Status, observed: Observed) -> None:
+        """Note the troubles that a person has accepted, and those whose task has ended."""
+        orders = [order for order in status.orders if isinstance(order, Accept)]
+        self._pools.accepted = orders
+        for vmid, guest in self._memory.troubled.items():
+            risk = SILENT_AGENT if guest.trouble is Trouble.HUNG else STAYS_OFF
+            is_accepted = any(
+                order.risk == risk and str(vmid) in order.other_names and guest.since <= order.at
+                for order in orders
+            )
+            if is_accepted and risk == SILENT_AGENT:
+                self._agents.forget(vmid)
+            task = guest.task
+            if (
+                task
+                and observed.has_tasks
+                and not excuses.running_task(observed.guests[vmid], observed.tasks)
+            ):
+                task = ""
+            self._memory.troubled[vmid] = replace(guest, is_accepted=is_accepted, task=task)
 
     def _note_guests(self, source: PlanInput, status: Status) -> None:
-        memory, others = self._memory, {one.vmid for one in status.unmanaged}
-        managed = {one.vmid: one for one in status.subjects if one.vmid not in others}
-        for unread in status.unknown:  # It may have a manifest without being adopted.
-            if (known := memory.guests.get(unread.vmid)) and (known.is_running or known.ran_at):
-                managed.pop(unread.vmid, None)
+        memory = self._memory
         guests = {
-            vmid: guest
-            for vmid, guest in source.observed.guests.items()
-            if is_lasting(guest) and (vmid not in managed or managed[vmid].health is None)
+            vmid: guest for vmid, guest in source.observed.guests.items() if is_lasting(guest)
         }
-        memory.guests = {vmid: self._remembered(guest) for vmid, guest in guests.items()}
-        for vmid, one in [*memory.troubled.items()]:
-            guest = guests.get(vmid)
-            if guest is None or (
-                vmid in managed
-                and (one.trouble is not Trouble.HUNG or guest.power is Power.STOPPED)
-            ):
-                del memory.troubled[vmid]
-            else:
-                memory.note(guest, one.trouble, one.since)
-        unmanaged = {vmid: guest for vmid, guest in guests.items() if vmid not in managed}
-        for vmid in guests.keys() - unmanaged.keys():
-            memory.guests[vmid].is_running, memory.guests[vmid].ran_at = False, None
-            if memory.guests[vmid].is_silent and guests[vmid].power is Power.RUNNING:
-                memory.note(guests[vmid], Trouble.HUNG, source.now)
-        self._stops.note_guests(unmanaged, source.now)
-        self._agents.note_guests(guests, source.now)
-        self._note_unseen(unmanaged.values(), source.observed)
+        identities.follow(memory, guests, source.now)
+        for vmid, troubled in [*memory.troubled.items()]:
+            memory.note(guests[vmid], troubled.trouble, troubled.since, troubled.task)
+        self._stops.note_guests(guests, source)
+        checked = {guest.vmid for guest in status.subjects if guest.health is not None}
+        self._agents.note_guests(guests, checked, source.now)
+        self._locked = [guest for guest in guests.values() if guest.lock]
+        others = [guests[guest.vmid] for guest in status.unmanaged if guest.vmid in guests]
+        self._note_unseen(others, source.observed)
 
-    def _remembered(self, guest: ObservedGuest) -> Remembered:
-        """Return what is known of a guest, and forget an earlier guest with its VMID."""
-        known = self._memory.guests.get(guest.vmid) or Remembered()
-        if isinstance(guest.config, Known) and (found := guest.config.value.hardware_id):
-            # The id of a container is its MAC address, which an edit of its network can change.
-            down = self._memory.troubled.get(guest.vmid)
-            is_edited = guest.kind is GuestKind.CONTAINER and down and down.name == guest.name
-            if known.hardware_id not in {"", found} and not is_edited:
-                known = Remembered()
-                self._memory.troubled.pop(guest.vmid, None)
-            known.hardware_id = found
-        return known
+    def _stuck(self, source: PlanInput) -> Mapping[VmId, datetime]:
+        """Return since when guests have had a lock without a task."""
+        before = self._report.stuck
+        stuck = {}
+        for guest in self._locked:
+            is_known = source.observed.has_tasks or guest.vmid in before
+            if is_known and excuses.has_stale_lock(guest, source.observed):
+                stuck[guest.vmid] = before.get(guest.vmid, source.now)
+        return stuck
 
     def _note_unseen(self, guests: Collection[ObservedGuest], observed: Observed) -> None:
         """Note the limits. One ends only if all guests were read, so that it is told once."""
@@ -127,7 +168,7 @@ class SiteWatch:
                 rights.sees_backups(one.vmid, name) for name in servers for one in guests
             ),
             Unseen.AGENTS: any(
-                config.has_agent and not may_ask_agent(one, observed) for one, config in read
+                config.has_agent and not observed.may_ask_agent(one.vmid) for one, config in read
             ),
             Unseen.WITHOUT_AGENT: not all(config.has_agent for _, config in read),
         }
@@ -149,7 +190,7 @@ class SiteWatch:
         """Read until this is cancelled. Save regularly, and at the end."""
         try:
             async with asyncio.TaskGroup() as group:
-                for reader in (self._stops, self._agents, self._pools):
+                for reader in (self._stops, self._crashes, self._agents, self._pools):
                     group.create_task(self._read_forever(reader.read_next))
                 while True:
                     await self._clock.sleep(SAVED_EVERY)

@@ -1,39 +1,37 @@
-"""Follow the power of unmanaged guests, and read why one has stopped."""
+"""Follow the power of all guests, and read why one has stopped."""
 
-import asyncio
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from qlop.features.oversight.plan import stops
+from qlop.features.oversight.run import stop_reads
+from qlop.features.oversight.run.crashes import CrashLog
 from qlop.features.oversight.run.memory import Memory
-from qlop.features.risks.plan.report import without_manifests
-from qlop.model.features.oversight import RunState, Trouble
+from qlop.model.features.oversight import WatchReport
 from qlop.model.guest.guest import Power
-from qlop.model.ids import Upid, VmId
-from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
+from qlop.model.guest.trouble import Trouble
+from qlop.model.ids import VmId
+from qlop.model.observed.state import ObservedGuest, ObservedTask
+from qlop.model.observed.users import is_qlop
 from qlop.model.plan.plan import PlanInput
-from qlop.model.reading import Known, Unknown
+from qlop.model.reading import Known
 from qlop.ports import PveApi
-from qlop.pve.calls import read_calls
-from qlop.pve.parsers import parse, parse_oversight
-from qlop.pve.reads.api_reads import ask
-from qlop.rules.stops import power_tasks
+from qlop.rules.stops import excuses, power_tasks
+from qlop.rules.stops.trouble import HALTS, after, trouble_of
 
 SETTLES = timedelta(seconds=5)
 """A reboot from inside stops a guest for a moment, without a task."""
 RETRY = timedelta(seconds=30)
 PATIENCE = timedelta(minutes=5)
 """After this time, a guest that has run is down even if the cause is unknown."""
-NODE_BOOT_S = 120
-"""A node answers before it begins to start its guests."""
-TIMEOUT_S = 15.0
 
 
 @dataclass(slots=True, kw_only=True)
 class _Question:
     since: datetime
     due: datetime
+    excused_at: datetime
+    """When a task last explained the stop."""
 
 
 @dataclass(slots=True)
@@ -42,70 +40,128 @@ class StopWatch:
 
     api: PveApi
     memory: Memory
-    caller: str
-    open: dict[VmId, _Question] = field(default_factory=dict)
+    crashes: CrashLog
+    in_backup: dict[VmId, datetime] = field(default_factory=dict)
+    """When a stopped VM was last listed as running during its backup."""
+    _open: dict[VmId, _Question] = field(default_factory=dict)
     _off: dict[VmId, tuple[object, ...]] = field(default_factory=dict)
     """The guests that do not run, each with the state for which it was examined."""
-    _tasks: frozenset[Upid] = frozenset()
 
-    @property
-    def off(self) -> frozenset[VmId]:
-        """Return the guests that do not run."""
-        return frozenset(self._off)
-
-    def note_guests(self, guests: Mapping[VmId, ObservedGuest], now: datetime) -> None:
-        """Note the power of all unmanaged guests."""
-        before, self._off = self._off, {}
+    def note_guests(self, guests: Mapping[VmId, ObservedGuest], source: PlanInput) -> None:
+        """Note the power of all guests."""
+        before = self._off
+        self._off = {}
+        self.in_backup = {vmid: at for vmid, at in self.in_backup.items() if vmid in guests}
         for vmid, guest in guests.items():
             known = self.memory.guests[vmid]
             if guest.power is Power.RUNNING:
-                known.is_running, known.ran_at = True, None
-                if self.memory.trouble_of(vmid) is not Trouble.HUNG:
-                    self.memory.note(guest, Trouble.HUNG if known.is_silent else None, now)
+                known.node = guest.node
+                if not known.is_running and not self._only_seems_to_run(guest, source):
+                    self._note_start(guest, source.now)
                 continue
+            self.in_backup.pop(vmid, None)
             if known.is_running:
-                known.is_running, known.ran_at = False, self.memory.at
-            self._off[vmid] = guest.power, guest.ha_state, stops.starts_by_itself(guest)
+                known.is_running = False
+                known.ran_at = self.memory.at
+            is_online = source.observed.is_online(guest.node)
+            self._off[vmid] = (
+                guest.power,
+                guest.ha_state,
+                excuses.starts_by_itself(guest),
+                is_online,
+            )
             if self._off[vmid] != before.get(vmid):
-                self._question(guest, now)
-        self.open = {vmid: one for vmid, one in self.open.items() if vmid in self._off}
+                self._question(guest, source)
+        self._open = {vmid: question for vmid, question in self._open.items() if vmid in self._off}
 
-    def note_tasks(self, observed: Observed, now: datetime) -> None:
+    def _only_seems_to_run(self, guest: ObservedGuest, source: PlanInput) -> bool:
+        """Return whether QEMU may only run for the backup of a stopped VM.
+
+        PVE lists that process as running while its monitor is busy (``vmstatus``, PVE/QemuServer.pm).
+        """
+        trouble = self.memory.trouble_of(guest.vmid)
+        was_interrupted = trouble in {None, Trouble.HUNG, Trouble.HELD_BY_TASK}
+        if was_interrupted and self.memory.guests[guest.vmid].ran_at is not None:
+            return False
+        if guest.lock == "backup":
+            self.in_backup[guest.vmid] = source.now
+        listed_at = self.in_backup.get(guest.vmid)
+        if listed_at is None or source.now - listed_at >= RETRY:
+            return False
+        own = [task for task in source.observed.tasks if task.vmid == guest.vmid]
+        last = power_tasks.newest(own, power_tasks.STARTS)
+        return last is None or source.cluster_now - last.started_at > 2 * power_tasks.LAG
+
+    def _note_start(self, guest: ObservedGuest, now: datetime) -> None:
+        known = self.memory.guests[guest.vmid]
+        self.in_backup.pop(guest.vmid, None)
+        self.crashes.note_running(guest.vmid)
+        known.is_running = True
+        known.ran_at = None
+        known.is_awaited = known.has_answered
+        self.memory.note(guest, Trouble.HUNG if known.is_silent else None, now)
+
+    def note_ended(self, task: ObservedTask, source: PlanInput) -> None:
         """Examine a guest again that is still off after a start or a stop."""
-        ended = {
-            task.upid: observed.guests[task.vmid]
-            for task in observed.tasks
-            if task.vmid in self._off and task.exit_status and task.verb in power_tasks.POWER_AFTER
-        }
-        for upid in ended.keys() - self._tasks:
-            self._question(ended[upid], now)
-        self._tasks = frozenset(ended)
+        if task.vmid in self._off and task.verb in power_tasks.POWER_AFTER:
+            self._question(source.observed.guests[task.vmid], source)
 
-    def _question(self, guest: ObservedGuest, now: datetime) -> None:
+    def _question(self, guest: ObservedGuest, source: PlanInput) -> None:
+        now = source.now
+        has_run = self.memory.guests[guest.vmid].ran_at is not None
+        trouble = self.memory.trouble_of(guest.vmid)
         if (
-            self.memory.guests[guest.vmid].ran_at is not None
-            or guest.vmid in self.memory.troubled
-            or guest.power is Power.PAUSED
-            or stops.starts_by_itself(guest)
+            has_run
+            and not source.observed.is_online(guest.node)
+            and trouble in {None, Trouble.HUNG}
         ):
-            self.open[guest.vmid] = _Question(since=now, due=now + SETTLES)
+            self.memory.note(guest, Trouble.AFTER_NODE, now)
+        if has_run or trouble or guest.power is Power.PAUSED or excuses.starts_by_itself(guest):
+            self._open[guest.vmid] = _Question(since=now, due=now + SETTLES, excused_at=now)
         else:
-            self.open.pop(guest.vmid, None)
+            self._open.pop(guest.vmid, None)
+
+    def in_between(self, source: PlanInput) -> WatchReport:
+        """Return the guests that are off, and have no final verdict."""
+        undecided: list[VmId] = []
+        interrupted: set[VmId] = set()
+        awaiting_turn: set[VmId] = set()
+        for vmid, question in sorted(self._open.items()):
+            guest = source.observed.guests[vmid]
+            if self._awaits_start(guest, question, source):
+                awaiting_turn.add(vmid)
+            if vmid in self.memory.troubled:
+                continue
+            if not excuses.is_interrupted(guest, source):
+                undecided.append(vmid)
+            elif self.memory.guests[vmid].ran_at is not None:
+                interrupted.add(vmid)
+        return WatchReport(
+            undecided=tuple(undecided),
+            interrupted=frozenset(interrupted),
+            awaiting_turn=frozenset(awaiting_turn),
+        )
+
+    def _awaits_start(self, guest: ObservedGuest, question: _Question, source: PlanInput) -> bool:
+        if source.now - question.since >= excuses.EXCUSED_FOR:
+            return False
+        if self.memory.trouble_of(guest.vmid) is Trouble.AFTER_NODE:
+            return excuses.starts_by_itself(guest)  # That verdict is from before the boot.
+        return excuses.awaits_turn(guest, source, self.memory.guests[guest.vmid].ran_at)
 
     async def read_next(self, source: PlanInput, now: datetime) -> bool:
         """Examine one guest, first those that have run. Return False if none is due."""
-        observed, known = source.observed, self.memory.guests
-        due = [vmid for vmid, one in self.open.items() if one.due <= now]
-        for vmid in sorted(due, key=lambda one: (not known[one].ran_at, self.open[one].due)):
-            guest, question = observed.guests[vmid], self.open[vmid]
+        known = self.memory.guests
+        due = [vmid for vmid, question in self._open.items() if question.due <= now]
+        due.sort(key=lambda vmid: (not known[vmid].ran_at, self._open[vmid].due))
+        for vmid in due:
+            guest = source.observed.guests[vmid]
+            question = self._open[vmid]
             question.due = now + RETRY
-            if not observed.is_online(guest.node) and known[vmid].ran_at:
-                has_run = self.memory.trouble_of(vmid) in {None, Trouble.HUNG}
-                self.memory.note(
-                    guest, Trouble.AFTER_NODE if has_run else self.memory.trouble_of(vmid), now
-                )
-            if not observed.is_online(guest.node) or _may_start_soon(guest, observed):
-                question.since = now
+            is_excused = now - question.since < excuses.EXCUSED_FOR
+            is_next = is_excused and excuses.awaits_turn(guest, source, known[vmid].ran_at)
+            if is_next or not source.observed.is_online(guest.node):
+                question.excused_at = now
                 continue
             await self._examine(source, guest, question, now)
             return True
@@ -114,69 +170,60 @@ class StopWatch:
     async def _examine(
         self, source: PlanInput, guest: ObservedGuest, question: _Question, now: datetime
     ) -> None:
+        ran_at = self.memory.guests[guest.vmid].ran_at
+        state = await stop_reads.run_state(self.api, guest)
+        word = "stopped" if guest.power is Power.STOPPED else ""
+        if isinstance(state, Known):
+            word = state.value.word
+        if self._open.get(guest.vmid) is not question:  # A cycle has seen something newer.
+            return
+        if word in HALTS or guest.power is Power.SUSPENDED:
+            self._conclude(source, guest, HALTS.get(word), now)
+        elif word == "running" or self._waits_for_task(source, guest, question, now):
+            question.excused_at = now
+        elif word:
+            tasks = await stop_reads.tasks_of(self.api, guest, source.observed)
+            site = stop_reads.alone(source, guest, tasks)
+            is_current = self._open.get(guest.vmid) is question
+            if is_current and not self._waits_for_task(site, guest, question, now):
+                self._conclude(source, guest, trouble_of(site, guest, word, ran_at), now)
+        elif guest.power is Power.PAUSED:
+            self._conclude(source, guest, Trouble.UNEXPLAINED, now)
+
+    def _waits_for_task(
+        self, source: PlanInput, guest: ObservedGuest, question: _Question, now: datetime
+    ) -> bool:
+        """Return whether a task delays the verdict. One that takes too long is the trouble."""
+        task = excuses.running_task(guest, source.observed.tasks)
+        if now - question.since < excuses.EXCUSED_FOR:
+            return task is not None or excuses.is_interrupted(guest, source)
+        if task is None:
+            return False
+        if task.verb != "vzdump" and is_qlop(task.user, source.caller):
+            return True  # The hold of that action has its own limit.
+        ran_at = self.memory.guests[guest.vmid].ran_at
+        was_off_before = ran_at is None or ran_at + power_tasks.LAG < task.started_at
+        if was_off_before or task.verb in excuses.RESTORES:
+            return False
+        self.memory.note(guest, Trouble.HELD_BY_TASK, question.since, task.verb)
+        return True
+
+    def _conclude(
+        self, source: PlanInput, guest: ObservedGuest, trouble: Trouble | None, now: datetime
+    ) -> None:
         known = self.memory.guests[guest.vmid]
-        state = await run_state(self.api, guest)
-        word = state.value.word if isinstance(state, Known) else ""
-        trouble = stops.HALTS.get(word)
-        if trouble is None and (word == "running" or stops.is_busy(guest, source.observed)):
-            question.since = now
+        question = self._open[guest.vmid]
+        before = self.memory.trouble_of(guest.vmid)
+        trouble = after(before, trouble, is_silent=known.is_silent)
+        if trouble is Trouble.UNEXPLAINED:
+            if now - question.excused_at >= PATIENCE:
+                question.due = now + PATIENCE
+                if known.ran_at is not None:
+                    self.memory.note(guest, trouble, question.since)
             return
-        if trouble is None and word not in {"paused", "suspended"}:
-            if guest.power is Power.UNKNOWN and word != "stopped":
-                return
-            trouble = await self._why_off(source, guest, known.ran_at)
-        if self.open.get(guest.vmid) is not question:  # A cycle has seen something newer.
-            return
-        trouble = stops.after(
-            self.memory.trouble_of(guest.vmid), trouble, is_silent=known.is_silent
-        )
-        if trouble is not Trouble.UNEXPLAINED:
-            del self.open[guest.vmid]
-            known.ran_at = known.ran_at if trouble else None
-            self.memory.note(guest, trouble, question.since)
-        elif now - question.since >= PATIENCE:
-            question.due = now + PATIENCE
-            if known.ran_at is not None:
-                self.memory.note(guest, trouble, question.since)
-
-    async def _why_off(
-        self, source: PlanInput, guest: ObservedGuest, ran_at: datetime | None
-    ) -> Trouble | None:
-        if guest.power is Power.SUSPENDED:
-            return None
-        if guest.power is Power.UNKNOWN:
-            guest = replace(guest, power=Power.STOPPED)
-        tasks = await self._tasks_of(guest, source.observed)
-        # A builder for all guests would take as long as a plan.
-        alone = replace(
-            source.observed, guests={guest.vmid: guest}, guest_tasks={guest.vmid: tasks}
-        )
-        if isinstance(tasks, Known) and stops.is_busy(guest, replace(alone, tasks=tasks.value)):
-            return Trouble.UNEXPLAINED
-        site = without_manifests(alone, source.now, source.cluster_ahead)
-        return stops.trouble_of(replace(site, caller=self.caller), guest, ran_at)
-
-    async def _tasks_of(
-        self, guest: ObservedGuest, observed: Observed
-    ) -> Known[tuple[ObservedTask, ...]] | Unknown:
-        """Read the tasks on all nodes, because the guest may have moved after its stop."""
-        nodes = filter(observed.is_online, observed.nodes)
-        calls = (read_calls.node_tasks(node, guest.vmid) for node in nodes)
-        found: list[ObservedTask] = []
-        for read in await asyncio.gather(
-            *(ask(self.api, call, parse.parse_tasks, TIMEOUT_S) for call in calls)
-        ):
-            if isinstance(read, Unknown):
-                return read
-            found += read.value
-        return Known(parse.newest_first(found))
-
-
-async def run_state(api: PveApi, guest: ObservedGuest) -> Known[RunState] | Unknown:
-    """Ask the node of a guest, because the list of the cluster is some seconds old."""
-    call = read_calls.guest_status(guest.kind, guest.node, guest.vmid)
-    return await ask(api, call, parse_oversight.parse_run_state, TIMEOUT_S)
-
-
-def _may_start_soon(guest: ObservedGuest, observed: Observed) -> bool:
-    return 0 < observed.nodes[guest.node].uptime_s < NODE_BOOT_S and stops.starts_by_itself(guest)
+        del self._open[guest.vmid]
+        self.memory.note(guest, trouble, question.since)
+        if trouble is None:
+            known.ran_at = None
+        elif known.ran_at is not None and before is not trouble:
+            self.crashes.add(guest, trouble, known.ran_at - source.cluster_ahead, question.since)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from qlop.model.features.oversight import DamagedPool, Unseen
+from qlop.model.features.oversight import MISSING_POOL, DamagedPool, Unseen
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import NOTE, Delay, Problem, Problems, Proof
 from qlop.model.status.status import Status
@@ -64,13 +64,17 @@ def _unseen(status: Status) -> Iterator[Unseen]:
 
 def _damaged(pool: DamagedPool) -> Problem:
     """Return the problem of a pool. An accepted state does not silence a worse one."""
+    remedy = f"In PVE, {pool.node} > Disks > ZFS > Detail shows the disk to replace."
+    if pool.health == MISSING_POOL:
+        remedy = f"The pool was damaged before. `zpool import` on {pool.node} shows its disks."
     return Problem(
         key=f"zfs/{pool.node}/{pool.name}",
         code="zfs-pool",
-        subjects=(f"{pool.name}@{pool.node}",),
+        subjects=(pool.subject,),
+        node=pool.node,
         title=f"ZFS pool {pool.name} on {pool.node} is {pool.health}.",
         message=f"The ZFS pool is {pool.health}.",
-        remedy=f"In PVE, {pool.node} > Disks > ZFS > Detail shows the disk to replace.",
+        remedy=remedy,
         topic=Topic.OUTAGES,
         delay=Delay.SHORT,
         proof=Proof.POOL,

@@ -20,11 +20,11 @@ from qlop.model.guest.node_device import owner_of
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, GuestName, Revision, VmId
 from qlop.model.messages.finding import Origin
+from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.status.status import Status
-from qlop.rules.lasting import is_lasting
 
 JUDGED_EVERY = timedelta(minutes=1)
 

@@ -1,1 +1,0 @@
-"""Judge the stop of a guest that qlop does not manage."""

@@ -1,0 +1,175 @@
+"""Keep the crashes of all guests, also those that ended before qlop could examine them.
+
+PVE HA starts a crashed guest within seconds. Only its start task is left of that crash.
+"""
+
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+
+from qlop.features.oversight.run import stop_reads
+from qlop.features.oversight.run.memory import Memory, Restart
+from qlop.model.features.oversight import Crash
+from qlop.model.guest.trouble import Trouble
+from qlop.model.ids import Upid, VmId
+from qlop.model.observed.state import ObservedGuest, ObservedTask
+from qlop.model.observed.users import ROOT, is_qlop
+from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known, Unknown
+from qlop.model.status.guest_record import GuestRecords, State
+from qlop.ports import PveApi
+from qlop.rules.stops import excuses, power_tasks
+from qlop.rules.stops.trouble import trouble_of
+
+KEPT_FOR = timedelta(days=2)
+KEPT_MAX = 50
+"""So many crashes of one guest are kept."""
+RETRY = timedelta(seconds=15)
+PATIENCE = timedelta(minutes=5)
+"""For so long, qlop tries to read the cause of a start."""
+EXACT_WITHIN = timedelta(minutes=3)
+"""If qlop notices a stop later than this after its last look, the time of the stop is unknown."""
+
+_SUDDEN = frozenset({Trouble.CRASHED, Trouble.ASLEEP, Trouble.PAUSED, Trouble.HALTED})
+_RESUMES = frozenset({"qmresume", "vzresume"})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Stop:
+    """The last time in which a guest was seen off. ``ran_at`` is None if that was explained."""
+
+    ran_at: datetime | None
+    until: datetime
+
+
+@dataclass(slots=True)
+class CrashLog:
+    """Adds to ``memory.crashes``. Each start of a guest that ran until then is examined once."""
+
+    api: PveApi
+    memory: Memory
+    _stops: dict[VmId, _Stop] = field(default_factory=dict)
+    _due: dict[Upid, datetime] = field(default_factory=dict)
+    _deadlines: dict[Upid, datetime] = field(default_factory=dict)
+
+    def add(
+        self, guest: ObservedGuest, trouble: Trouble, ran_at: datetime, noticed_at: datetime
+    ) -> None:
+        """Note a trouble if it is a crash, and a new one."""
+        own = [crash for crash in self.memory.crashes if crash.vmid == guest.vmid]
+        if trouble not in _SUDDEN or any(
+            abs(crash.at - ran_at) < timedelta(seconds=2) for crash in own
+        ):
+            return
+        if len(own) >= KEPT_MAX:
+            self.memory.crashes.remove(own[0])
+        crash = Crash(
+            vmid=guest.vmid,
+            name=guest.name,
+            node=guest.node,
+            at=ran_at,
+            trouble=trouble,
+            is_exact=noticed_at - ran_at <= EXACT_WITHIN,
+        )
+        self.memory.crashes.append(crash)
+
+    def end_mended(self, records: GuestRecords, now: datetime) -> None:
+        """End the crashes of the guests that work again. Forget old ones, and those left off."""
+        kept = []
+        for crash in self.memory.crashes:
+            if crash.ended_at is not None:
+                if now - crash.ended_at <= KEPT_FOR:
+                    kept.append(crash)
+                continue
+            guest = records.with_vmid(crash.vmid)
+            if guest is not None and guest.state is State.WORKS:
+                kept.append(replace(crash, ended_at=now))
+            elif guest is not None and guest.state is not State.OFF:
+                kept.append(crash)
+        self.memory.crashes = kept
+
+    def note_running(self, vmid: VmId) -> None:
+        """Note the end of a stop. The task of its start may appear only in the next cycle."""
+        if self.memory.at is not None:
+            self._stops[vmid] = _Stop(ran_at=self._unexplained_since(vmid), until=self.memory.at)
+
+    def _unexplained_since(self, vmid: VmId) -> datetime | None:
+        if self.memory.trouble_of(vmid) in {None, Trouble.START_FAILED}:
+            return self.memory.guests[vmid].ran_at
+        return None
+
+    def note_start(self, task: ObservedTask, guest: ObservedGuest, caller: str) -> None:
+        """Note a new start task, before the new power is noted."""
+        self._note_starter(task, guest, caller)
+        if ran_at := self._ran_before(task, guest.vmid):
+            node = self.memory.guests[guest.vmid].node or guest.node
+            self.memory.restarts.append(
+                Restart(task=task, vmid=guest.vmid, node=node, ran_at=ran_at)
+            )
+
+    def _ran_before(self, task: ObservedTask, vmid: VmId) -> datetime | None:
+        """Return when a guest last ran before a start, None if its stop needs no explanation."""
+        if self.memory.at is None or not self.memory.guests[vmid].is_running:
+            return self._unexplained_since(vmid)
+        stop = self._stops.get(vmid)
+        if stop is not None and task.started_at <= self.memory.at <= stop.until + EXACT_WITHIN:
+            return stop.ran_at
+        if task.verb in _RESUMES:
+            return None  # PVE also resumes a guest that runs.
+        return min(self.memory.at, task.started_at)
+
+    def _note_starter(self, task: ObservedTask, guest: ObservedGuest, caller: str) -> None:
+        starter = task.user
+        if is_qlop(task.user, caller):
+            starter = "qlop"
+        elif task.user == ROOT and guest.ha_state == "started" and task.verb not in _RESUMES:
+            starter = "PVE HA"
+        for number, crash in enumerate(self.memory.crashes):
+            if crash.vmid == guest.vmid and crash.ended_at is None:
+                self.memory.crashes[number] = replace(crash, started_by=starter)
+
+    async def read_next(self, source: PlanInput, now: datetime) -> bool:
+        """Examine one start. Return False if none is due."""
+        for restart in self.memory.restarts:
+            upid = restart.task.upid
+            if self._due.get(upid, now) > now:
+                continue
+            self._due[upid] = now + RETRY
+            deadline = self._deadlines.setdefault(upid, now + PATIENCE)
+            if await self._examine(restart, source) or now >= deadline:
+                self.memory.restarts.remove(restart)
+                del self._due[upid], self._deadlines[upid]
+            return True
+        return False
+
+    async def _examine(self, restart: Restart, source: PlanInput) -> bool:
+        """Note the crash before a start, if there was one. Return False to be asked again."""
+        guest = source.observed.guests.get(restart.vmid)
+        if guest is None or not source.observed.is_online(restart.node):
+            return True
+        if source.has_booted_since(restart.node, restart.ran_at):
+            return True
+        read = await stop_reads.tasks_of(self.api, guest, source.observed)
+        if isinstance(read, Unknown):
+            return False
+        start = next((task for task in read.value if task.upid == restart.task.upid), restart.task)
+        if not power_tasks.has_succeeded(start):
+            return bool(start.exit_status)
+        if excuses.follows_restart(guest, read.value, start.started_at):
+            return True
+        earlier = tuple(task for task in read.value if _is_before(task, start))
+        site = stop_reads.alone(source, guest, Known(earlier))
+        state = "paused" if start.verb in _RESUMES else "stopped"
+        # Its state in PVE HA is that after the start.
+        trouble = trouble_of(site, replace(guest, ha_state=""), state, restart.ran_at)
+        if trouble is not None:
+            ahead = source.cluster_ahead
+            self.add(guest, trouble, restart.ran_at - ahead, start.started_at - ahead)
+            self._note_starter(start, guest, source.caller)
+        return trouble is not Trouble.UNEXPLAINED
+
+
+def _is_before(task: ObservedTask, start: ObservedTask) -> bool:
+    """Return whether a task may explain why its guest was off. A failed start does not."""
+    if task.verb in power_tasks.STARTS:
+        return task.started_at < start.started_at and power_tasks.has_succeeded(task)
+    return task.started_at <= start.started_at

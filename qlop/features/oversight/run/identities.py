@@ -1,0 +1,77 @@
+"""Keep the memory of each guest with that guest, when VMIDs are reused and guests are restored."""
+
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+
+from qlop.features.oversight.run.memory import Memory, Remembered
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import VmId
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Known
+
+RESTORED_WITHIN = timedelta(days=30)
+"""For so long, qlop remembers that the agent of a deleted VM has answered."""
+
+
+def follow(memory: Memory, guests: Mapping[VmId, ObservedGuest], now: datetime) -> None:
+    """Give each guest its memory, and forget the guests that are gone."""
+    for vmid in [*memory.guests]:
+        if vmid not in guests or _is_another(guests[vmid], memory):
+            _forget(memory, vmid, now)
+    memory.lost_agents = {
+        name: at for name, at in memory.lost_agents.items() if now - at < RESTORED_WITHIN
+    }
+    new = []
+    for vmid, guest in guests.items():
+        if vmid not in memory.guests:
+            memory.guests[vmid] = Remembered()
+        if _learn_names(memory.guests[vmid], guest):
+            new.append(memory.guests[vmid])
+    if new:
+        _inherit_agents(memory, new)
+
+
+def _is_another(guest: ObservedGuest, memory: Memory) -> bool:
+    """Return whether an earlier guest had this VMID."""
+    if not isinstance(guest.config, Known) or not guest.config.value.hardware_id:
+        return False
+    if memory.guests[guest.vmid].hardware_id in {"", guest.config.value.hardware_id}:
+        return False
+    # The id of a container is its MAC address, which an edit of its network can change.
+    down = memory.troubled.get(guest.vmid)
+    return not (guest.kind is GuestKind.CONTAINER and down and down.name == guest.name)
+
+
+def _forget(memory: Memory, vmid: VmId, now: datetime) -> None:
+    known = memory.guests.pop(vmid)
+    memory.troubled.pop(vmid, None)
+    memory.crashes = [crash for crash in memory.crashes if crash.vmid != vmid]
+    if known.has_answered:
+        memory.lost_agents |= dict.fromkeys(_names(known), now)
+
+
+def _learn_names(known: Remembered, guest: ObservedGuest) -> bool:
+    """Note the UUID and the replica of a guest. Return whether one of them is new."""
+    if not isinstance(guest.config, Known):
+        return False
+    config = guest.config.value
+    before = known.hardware_id, known.replica
+    known.hardware_id = config.hardware_id or known.hardware_id
+    if config.mark is not None and config.mark.vmid == guest.vmid:
+        known.replica = f"{config.mark.service}/{config.mark.index}"
+    return before != (known.hardware_id, known.replica)
+
+
+def _inherit_agents(memory: Memory, new: list[Remembered]) -> None:
+    """Expect an answer of each restored VM. Otherwise one that never boots would seem to work."""
+    answering = set(memory.lost_agents)
+    for known in memory.guests.values():
+        if known.has_answered:
+            answering |= _names(known)
+    for known in new:
+        if not known.has_answered and _names(known) & answering:
+            known.has_answered = known.is_awaited = True
+
+
+def _names(known: Remembered) -> set[str]:
+    return {known.hardware_id, known.replica} - {""}

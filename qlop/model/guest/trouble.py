@@ -1,0 +1,20 @@
+"""Name the reasons why a guest does not work."""
+
+from enum import Enum
+
+
+class Trouble(Enum):
+    """Why a guest does not work."""
+
+    CRASHED = "crashed"
+    START_FAILED = "start-failed"
+    AFTER_NODE = "after-node"
+    AFTER_BACKUP = "after-backup"
+    UNEXPLAINED = "unexplained"
+    IO_ERROR = "io-error"
+    HALTED = "halted"
+    HUNG = "hung"
+    STOPPED_IN_OUTAGE = "stopped-in-outage"
+    ASLEEP = "asleep"
+    PAUSED = "paused"
+    HELD_BY_TASK = "held-by-task"

@@ -1,0 +1,103 @@
+"""Find the task of PVE that explains, for a while, why a guest is off, silent or locked."""
+
+from collections.abc import Iterable, Iterator
+from datetime import datetime, timedelta
+
+from qlop.model.guest.guest import CREATION_LOCKS
+from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
+from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
+from qlop.rules.builder.plan_facts import CONSOLES
+from qlop.rules.preconditions import node_tasks
+from qlop.rules.preconditions.locked import HIBERNATED
+from qlop.rules.stops import power_tasks
+
+EXCUSED_FOR = timedelta(minutes=25)
+"""With the next question and the delay of a message, people know within half an hour."""
+
+RESTORES = frozenset({"qmrestore", "vzrestore"})
+RESTARTS = power_tasks.REBOOTS | RESTORES | {"qmigrate", "vzmigrate", "qmrollback", "vzrollback"}
+"""These tasks may start a guest that no task has stopped."""
+_STARTS = power_tasks.STARTS | {"hastart"}
+_START_FOLLOWS = timedelta(seconds=20)
+"""After a reboot, PVE first cleans up (``cleanup`` in PVE/CLI/qm.pm)."""
+_HA_BOOT = timedelta(minutes=2)
+"""A node answers before PVE HA starts its guests."""
+
+
+def running_task(guest: ObservedGuest, tasks: Iterable[ObservedTask]) -> ObservedTask | None:
+    """Return a task that is working on a guest."""
+    return next((task for task in _tasks_on(guest, tasks) if not task.exit_status), None)
+
+
+def is_interrupted(guest: ObservedGuest, source: PlanInput) -> bool:
+    """Return whether a task has stopped a guest for a while. A start only repairs an outage."""
+    for task in _tasks_on(guest, source.observed.tasks):
+        if not task.exit_status and task.verb not in _STARTS:
+            return True
+    return is_moved_by_ha(guest) or follows_restart(
+        guest, source.observed.tasks, source.cluster_now
+    )
+
+
+def is_moved_by_ha(guest: ObservedGuest) -> bool:
+    """Return whether PVE HA is moving a guest. No task runs between the steps."""
+    return guest.ha_state in {"migrate", "relocate"}
+
+
+def follows_restart(guest: ObservedGuest, tasks: Iterable[ObservedTask], at: datetime) -> bool:
+    """Return whether a start at this time is the second half of a reboot, a migration or the like."""
+    return any(
+        task.verb in RESTARTS and task.started_at <= at <= (task.ended_at or at) + _START_FOLLOWS
+        for task in _tasks_on(guest, tasks)
+    )
+
+
+def starts_by_itself(guest: ObservedGuest) -> bool:
+    """Return whether PVE HA or the boot of its node starts a guest."""
+    if guest.ha_state not in {"", "ignored"}:
+        return guest.ha_state in {"started", "error"}
+    return isinstance(guest.config, Known) and guest.config.value.options.get("onboot") == "1"
+
+
+def awaits_turn(guest: ObservedGuest, source: PlanInput, ran_at: datetime | None) -> bool:
+    """Return whether the node of a guest has booted, and has not started all its guests yet."""
+    observed = source.observed
+    if not (observed.is_online(guest.node) and starts_by_itself(guest)):
+        return False
+    uptime = timedelta(seconds=observed.nodes[guest.node].uptime_s)
+    booted_at = source.cluster_now - uptime
+    if uptime and ran_at is not None and ran_at > booted_at + power_tasks.LAG:
+        return False  # It has had its turn.
+    if timedelta() < uptime < _HA_BOOT:
+        return True
+    for task in observed.tasks:
+        is_start_order = task.verb == node_tasks.STARTALL and task.node == guest.node
+        if is_start_order and not task.exit_status:
+            return True
+        if is_start_order and task.started_at >= booted_at - node_tasks.REPORT_AGE_MAX:
+            return False
+    return timedelta() < uptime < node_tasks.STARTALL_DELAY_MAX
+
+
+def has_stale_lock(guest: ObservedGuest, observed: Observed) -> bool:
+    """Return whether a guest has a lock that no running task explains."""
+    if guest.lock in {"", HIBERNATED} or not observed.is_online(guest.node):
+        return False
+    if guest.lock in CREATION_LOCKS:
+        # The task of a clone has the VMID of its source.
+        running = {task.verb for task in observed.tasks if not task.exit_status}
+        if running & {"qmclone", "vzclone"}:
+            return False
+    return running_task(guest, observed.tasks) is None
+
+
+def _tasks_on(guest: ObservedGuest, tasks: Iterable[ObservedTask]) -> Iterator[ObservedTask]:
+    for task in tasks:
+        if task.verb in CONSOLES:
+            continue
+        if task.verb == "vzdump" and guest.lock != "backup":
+            continue  # It waits in its queue, or saves another guest.
+        is_for_all = task.vmid is None and task.verb in {"vzdump", "stopall"}
+        if task.vmid == guest.vmid or (is_for_all and task.node == guest.node):
+            yield task

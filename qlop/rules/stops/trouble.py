@@ -1,0 +1,71 @@
+"""Turn the answer of ``why_off`` into the trouble of a guest, if its stop was not intended."""
+
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+from qlop.model.guest.guest import Power
+from qlop.model.guest.trouble import Trouble
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import PlanInput
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.stops.why_off import Cause, why_off
+
+LONG_AGO = timedelta(days=30)
+"""A guest that qlop has never seen running is down only if it was started within this time."""
+
+HALTS = {
+    "io-error": Trouble.IO_ERROR,
+    "internal-error": Trouble.HALTED,
+    "guest-panicked": Trouble.HALTED,
+}
+"""The states in which QEMU itself has halted a VM."""
+
+_WITHOUT_TASK = {
+    "suspended": Trouble.ASLEEP,
+    "paused": Trouble.PAUSED,
+    "prelaunch": Trouble.PAUSED,
+}
+"""What a state of QEMU means if no task explains it. No other state can be resumed."""
+_NEVER = datetime.min.replace(tzinfo=UTC)
+_MAY_HAVE_WORKED = frozenset({None, Trouble.HUNG, Trouble.AFTER_NODE, Trouble.UNEXPLAINED})
+
+
+def trouble_of(
+    source: PlanInput, guest: ObservedGuest, state: str, ran_at: datetime | None
+) -> Trouble | None:
+    """Return why a guest is down, None if it is off on purpose. ``state`` is QEMU's word.
+
+    ``ran_at`` is when qlop last saw it running, by the clock of the cluster.
+    """
+    if guest.ha_state == "error":
+        return Trouble.START_FAILED
+    if state == "prelaunch" and ran_at is None:
+        state = "stopped"  # A killed backup of a stopped VM leaves its process behind.
+    power = Power.STOPPED if state == "stopped" else Power.PAUSED
+    unlocked = replace(guest, power=power, lock="")  # A crash leaves the lock.
+    off = why_off(PlanBuilder(source), unlocked, must_know=True, ran_at=ran_at or _NEVER)
+    if off.cause is Cause.UNKNOWN:
+        return Trouble.UNEXPLAINED
+    if off.cause in {Cause.PERSON, Cause.QLOP}:
+        return None
+    if ran_at is None and (not off.task or source.cluster_now - off.task.started_at > LONG_AGO):
+        return None
+    if off.cause is Cause.BACKUP:
+        return Trouble.AFTER_BACKUP
+    if power is Power.PAUSED:
+        return _WITHOUT_TASK.get(state, Trouble.HALTED)
+    if off.failed_start_at is not None:
+        return Trouble.START_FAILED
+    # The start of a guest that has run for a year is no longer in the task lists.
+    if off.cause is Cause.NODE or (ran_at and source.has_booted_since(guest.node, ran_at)):
+        return Trouble.AFTER_NODE
+    return Trouble.CRASHED
+
+
+def after(before: Trouble | None, new: Trouble | None, *, is_silent: bool) -> Trouble | None:
+    """Return the trouble of a guest that had one ``before``. A person's stop ends no outage."""
+    if before is Trouble.AFTER_NODE and new is Trouble.CRASHED:
+        return before
+    if new is None and (is_silent or before not in _MAY_HAVE_WORKED):
+        return Trouble.STOPPED_IN_OUTAGE
+    return new
