@@ -122,7 +122,11 @@ class Daemon:
         self._comments: PullRequestComments | None = None
         self._listeners = (Listener(name="socket"), Listener(name="port"))
         self._uptime_kuma = UptimeKuma(settings.uptime_kuma, self.view)
-        self._uptime = UptimeFile(settings.journal.with_name("uptime.json"), saves=act)
+        self._uptime = UptimeFile(
+            watcher.state_file(settings, "uptime.json", watches=watch),
+            saves=act or watch,
+            earlier=watcher.state_file(settings, "uptime.json", watches=True),
+        )
         self._stopping = asyncio.Event()
         self.keeper = keeper_for(
             settings, self._trail, lambda: self._last, self.manifests_at, self.trigger

@@ -14,6 +14,7 @@ from qlop.model.action.verb import verb_of
 from qlop.model.ids import ServiceName
 from qlop.model.messages.finding import Finding
 from qlop.model.reading import Known, Unknown
+from qlop.model.status.late_downtime import Counted, RecentCounts
 from qlop.model.status.service_uptime import (
     ServiceState,
     ServiceUptime,
@@ -32,7 +33,10 @@ log = structlog.get_logger(__name__)
 class UptimeFile:
     """The uptime of all services. The state after a cycle counts until the next cycle."""
 
-    def __init__(self, path: Path, *, saves: bool) -> None:
+    def __init__(self, path: Path, *, saves: bool, earlier: Path | None = None) -> None:
+        """Until ``path`` exists, ``earlier`` is read: a daemon goes on where its watcher has ended."""
+        self._earlier = earlier or path
+        self._recent = RecentCounts()
         self.counted = ServiceUptime()
         self._path = path
         self._saves = saves
@@ -55,9 +59,18 @@ class UptimeFile:
         if is_known and last and self._not_up is not None and timedelta() < gap <= gap_max:
             seconds = int(status.at.timestamp()) - int(last.status.at.timestamp())
             self.counted.count(today, seconds, self._not_up)
+            self._recent.add(
+                Counted(
+                    day=today,
+                    began_at=last.status.at,
+                    ended_at=status.at,
+                    seconds=seconds,
+                    not_up=self._not_up,
+                )
+            )
             self._is_changed = True
         self._last = result
-        if not is_known or result.source is None or result.plan is None:
+        if not is_known or result.source is None:
             self._not_up = None
             return
         desired = result.source.desired
@@ -66,11 +79,14 @@ class UptimeFile:
             self.counted.forget(desired.services)
         elif last is not None and self._not_up is not None and _has_same_states(last, result):
             return
+        actions = result.plan.on_guests if result.plan is not None else ()
         stopping = {
             one.action.subject
-            for one in result.plan.on_guests
+            for one in actions
             if one.id in result.started and interrupts(verb_of(one.action), one.impact)
         }
+        self.counted.forget_deleted(result.source.observed.guests)
+        self._recent.correct(self.counted, status, desired)
         states = service_states(status, desired, stopping)
         self._not_up = None if states is None else self.counted.follow(states, today)
 
@@ -103,7 +119,8 @@ class UptimeFile:
                 self._error, self._is_changed = "", False
 
     def _read(self) -> ServiceUptime:
-        if isinstance(saved := read(self._path), Known):
+        path = self._path if self._path.exists() else self._earlier
+        if isinstance(saved := read(path), Known):
             return saved.value
         log.warning("earlier uptime is unknown: its file can't be read", file=str(self._path))
         return ServiceUptime()
@@ -127,4 +144,7 @@ def _has_same_states(last: CycleResult, result: CycleResult) -> bool:
         result.plan is last.plan
         and result.started == last.started
         and result.status.unhealthy == last.status.unhealthy
+        and result.status.watched is last.status.watched
+        and result.status.nodes == last.status.nodes
+        and result.status.unmanaged is last.status.unmanaged
     )

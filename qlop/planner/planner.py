@@ -55,6 +55,7 @@ from qlop.rules.existence import (
     last_seen,
     missing_under_old_name,
     own_backups,
+    restore_by_hand,
     unreadable_guest,
 )
 from qlop.rules.gates import (
@@ -269,6 +270,7 @@ def _plan_guests(builder: PlanBuilder) -> None:
             or renaming.plan_replica(builder, want.name, want.replica, owned)
         ):
             existing_guest.plan_guest(builder, want, owned)
+    missing = [want for want in missing if not restore_by_hand.hold(builder, want)]
     if missing:
         missing = restore_order.ordered_first(builder, claim.plan_guests(builder, missing))
         missing = restore_missing.plan_guests(builder, missing)

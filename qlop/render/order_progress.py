@@ -1,7 +1,7 @@
 """Say how far an ordered restore, copy, backup, restart or creation is, and how it has ended."""
 
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from enum import Enum
 from typing import Final, assert_never
 
@@ -37,6 +37,9 @@ from qlop.render.order import noun_of
 from qlop.render.plan import NEED_WORDS
 from qlop.text.duration import duration_text
 from qlop.text.line import Span, Tone
+
+_AGENT_PATIENCE = timedelta(minutes=10)
+"""By then, the status says that the VM hangs."""
 
 Followed = Restore | UndoRestore | MakeCopy | DeleteCopy | BackUp | Restart | Recreate
 
@@ -270,12 +273,26 @@ def _working(
         is_starting = health is not None and source.now <= health.since + period
         stage = Stage.WORKING if is_starting else Stage.UNSURE
         return OrderProgress(stage, f"{where}. Its health checks have not passed yet.")
+    silent = agent_progress(guest, status, where)
+    if silent is not None and not isinstance(order, Restart):
+        return silent
     state = "healthy" if checks else want.power.value
     kept = f" Guest {old} is stopped and kept." if old is not None else ""
     held = held_in(guest.verdict) if guest.inflight is None else None
     is_held = held is not None and held.reason is not Hold.IN_FLIGHT
     rest = f"Other changes are not made yet: {held.message}" if held and is_held else ""
     return OrderProgress(Stage.DONE, f"{where}, and is {state}.{kept}", rest)
+
+
+def agent_progress(guest: SubjectStatus, status: Status, where: str) -> OrderProgress | None:
+    """Return why a running VM is not back yet, None if its agent answers or never has."""
+    since = status.seen.silent.get(guest.vmid) if guest.vmid else None
+    if since is None:
+        return None
+    if status.at - since < _AGENT_PATIENCE:
+        return OrderProgress(Stage.WORKING, f"{where}. Its guest agent has not answered yet.")
+    message = f"{where}, but its guest agent does not answer. The VM may not have booted."
+    return OrderProgress(Stage.FAILED, message, "Look at its console in PVE.")
 
 
 def _is_being_changed(guest: SubjectStatus) -> bool:

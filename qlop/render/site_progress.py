@@ -19,7 +19,7 @@ from qlop.model.status.needs import Need, need_of
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import IN_GUEST_KINDS, parse_subject
 from qlop.model.verdict import TEMPORARY_HOLDS, Act, Hold, held_in
-from qlop.render.order_progress import FAILURES_MAX, OPTIONAL, ROUTINE, Stage
+from qlop.render.order_progress import FAILURES_MAX, OPTIONAL, ROUTINE, Stage, agent_progress
 
 PATIENCE: Final = timedelta(minutes=3)
 """How long a guest may wait for something that often ends by itself, while nothing happens."""
@@ -177,6 +177,8 @@ def _health(
     if want.power is not Power.RUNNING:
         return Stage.DONE, f"{where} is {want.power.value}, as its manifest says."
     checks = source.desired.services[want.service].checks
+    if silent := agent_progress(guest, status, f"{where} is running"):
+        return silent.stage, f"{silent.message} {silent.remedy}".strip()
     if not checks:
         return Stage.DONE, f"{where} is running. It has no health check."
     if health is not None and health.condition is Condition.HEALTHY:

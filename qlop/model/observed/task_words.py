@@ -3,6 +3,7 @@
 from typing import Final
 
 WAIT_FOR_TASK: Final = "qlop continues by itself when the task has finished."
+RESTORES: Final = frozenset({"qmrestore", "vzrestore"})
 
 _OF_GUESTS: Final = {
     "clone": "a clone",

@@ -10,6 +10,7 @@ from qlop.model.features.oversight import TroubledGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.usage import FileSystem
 from qlop.model.status.guest_outage import is_missing, outage_of
 from qlop.model.status.outage import Outage
@@ -164,7 +165,7 @@ class GuestRecords:
 
 
 def file_systems_of(
-    status: Status, guest: SubjectStatus | ObservedGuest
+    status: Status, guest: SubjectStatus | ObservedGuest | Unmanaged
 ) -> tuple[FileSystem, ...]:
     """Return the known file systems of a guest. PVE's list is parsed only for containers."""
     usage = status.usage

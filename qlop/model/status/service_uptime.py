@@ -13,13 +13,14 @@ from qlop.model.action.traits import TRAITS, Downtime
 from qlop.model.action.verb import Verb
 from qlop.model.desired.state import Desired, DesiredService
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.status.down import subjects_down
+from qlop.model.status.guest_record import GuestRecords, State
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
 
+_OF_VMID = "vmid/"
 DAYS = 30
 DAYS_KEPT = 93
 """Enough for the reports of this month and the two before it."""
@@ -40,13 +41,13 @@ States = Mapping[ServiceName, ServiceState]
 
 def uptime_name(vmid: VmId) -> ServiceName:
     """Return the name under which a guest is counted while it has no manifest."""
-    return ServiceName(f"vmid/{vmid}")
+    return ServiceName(f"{_OF_VMID}{vmid}")
 
 
 def service_states(
     status: Status, desired: Desired, stopping: Collection[GuestName] = ()
 ) -> States | None:
-    """Return the state of each service, None if the state of the cluster is unknown.
+    """Return the state of each service and unmanaged guest, None if the cluster is unknown.
 
     A service is up while one of its guests works. A published service also needs a working route.
     ``stopping`` are the guests that qlop has begun to interrupt after this status.
@@ -55,15 +56,17 @@ def service_states(
     if down is None:
         return None
     guests = {guest.name: guest for guest in status.subjects}
+    records = GuestRecords(status)
+    unusual = {record.name: record.state for record in records.unusual}
 
     def state_of(service: DesiredService, route: str = "") -> ServiceState:
         serving = [guests[one] for one in service.guests if one in guests]
         found = {
             ServiceState.DOWN
-            if guest.name in down or (route and _route(guest.name, route) in down)
-            else _guest_state(guest, service, is_stopping=guest.name in stopping)
+            if route and _route(guest.name, route) in down
+            else _guest_state(guest, unusual.get(guest.name, State.WORKS), stopping)
             for guest in serving
-            if guest.is_in_service
+            if guest.is_in_service or guest.name in down
         }
         off = {guest.name for guest in serving if guest.is_left_off}
         is_wanted = any(
@@ -77,9 +80,20 @@ def service_states(
         for route in service.balancer.routes if service.balancer is not None else ():
             both = {states[route.service], state_of(service, route.service)}
             states[route.service] = next(state for state in _WORST_FIRST if state in both)
+    for other in (*status.unmanaged, *status.unknown):
+        record = records.with_vmid(other.vmid)
+        if record is not None and record.declared is None:
+            states[uptime_name(other.vmid)] = _COUNTED_AS[record.state]
     return states
 
 
+_COUNTED_AS = {
+    State.WORKS: ServiceState.UP,
+    State.DOWN: ServiceState.DOWN,
+    State.INTERRUPTED: ServiceState.PLANNED,
+    State.OFF: ServiceState.PLANNED,
+    State.UNKNOWN: ServiceState.UNKNOWN,
+}
 _WORST_FIRST = (ServiceState.DOWN, ServiceState.PLANNED, ServiceState.UNKNOWN, ServiceState.UP)
 
 
@@ -88,15 +102,14 @@ def _route(balancer: GuestName, service: str) -> str:
 
 
 def _guest_state(
-    guest: SubjectStatus, service: DesiredService, *, is_stopping: bool
+    guest: SubjectStatus, state: State, stopping: Collection[GuestName]
 ) -> ServiceState:
-    """Return the state of a guest that should run, and has no outage."""
+    """Return how a guest is counted. PVE may still list one as running that qlop interrupts."""
     action = guest.inflight.intended if guest.inflight is not None else None
-    if is_stopping or guest.is_interrupted or (action and interrupts(action.verb, action.impact)):
+    is_interrupted = guest.name in stopping or (action and interrupts(action.verb, action.impact))
+    if is_interrupted and state is not State.DOWN:
         return ServiceState.PLANNED
-    is_healthy = guest.health is not None and guest.health.condition is Condition.HEALTHY
-    works = guest.power is Power.RUNNING and (is_healthy or not service.checks)
-    return ServiceState.UP if works else ServiceState.UNKNOWN
+    return _COUNTED_AS[state]
 
 
 def interrupts(verb: Verb, impact: Impact | None) -> bool:
@@ -169,9 +182,19 @@ class ServiceUptime:
         self.days = {day: self.days[day] for day in sorted(self.days)[-DAYS_KEPT - 1 :]}
         for name in self.first_days.keys() - {*kept}:
             if not any(any(self._known(name, day)) for day in self.days):
-                del self.first_days[name]
-                for watched in self.days.values():
-                    watched.not_up.get(ServiceState.UNKNOWN, {}).pop(name, None)
+                self._remove(name)
+
+    def forget_deleted(self, vmids: Collection[VmId]) -> None:
+        """Remove the unmanaged guests that are gone. PVE gives their VMIDs to the next guests."""
+        for name in [*self.first_days]:
+            if name.startswith(_OF_VMID) and int(name.removeprefix(_OF_VMID)) not in vmids:
+                self._remove(name)
+
+    def _remove(self, name: ServiceName) -> None:
+        del self.first_days[name]
+        for watched in self.days.values():
+            for counts in watched.not_up.values():
+                counts.pop(name, None)
 
     def of(self, names: Iterable[ServiceName], now: datetime, zone: str) -> list[ServiceDay]:
         """Return the last days of a service, which had these names. The last day ends ``now``."""

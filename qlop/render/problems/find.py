@@ -60,6 +60,7 @@ def _of_facts(status: Status, now: datetime) -> Problems:
         yield from backups.problems(status)
         yield from survive.problems(status, now, down)
         yield from holds.problems(status, now, down)
+        yield from guests.locks(status, records)
         yield from guests.differences(status)
         yield from guests.doubts(status, records, now)
     yield from own_work.findings(status, Severity.WARNING)

@@ -1,7 +1,7 @@
 """Find what is down, the guests that may not work, and those that differ from their manifests."""
 
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from qlop.model.features.oversight import SILENT_AGENT, STAYS_OFF
 from qlop.model.guest.guest import Power
@@ -9,6 +9,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.guest.value_record import checksum
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import sentence, title_of
+from qlop.model.observed.locks import unlock_remedy
 from qlop.model.status.down import cluster_outages, route_outages, unseen_guests
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.needs import Need, need_of
@@ -22,6 +23,8 @@ from qlop.render.problems import nodes
 from qlop.render.status_tables import is_unseen
 from qlop.text.duration import age_text
 
+_LOCK_SETTLES = timedelta(minutes=10)
+"""As for the hold of a locked guest."""
 _BEFORE_START = frozenset({Hold.TASK_RUNNING, Hold.DEPENDENCY, Hold.IN_FLIGHT})
 """After the boot of a node, its guests wait with these holds for their turn in the start order."""
 
@@ -51,7 +54,7 @@ def _guest_down(status: Status, guest: GuestRecord, outage: Outage) -> Problem:
     if troubled is not None:
         problem = replace(problem, other_names=(troubled.name, str(guest.vmid)))
         if outage.cause is not Cause.ON_OFFLINE_NODE:
-            problem = replace(problem, cause=troubled.trouble.value)
+            problem = replace(problem, cause=f"{troubled.trouble.value} {troubled.task}".strip())
     if outage.cause is Cause.HUNG:
         problem = replace(problem, risk=SILENT_AGENT)
     if outage.cause is Cause.NOT_RUNNING and guest.vmid in status.seen.awaiting_turn:
@@ -131,6 +134,31 @@ def _doubt(record: GuestRecord) -> Doubt | None:
     if guest.health is None or guest.health.condition is Condition.HEALTHY:
         return None
     return Doubt.HEALTH if guest.health.condition is Condition.UNKNOWN else Doubt.NOT_HEALTHY
+
+
+def locks(status: Status, records: GuestRecords) -> Problems:
+    """Yield the locks that failed tasks have left. The hold of a managed guest names its lock."""
+    for vmid, since in status.seen.stuck.items():
+        guest = records.with_vmid(vmid)
+        if guest is None or guest.in_pve is None or guest.declared is not None:
+            continue
+        is_late = status.at - since >= _LOCK_SETTLES
+        yield Problem(
+            key=f"locked/vmid/{vmid}",
+            code="locked",
+            subjects=(guest.name,),
+            cause=guest.in_pve.lock,
+            need=Need.PERSON if is_late else Need.WAITS,
+            title=f"Guest {guest.name} is locked.",
+            message=f"The guest is locked ({guest.in_pve.lock}), but no task is working on it."
+            " Its next backup or start would fail.",
+            remedy=unlock_remedy(guest.in_pve),
+            since=since,
+            delay=Delay.NONE,
+            proof=Proof.UNLOCKED,
+            part_of=(down_key(guest),),
+            has_own_row=False,
+        )
 
 
 def differences(status: Status) -> Problems:

@@ -1,6 +1,6 @@
 """Find the storages and file systems that are nearly full, and the storages that do not work."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -8,9 +8,10 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import names_text
 from qlop.model.observed.usage import FULL_SHARE, FileSystem, StorageUsage
+from qlop.model.status.guest_record import GuestRecord, GuestRecords, file_systems_of
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Delay, Problem, Problems, Proof
-from qlop.model.status.status import Status, SubjectStatus
+from qlop.model.status.status import Status
 
 RISKS: Final = ("little-space", "only-reserve", "no-space")
 """The name of the risk at each level."""
@@ -37,6 +38,8 @@ def full(status: Status) -> Problems:
                 message=f"Storage {one.storage} is {share:.0%} full.",
                 remedy="Free some space, or enlarge it. When it is full, guests and backups fail.",
                 other_names=(one.storage,),
+                proof=Proof.SPACE,
+                node=one.node,
             )
             if share >= _NO_WRITES_SHARE:
                 found = replace(
@@ -47,17 +50,46 @@ def full(status: Status) -> Problems:
                     delay=Delay.SHORT,
                 )
             yield _rated(found, share, has_reserve=one.has_reserve)
-    for guest, disk in _fullest_disks(status):
-        if disk.used_share >= FREED_SHARE:
-            found = Problem(
-                key=_guest_key(guest),
-                code="space",
-                subjects=(guest.name,),
-                title=f"A file system of {guest.name} is nearly full.",
-                message=f"File system {disk.mountpoint} is {disk.used_share:.0%} full.",
-                remedy="Free some space in the guest, or enlarge its disk.",
-            )
-            yield _rated(found, disk.used_share, has_reserve=guest.kind is GuestKind.CONTAINER)
+    for guest in _full_guests(status):
+        yield _full_guest(guest)
+
+
+def _full_guests(status: Status) -> Iterator[GuestRecord]:
+    """Yield the guests with little space. Only these get a record, because each cycle asks."""
+    records = GuestRecords(status)
+    for declared in status.subjects:
+        if _is_tight(file_systems_of(status, declared)):
+            yield records.of(declared)
+    for other in status.unmanaged:
+        if _is_tight(file_systems_of(status, other)):
+            guest = records.with_vmid(other.vmid)
+            if guest is not None and guest.declared is None:
+                yield guest
+
+
+def _is_tight(disks: Sequence[FileSystem]) -> bool:
+    return bool(disks) and max(disk.used_share for disk in disks) >= FREED_SHARE
+
+
+def _full_guest(guest: GuestRecord) -> Problem:
+    disk = max(guest.file_systems, key=lambda disk: disk.used_share)
+    problem = Problem(
+        key=_guest_key(guest.name),
+        code="space",
+        subjects=(guest.name,),
+        title=f"A file system of {guest.name} is nearly full.",
+        message=f"File system {disk.mountpoint} is {disk.used_share:.0%} full.",
+        remedy="Free some space in the guest, or enlarge its disk.",
+        proof=Proof.SPACE,
+    )
+    if guest.in_pve is not None:
+        problem = replace(problem, other_names=(guest.in_pve.name, str(guest.vmid)))
+        if guest.declared is not None:
+            unmanaged = f"{guest.in_pve.name} ({guest.vmid})"
+            problem = replace(problem, accepted_as=unmanaged, former_keys=(_guest_key(unmanaged),))
+    known = guest.declared or guest.in_pve
+    has_reserve = known is not None and known.kind is GuestKind.CONTAINER
+    return _rated(problem, disk.used_share, has_reserve=has_reserve)
 
 
 def _rated(found: Problem, share: float, *, has_reserve: bool) -> Problem:
@@ -67,7 +99,6 @@ def _rated(found: Problem, share: float, *, has_reserve: bool) -> Problem:
     return replace(
         found,
         need=Need.PERSON if share > FULL_SHARE else Need.INFO,
-        proof=Proof.SPACE,
         level=level_at(share),
         near_level=level_at(share + _MARGIN),
         risk=RISKS[level_at(share)],
@@ -79,10 +110,11 @@ def freed(status: Status) -> dict[str, str]:
     stores = (
         one for one in status.usage.storages if one.used_bytes < FREED_SHARE * one.total_bytes
     )
-    guests = (guest for guest, disk in _fullest_disks(status) if disk.used_share < FREED_SHARE)
-    return {storage_key(one): _name(one) for one in stores} | {
-        _guest_key(one): one.name for one in guests
-    }
+    names = {storage_key(one): _name(one) for one in stores}
+    for guest in GuestRecords(status):
+        if guest.file_systems and not _is_tight(guest.file_systems):
+            names[_guest_key(guest.name)] = guest.name
+    return names
 
 
 def _name(storage: StorageUsage) -> str:
@@ -99,18 +131,8 @@ def storage_key(storage: StorageUsage) -> str:
     return f"space/{storage.node or ''}/{storage.storage}"
 
 
-def _guest_key(guest: SubjectStatus) -> str:
-    return f"file-system/{guest.name}"
-
-
-def _fullest_disks(status: Status) -> Iterator[tuple[SubjectStatus, FileSystem]]:
-    """Yield the guests with known file systems. The loads are parsed only for containers."""
-    usage = status.usage
-    for guest in status.subjects:
-        known = usage.guests if guest.kind is GuestKind.CONTAINER else usage.details
-        found = known.get(guest.vmid) if guest.vmid is not None else None
-        if found is not None and found.file_systems:
-            yield guest, max(found.file_systems, key=lambda one: one.used_share)
+def _guest_key(name: str) -> str:
+    return f"file-system/{name}"
 
 
 def inactive_storages(status: Status) -> Problems:

@@ -30,7 +30,7 @@ from qlop.rules.builder.proposal import removed_guest_name
 from qlop.rules.changes.power import ha_id
 from qlop.rules.data.disk_data import DiskData
 from qlop.rules.dead_node import means
-from qlop.rules.existence import known_sources, passed_checks
+from qlop.rules.existence import known_sources, passed_checks, restore_by_hand
 from qlop.rules.ownership import ha, ownership
 from qlop.rules.ownership.lineage import Generations
 from qlop.rules.ownership.marks import mark_of
@@ -192,9 +192,10 @@ def changes(builder: PlanBuilder) -> GuestsSeen | None:
 
 
 def _in_flight(builder: PlanBuilder) -> frozenset[VmId]:
-    """Return the guests that a running action of qlop may change."""
+    """Return the guests that a running action of qlop, or a person's restore, may change."""
     actions = builder.source.history.inflight.values()
-    return frozenset(vmid for action in actions for vmid in action.intended.touches)
+    touched = frozenset(vmid for action in actions for vmid in action.intended.touches)
+    return touched.union(restore_by_hand.running(builder))
 
 
 def _known(

@@ -4,19 +4,16 @@ from collections.abc import Mapping
 
 from qlop.model.action.action_id import does
 from qlop.model.action.verb import Verb
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.history.records import Failure
 from qlop.model.ids import GuestName
+from qlop.model.observed.locks import HIBERNATED, unlock_remedy
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.observed.task_words import WAIT_FOR_TASK, task_text
-from qlop.model.reading import Known
 from qlop.model.times.local_time import utc_clock_text, utc_seconds_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
-
-HIBERNATED = "suspended"
-"""The lock of a hibernated VM. Unlocking the VM would lose its memory, which is on disk."""
 
 _VERBS: Mapping[str, Verb] = {
     "migrate": Verb.MIGRATE,
@@ -45,7 +42,7 @@ def why_locked(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> H
         return Held(
             reason=Hold.LOCKED,
             message=f"{message}{_cause(builder, name, guest.lock)}",
-            remedy=_remedy(guest),
+            remedy=unlock_remedy(guest),
             is_stuck=guest.lock != HIBERNATED and _failure(builder, name, guest.lock) is not None,
         )
     if task is None or (not builder.is_busy(guest) and _is_down(builder, guest)):
@@ -95,23 +92,3 @@ def _failure(builder: PlanBuilder, name: GuestName, lock: str) -> Failure | None
     """Return the failed action of qlop that has left a lock behind."""
     verb, failures = _VERBS.get(lock), sorted(builder.source.history.failures.items())
     return next((one for action, one in failures if verb and does(action, verb, name)), None)
-
-
-def _remedy(guest: ObservedGuest) -> str:
-    if guest.lock == HIBERNATED:
-        return f"Wait for node {guest.node}."
-    tool = "qm" if guest.kind is GuestKind.VM else "pct"
-    unlock = f"`{tool} unlock {guest.vmid}`"
-    if guest.lock == "snapshot-delete":
-        return (
-            "PVE was interrupted while it deleted a snapshot. If nothing is working on the guest any"
-            f" more, run {unlock} on {guest.node}, and then `{tool} delsnapshot {guest.vmid}"
-            f" {_interrupted_snapshot(guest)} --force`. The guest keeps running."
-        )
-    return f"If nothing is working on the guest any more, run {unlock} on {guest.node}."
-
-
-def _interrupted_snapshot(guest: ObservedGuest) -> str:
-    """Return the snapshot whose deletion was interrupted, or a placeholder."""
-    listed = guest.snapshots.value if isinstance(guest.snapshots, Known) else ()
-    return next((found.name for found in listed if found.stage), "SNAPSHOT")

@@ -4,18 +4,18 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 
 from qlop.model.guest.guest import CREATION_LOCKS
+from qlop.model.observed.locks import HIBERNATED
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
+from qlop.model.observed.task_words import RESTORES
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_facts import CONSOLES
 from qlop.rules.preconditions import node_tasks
-from qlop.rules.preconditions.locked import HIBERNATED
 from qlop.rules.stops import power_tasks
 
 EXCUSED_FOR = timedelta(minutes=25)
 """With the next question and the delay of a message, people know within half an hour."""
 
-RESTORES = frozenset({"qmrestore", "vzrestore"})
 RESTARTS = power_tasks.REBOOTS | RESTORES | {"qmigrate", "vzmigrate", "qmrollback", "vzrollback"}
 """These tasks may start a guest that no task has stopped."""
 _STARTS = power_tasks.STARTS | {"hastart"}

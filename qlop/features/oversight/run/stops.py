@@ -12,6 +12,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest, ObservedTask
+from qlop.model.observed.task_words import RESTORES
 from qlop.model.observed.users import is_qlop
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
@@ -136,6 +137,10 @@ class StopWatch:
                 undecided.append(vmid)
             elif self.memory.guests[vmid].ran_at is not None:
                 interrupted.add(vmid)
+        for task in source.observed.tasks:
+            is_restore = task.verb in RESTORES and not task.exit_status
+            if is_restore and task.vmid in self._off and not is_qlop(task.user, source.caller):
+                interrupted.add(task.vmid)
         return WatchReport(
             undecided=tuple(undecided),
             interrupted=frozenset(interrupted),
@@ -203,7 +208,7 @@ class StopWatch:
             return True  # The hold of that action has its own limit.
         ran_at = self.memory.guests[guest.vmid].ran_at
         was_off_before = ran_at is None or ran_at + power_tasks.LAG < task.started_at
-        if was_off_before or task.verb in excuses.RESTORES:
+        if was_off_before or task.verb in RESTORES:
             return False
         self.memory.note(guest, Trouble.HELD_BY_TASK, question.since, task.verb)
         return True

@@ -1,0 +1,86 @@
+"""Count the part of an outage that had passed before qlop knew of it.
+
+A hang is certain only after minutes, and a crash may begin and end between two cycles.
+"""
+
+from collections import deque
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
+from datetime import date, datetime, timedelta
+
+from qlop.model.desired.state import Desired
+from qlop.model.ids import ServiceName
+from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
+from qlop.model.status.service_uptime import ServiceState, ServiceUptime, uptime_name
+from qlop.model.status.status import Status
+
+CORRECTED_FOR = timedelta(minutes=40)
+"""No task hides an outage for longer."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Counted:
+    """The time between two cycles, as it was counted."""
+
+    day: date
+    began_at: datetime
+    ended_at: datetime
+    seconds: int
+    not_up: Mapping[ServiceState, Collection[ServiceName]]
+    corrected: set[ServiceName] = field(default_factory=set)
+
+
+class RecentCounts:
+    """The last counts, which may still turn out as downtime."""
+
+    def __init__(self) -> None:
+        self._counts: deque[Counted] = deque()
+
+    def add(self, counted: Counted) -> None:
+        """Keep a count, and forget the old ones."""
+        self._counts.append(counted)
+        while abs(counted.ended_at - self._counts[0].ended_at) > CORRECTED_FOR:
+            self._counts.popleft()
+
+    def correct(self, uptime: ServiceUptime, status: Status, desired: Desired) -> None:
+        """Count each known outage from its beginning. A second call changes nothing."""
+        for guest, since, until in _outages(status):
+            name = _counted_as(guest, desired)
+            if name is None or name not in uptime.first_days:
+                continue
+            for counted in self._counts:
+                if since < counted.ended_at and counted.began_at < until:
+                    _count_as_down(uptime, counted, name)
+
+
+def _outages(status: Status) -> Iterator[tuple[GuestRecord, datetime, datetime]]:
+    records = GuestRecords(status)
+    for troubled in status.seen.guests:
+        guest = records.with_vmid(troubled.vmid)
+        if guest is not None and guest.state is State.DOWN:
+            yield guest, troubled.since, status.at
+    for crash in status.seen.crashes:
+        until = crash.ended_at or status.at
+        if status.at - until <= CORRECTED_FOR and (guest := records.with_vmid(crash.vmid)):
+            yield guest, crash.at, until
+
+
+def _counted_as(guest: GuestRecord, desired: Desired) -> ServiceName | None:
+    """Return what is down with a guest. A service with further guests is not."""
+    if guest.declared is None:
+        return uptime_name(guest.vmid) if guest.vmid else None
+    service = desired.services.get(guest.declared.service)
+    if service is not None and [*service.guests] == [guest.name]:
+        return guest.declared.service
+    return None
+
+
+def _count_as_down(uptime: ServiceUptime, counted: Counted, name: ServiceName) -> None:
+    if name in counted.corrected or counted.day not in uptime.days:
+        return
+    counted.corrected.add(name)
+    day = uptime.days[counted.day]
+    for state, names in counted.not_up.items():
+        if name in names:
+            day.add(state, [name], -counted.seconds)
+    day.add(ServiceState.DOWN, [name], counted.seconds)
