@@ -1,9 +1,10 @@
 """Find the guest that a person means.
 
 A name in the manifests always means that guest or service. Any other text must fit exactly one
-guest: its VMID, or its name in PVE or in the manifests in any letter case.
+guest: its VMID, its name in PVE or in the manifests in any letter case, or ``NAME (VMID)``.
 """
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
@@ -14,6 +15,7 @@ from qlop.model.reading import Known
 from qlop.model.subject import SURVIVE_KINDS, SubjectKind, parse_subject
 from qlop.model.verdict import Hold, held_in
 
+_NAME_AND_VMID = re.compile(r"(?P<name>.+) \((?P<vmid>\d+)\)")
 _WITHOUT_MARK = frozenset({Hold.ADOPTION, Hold.POSSIBLE_DUPLICATE})
 """With these holds, the VMID in a verdict is that of the guest, although it has no owner mark."""
 
@@ -30,6 +32,8 @@ class Named:
     vmid: VmId | None = None
     note: str = ""
     """Tells the person of an unmanaged guest with this name."""
+    unmanaged_vmid: VmId | None = None
+    """The VMID of a guest without a manifest. ``vmid`` is None then."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,6 +44,9 @@ class _Candidate:
     is_managed: bool = True
     is_replaced: bool = False
     """A replaced guest, or a copy. Both may have the name in PVE of the guest in use."""
+
+    def is_called(self, text: str) -> bool:
+        return text.casefold() in map(str.casefold, (self.name, *self.other_names))
 
     def text(self) -> str:
         if not self.is_managed:
@@ -53,8 +60,10 @@ def resolve(text: str, source: PlanInput | None, plan: Plan | None) -> Named:
     Raises:
         AmbiguousNameError: if it fits several.
     """
-    if source is None or plan is None:
+    if source is None:
         return Named(name=text)
+    if plan is None:  # A watcher has no plan, and manages no guest.
+        plan = Plan(revision=source.desired.revision, actions=(), verdicts={}, unmanaged=())
     subject = parse_subject(text)
     if subject is None:
         return _resolve(text, [*_candidates(source, plan)])
@@ -66,29 +75,39 @@ def resolve(text: str, source: PlanInput | None, plan: Plan | None) -> Named:
 
 
 def _resolve(text: str, candidates: Sequence[_Candidate]) -> Named:
-    folded = text.casefold()
-    fitting = [
-        one for one in candidates if folded in map(str.casefold, (one.name, *one.other_names))
-    ]
+    fitting = [candidate for candidate in candidates if candidate.is_called(text)]
     if exact := [one for one in fitting if one.is_managed and one.name == text]:
         others = ", ".join(one.text() for one in fitting if not one.is_managed)
         note = f"This is about {text} in the manifests. The {others} has the same name in PVE."
         return Named(name=text, vmid=exact[0].vmid, note=note if others else "")
     in_use = [one for one in fitting if not one.is_replaced]
-    by_vmid = [one for one in candidates if str(one.vmid) == text]
+    by_vmid = _with_vmid(text, candidates)
     match by_vmid or (in_use if any(one.is_managed for one in in_use) else fitting):
         case []:
             return Named(name=text)
         case [one] if one.is_managed:
             return Named(name=one.name, vmid=one.vmid)
         case [one]:
-            name = text if by_vmid else one.name
-            return Named(name=name, note=f"qlop does not manage guest {one.vmid} ({one.name}).")
+            return Named(
+                name=str(one.vmid) if by_vmid else one.name,
+                note=f"qlop does not manage guest {one.vmid} ({one.name}).",
+                unmanaged_vmid=one.vmid,
+            )
         case several:
             listed = ", ".join(one.text() for one in several)
             raise AmbiguousNameError(
                 f"{text} fits several guests: {listed}. Write the name in the manifests, or the VMID."
             )
+
+
+def _with_vmid(text: str, candidates: Sequence[_Candidate]) -> list[_Candidate]:
+    """Return the guests that ``VMID`` or ``NAME (VMID)`` means."""
+    both = _NAME_AND_VMID.fullmatch(text)
+    if both is None:
+        return [guest for guest in candidates if str(guest.vmid) == text]
+    # PVE gives a VMID to the next guest, and lists the guests of an offline node without names.
+    guests = _with_vmid(both["vmid"], candidates)
+    return [guest for guest in guests if guest.is_called(both["name"]) or not guest.name]
 
 
 def _candidates(source: PlanInput, plan: Plan) -> Iterator[_Candidate]:
