@@ -81,7 +81,7 @@ class GuestRecords:
             noted |= {vmid for vmid, guest in status.guests.items() if guest.node in self._hiding}
         records = []
         for guest in status.subjects:
-            is_calm = guest.is_ready and guest.is_working and guest.node in online
+            is_calm = guest.node in online and _is_as_wished(guest)
             if not is_calm or guest.vmid in noted or guest.name in status.unhealthy:
                 records.append(self.of(guest))
         others = sorted(noted - {record.vmid for record in records})
@@ -162,6 +162,14 @@ class GuestRecords:
         if self._status.watched is None and guest.power is Power.UNKNOWN:
             return State.UNKNOWN
         return State.OFF
+
+
+def _is_as_wished(guest: SubjectStatus) -> bool:
+    if not guest.is_ready or guest.was_deleted:
+        return False
+    if guest.power is Power.STOPPED:
+        return not (guest.is_in_service or guest.is_left_off or guest.health)
+    return guest.is_working
 
 
 def file_systems_of(
