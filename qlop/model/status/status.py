@@ -24,7 +24,7 @@ from qlop.model.history.deed import Deed
 from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import CycleId, GuestName, NodeName, ObjectId, Revision, ServiceName, VmId
 from qlop.model.messages.finding import Finding
-from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.usage import Usage
 from qlop.model.orders.orders import Order
@@ -243,6 +243,10 @@ class Status:
     """What a daemon has seen of all guests and of ZFS pools. None in a command."""
     guests: Mapping[VmId, ObservedGuest] = field(default_factory=dict, compare=False, repr=False)
     """All guests as PVE lists them. Views read ``GuestRecords`` instead."""
+    snapshots: Mapping[VmId, tuple[ObservedSnapshot, ...]] = field(
+        default_factory=dict, compare=False, repr=False
+    )
+    """The lists that were read only for people. Views read ``GuestRecords`` instead."""
     only_watches: bool = False
     """The daemon runs with ``--watch``. Its ``revision`` is empty, and all guests are unmanaged."""
 
