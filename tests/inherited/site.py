@@ -5,6 +5,8 @@
         site.do("guest 104 crash-app", wait_s=120)
         assert site.guest("erp-app").is_running
 
+``watched`` yields the same site with a watcher, and the token of ``setup --read-only``.
+
 The daemon, its commands, git and the notifications are real, and time is virtual. Mark such a test
 with ``real`` and ``slow``. ``pvesim/src/pvesim/inherited.yaml`` describes the guests.
 """
@@ -12,6 +14,7 @@ with ``real`` and ``slow``. ``pvesim/src/pvesim/inherited.yaml`` describes the g
 import contextlib
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -21,16 +24,22 @@ from pvesim import cluster_spec
 from pvesim.accidents import colleague, commands
 from pvesim.accidents.colleague import Step
 from pvesim.cluster import Cluster
-from pvesim.cluster_spec import ClusterSpec
+from pvesim.cluster_spec import AclSpec, ClusterSpec
 from pvesim.core.state import Guest, Task
+from qlop.cli import options
+from qlop.daemon import Daemon
 from qlop.manifest.load import load
+from qlop.model.cluster.privileges import READ_ONLY
 from qlop.model.status.view import View
+from qlop.notify.destination import Destination
+from qlop.notify.message import Message
 from qlop.notify.notifier import Notifier
 from qlop.render import pveum
 from qlop.sources import files
 from qlop.sources.write.git_writer import GitWriter
+from qlop.wiring import reading
 from tests.e2e.served import free_port
-from tests.guides.desk import _without_time
+from tests.guides.desk import TYPING_S, _without_time
 from tests.guides.office import Office
 from tests.guides.test_daily import GRANTS, MONDAY_S
 from tests.scenarios import setup_token
@@ -49,7 +58,37 @@ _Dumper.add_implicit_resolver("tag:yaml.org,2002:int", re.compile(r"^\d+:\d+$"),
 
 
 class InheritedSite(Office):
-    """``messages`` has the text of each notification since the adoption."""
+    """``messages`` has the text of each notification since the adoption, or the watcher's start.
+
+    ``sent`` has the same notifications with their titles.
+    """
+
+    def __init__(self, cluster: Cluster, root: Path) -> None:
+        super().__init__(cluster, root)
+        self.sent: list[Message] = []
+        self.is_watched = False
+
+    async def receive(self, destination: Destination, message: Message) -> str:
+        self.sent.append(message)
+        return await super().receive(destination, message)
+
+    def titles(self, text: str = "") -> list[str]:
+        """Return the titles of the notifications that contain a text, in the title or the body."""
+        return [
+            message.title
+            for message in self.sent
+            if text in " ".join(f"{message.title} {message.body}".split())
+        ]
+
+    def forget_messages(self) -> None:
+        self.messages.clear()
+        self.sent.clear()
+
+    def start_daemon(self) -> None:
+        settings = options.settings_of(self.root / "qlop.yaml", None)
+        self._daemon = Daemon(settings, act=not self.is_watched, watch=self.is_watched)
+        self._running = self._loop.create_task(self._daemon.run())
+        self.wait(TYPING_S)
 
     def guest(self, name: str) -> Guest:
         """Return what pvesim holds. Tests judge by this, and not by an output of qlop."""
@@ -127,9 +166,17 @@ def part(*names: str) -> ClusterSpec:
     return cluster_spec.only(spec, *names) if names else spec
 
 
+def _reading_only(spec: ClusterSpec) -> ClusterSpec:
+    """Leave qlop only the privileges of ``setup --read-only``. The colleagues keep theirs."""
+    callers = (pveum.CALLER.partition("!")[0], pveum.CALLER)
+    acl = [entry for entry in spec.acl if entry.who not in callers]
+    acl += [AclSpec(path=READ_ONLY.path, who=who, role=READ_ONLY.role) for who in callers]
+    return replace(spec, roles={**spec.roles, READ_ONLY.role: READ_ONLY.privileges}, acl=acl)
+
+
 @contextlib.contextmanager
 def set_up(
-    root: Path, spec: ClusterSpec, *, privileges: Iterable[str] = ()
+    root: Path, spec: ClusterSpec, *, privileges: Iterable[str] = (), reads_only: bool = False
 ) -> Iterator[InheritedSite]:
     """Yield qlop's machine with a token and an empty repository, on Monday at 01:00 UTC.
 
@@ -137,15 +184,18 @@ def set_up(
     """
     now = BEGAN.timestamp() + MONDAY_S
     with_token = setup_token.set_up(spec, {}, privileges)
+    if reads_only:
+        with_token = _reading_only(with_token)
     cluster = Cluster(with_token, seed=1, now=now - _SINCE_BACKUP_S)
     for line in pveum.setup_commands(GRANTS, pveum.CALLER):
-        if "/mapping/dir" in line:  # The lease.
+        if "/mapping/dir" in line and not reads_only:  # The lease.
             node_commands.run(cluster, line)
     cluster.advance(now)
     site = InheritedSite(cluster, root)
     with site.opened(), pytest.MonkeyPatch.context() as patch:
         patch.setattr(Notifier.__init__, "__defaults__", (site.receive,))
         patch.setattr(GitWriter, "check", _without_time(GitWriter.check))
+        patch.setattr(reading, "GetOnlyApi", reading.ProxmoxerApi)
         patch.setenv("QLOP_NOTIFY_URLS", "json://127.0.0.1:1/")
         try:
             yield site
@@ -180,5 +230,20 @@ def adopted(
         site.start_daemon()
         site.type("qlop adopt --all")
         site.wait(60)
-        site.messages.clear()
+        site.forget_messages()
+        yield site
+
+
+@contextlib.contextmanager
+def watched(
+    root: Path, *names: str, spec: ClusterSpec | None = None, settings: str = ""
+) -> Iterator[InheritedSite]:
+    """Yield the site with these guests, or all, and a watcher that has run for a minute."""
+    with set_up(root, spec or part(*names), reads_only=True) as site:
+        with (root / "qlop.yaml").open("a") as file:
+            file.write(f"web: {{listen: '127.0.0.1:{free_port()}'}}\n{settings}\n")
+        site.is_watched = True
+        site.start_daemon()
+        site.wait(60)
+        site.forget_messages()
         yield site
