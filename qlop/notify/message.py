@@ -47,9 +47,9 @@ def compose(notices: Sequence[Notice], sender: Sender, forgotten: int = 0) -> Me
     """Return the message, with the worst first. A problem that has already ended is listed once."""
     ordered = _ordered(notices)
     parts = _parts(ordered, sender, forgotten)
-    others = f" (and {_counts(ordered[1:], 'more problem')})" if ordered[1:] else ""
+    others = _others(ordered)
     title = f"[{sender.name}] {_headline(ordered[0], sender)}{others}"
-    return Message(title=title, body=parts.body(), kind=_kind(ordered[0]), parts=parts)
+    return Message(title=title, body=parts.body(), kind=_kind(ordered), parts=parts)
 
 
 def short_forms(notices: Sequence[Notice], sender: Sender, forgotten: int = 0) -> list[Message]:
@@ -76,26 +76,86 @@ def short_forms(notices: Sequence[Notice], sender: Sender, forgotten: int = 0) -
 
 
 def _ordered(notices: Sequence[Notice]) -> list[Notice]:
-    latest = {(one.problem.key, one.since): one for one in notices}.values()
-    topics = [*Topic]
-    return sorted(
-        latest,
-        key=lambda one: (bool(one.ended_at), one.problem.is_news, topics.index(one.problem.topic)),
-    )
+    """Return the notices, the worst first. Each cause comes right before its effects."""
+    latest = {(notice.problem.key, notice.since): notice for notice in notices}.values()
+    ranked = sorted(latest, key=_rank)
+    begun = {notice.problem.key: notice for notice in ranked if notice.ended_at is None}
+    groups: dict[Notice, list[Notice]] = {}
+    for notice in ranked:
+        head = begun.get(_cause_key(notice), notice)
+        effects = groups.setdefault(head, [])
+        if head is not notice:
+            effects.append(notice)
+    ordered = []
+    for head, effects in groups.items():
+        ordered += [head, *effects]
+    return [*dict.fromkeys(ordered)]
+
+
+def _rank(notice: Notice) -> tuple[bool, bool, int, bool]:
+    topic = [*Topic].index(notice.problem.topic)
+    return bool(notice.ended_at), notice.problem.is_news, topic, not notice.has_lost_data
+
+
+def _cause_key(notice: Notice) -> str:
+    return notice.cause.key if notice.cause and notice.ended_at is None else ""
+
+
+def _is_down_with(notice: Notice, cause: Notice) -> bool:
+    return _cause_key(notice) == cause.problem.key and notice.problem.key.startswith(DOWN)
+
+
+def _others(ordered: Sequence[Notice]) -> str:
+    """Return what the subject says of all notices but the first."""
+    first, *others = ordered
+    rest = [notice for notice in others if not _is_down_with(notice, first)]
+    counts = []
+    if down := len(others) - len(rest):
+        counts.append(f"{counted(down, 'guest')} down with it")
+    if rest:
+        counts.append(f"and {_counts(rest, 'more problem')}")
+    return f" ({', '.join(counts)})" if counts else ""
 
 
 def _parts(ordered: Sequence[Notice], sender: Sender, forgotten: int) -> Parts:
     entries = []
-    for number, notice in enumerate(ordered[:LISTED_MAX]):
+    head = None
+    heads = 0
+    shown: list[tuple[str, ...]] = []
+    for notice in ordered[:LISTED_MAX]:
+        is_effect = head is not None and _cause_key(notice) == head.problem.key
+        if is_effect:
+            # The guests of a dead node mostly have the same remedy.
+            is_left_out = notice.problem.details in shown or len(shown) >= DETAILED_MAX
+            details = () if is_left_out else notice.problem.details
+            if details:
+                shown.append(details)
+        else:
+            head = notice
+            heads += 1
+            shown = []
+            details = _details(notice)
+        if heads > DETAILED_MAX and not notice.has_lost_data:
+            details = ()
+        indent = "  " if is_effect else ""
         headline = f"{_headline(notice, sender)} ({_times(notice, sender.zone)})"
-        is_detailed = number < DETAILED_MAX and notice.ended_at is None
-        details = notice.problem.details if is_detailed else ()
-        entries.append((headline, *(_local(text, notice, sender) for text in details)))
+        lines = (headline, *(_local(text, notice, sender) for text in details))
+        entries.append(tuple(indent + text for text in lines))
     unlisted = len(ordered[LISTED_MAX:]) + forgotten
     return Parts(entries=tuple(entries), unlisted=unlisted, link=sender.page_url)
 
 
-def _kind(worst: Notice) -> Kind:
+def _details(notice: Notice) -> tuple[str, ...]:
+    """Return the lines of a notice that does not stand under its cause."""
+    if notice.ended_at is not None:
+        return notice.outcome
+    if notice.cause is None:
+        return notice.problem.details
+    return (f"Likely cause: {notice.cause.title}", *notice.problem.details)
+
+
+def _kind(notices: Sequence[Notice]) -> Kind:
+    worst = min(notices, key=_rank)
     if worst.ended_at is not None:
         return "success"
     if worst.problem.is_news:
@@ -109,6 +169,8 @@ def _headline(notice: Notice, sender: Sender) -> str:
         return f"Resolved: {title}"
     if notice.problem.is_news:
         return f"NOTE: {title}" if notice.problem.key.startswith(NOTE) else f"DONE: {title}"
+    if notice.is_update:
+        return f"Still down: {title}"
     return title if notice.problem.key.startswith(DOWN) else f"NEEDS YOU: {title}"
 
 

@@ -2,18 +2,22 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Final
 
 import structlog
 from pydantic import BaseModel, Field
 
+from qlop.model.ids import NodeName, VmId
 from qlop.model.status.problem import Proof
 from qlop.model.status.topic import Topic
+from qlop.render.problems.crashes import CRASHES_OFTEN
 
 NOTICES_MAX: Final = 10_000
 """More notices are not kept for a destination that is down. Its next message has their number."""
+ENDS_KEPT: Final = timedelta(days=3)
+"""No news is about an older incident."""
 
 log = structlog.get_logger(__name__)
 
@@ -34,12 +38,35 @@ class Told:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Disks:
+    """Where the data of a guest was when its outage began, and what has happened to it since."""
+
+    vmid: VmId | None
+    node: NodeName | None
+    is_other_guest: bool = False
+    loss: str = ""
+    """The sentences about a restore or a rollback by a person."""
+    replica: str = ""
+    """The sentences about a start on another node, without its local disks."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Notice:
     """A problem has begun or, with ``ended_at``, ended."""
 
     problem: Told
     since: datetime
     ended_at: datetime | None = None
+    cause: Told | None = None
+    """The problem under which the page shows this one."""
+    remedies: tuple[str, ...] | None = None
+    """The values of all remedies that were sent for an outage. Earlier releases stored none."""
+    is_update: bool = False
+    """The outage was sent before, with another remedy."""
+    disks: Disks | None = None
+    outcome: tuple[str, ...] = ()
+    """The lines below "Resolved"."""
+    has_lost_data: bool = False
 
 
 class Outbox(BaseModel):
@@ -56,6 +83,8 @@ class Outbox(BaseModel):
     """The risks that existed at the first start, or at the upgrade, were reported."""
     keys_version: int = 1
     """The form of the keys in ``reported``."""
+    ends: dict[str, datetime] = Field(default_factory=dict)
+    """When the recently resolved outages have ended, by key."""
 
     @property
     def end(self) -> int:
@@ -68,8 +97,27 @@ class Outbox(BaseModel):
             self.reported[notice.problem.key] = notice
         else:
             del self.reported[notice.problem.key]
+            if notice.problem.topic is Topic.OUTAGES and not notice.problem.is_news:
+                self.ends[notice.problem.key] = notice.ended_at
         self.notices.append(notice)
         self._forget_before(self.end - NOTICES_MAX)
+
+    def has_told(self, keys: Collection[str], since: datetime) -> bool:
+        """Return whether one of these outages was sent, and lasted beyond ``since``."""
+        return any(key in self.reported or self.ends.get(key, since) > since for key in keys)
+
+    def forget_old_ends(self, now: datetime) -> None:
+        """Forget the ends that can no longer have told any news."""
+        self.ends = {key: at for key, at in self.ends.items() if now - at <= ENDS_KEPT}
+
+    def follow(self, watcher: "Outbox") -> None:
+        """Note the past incidents that a watcher has delivered. Open outages are sent again."""
+        undelivered = {notice.problem.key for notice in watcher.notices}
+        for key, notice in watcher.reported.items():
+            is_past = notice.problem.is_news or key.startswith(CRASHES_OFTEN)
+            if is_past and key not in undelivered:
+                self.reported[key] = notice
+        self.ends = {key: at for key, at in watcher.ends.items() if key not in undelivered}
 
     def add_first_risks(self, summary: Collection[Notice], risks: Collection[Notice]) -> None:
         """Add the summary for all destinations. Only the end of each risk is sent by itself."""
@@ -102,11 +150,22 @@ class Outbox(BaseModel):
 
 
 def load(file: Path) -> Outbox:
-    """Return the saved outbox. Without a valid file, current problems are reported again."""
+    """Return the saved outbox. Without a valid file, current problems are reported again.
+
+    The first outbox of a managing daemon follows that of its watcher, as its crashes do.
+    """
+    outbox = _read(file)
+    if outbox is None:
+        outbox = Outbox()
+        outbox.follow(_read(file.with_name(f"watcher-{file.name}")) or Outbox())
+    return outbox
+
+
+def _read(file: Path) -> Outbox | None:
     try:
         return Outbox.model_validate_json(file.read_bytes())
     except FileNotFoundError:
-        return Outbox()
+        return None
     except (OSError, ValueError) as error:
         log.warning("earlier notifications not read", file=str(file), error=type(error).__name__)
         return Outbox()

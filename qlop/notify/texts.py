@@ -32,7 +32,7 @@ def told(problem: Problem) -> Told:
         key=problem.key,
         topic=problem.topic,
         title=_one_line(problem.title),
-        details=_printable(lines),
+        details=printable(lines),
         subject=problem.subject,
         proof=problem.proof,
         is_request=problem.is_request,
@@ -60,11 +60,12 @@ def summary(risks: Sequence[Problem]) -> Told:
         key="first-risks",
         topic=min((one.topic for one in risks), key=[*Topic].index),
         title=f"qlop has found {counted(len(risks), 'risk')}.",
-        details=_printable((*lines[:KINDS_MAX], more, advice)),
+        details=printable((*lines[:KINDS_MAX], more, advice)),
     )
 
 
-def _printable(lines: Iterable[str]) -> tuple[str, ...]:
+def printable(lines: Iterable[str]) -> tuple[str, ...]:
+    """Return the lines that are not empty, in a form that is safe in a message."""
     return tuple(_one_line(text) for text in lines if text)
 
 

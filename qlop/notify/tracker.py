@@ -5,12 +5,15 @@ from dataclasses import replace
 from datetime import datetime
 
 from qlop.features.risks.show.in_daemon import is_complete
+from qlop.model.plan.plan import PlanInput
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Delay, Problem, Proof
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
-from qlop.notify import texts
-from qlop.notify.outbox import Notice, Outbox
+from qlop.notify import remedies, texts
+from qlop.notify.losses import LossWatch
+from qlop.notify.outages import Outages
+from qlop.notify.outbox import Disks, Notice, Outbox
 from qlop.render.problems.ends import Evidence
 from qlop.render.problems.find import problems_of
 from qlop.settings.reporting import NotifySettings
@@ -31,6 +34,9 @@ class Tracker:
         self._parts: set[tuple[str, str]] = set()
         """The present problems that were part of another one. They often end soon after it."""
         self._read_since_s: float | None = None
+        self._new_remedies: dict[str, tuple[frozenset[str], float]] = {}
+        """The unsent values of the remedy of each sent outage, and when they appeared."""
+        self._losses = LossWatch()
 
     def is_obsolete(self, notice: Notice) -> bool:
         """Return whether a notice is useless: the end of news, or a request that was decided."""
@@ -39,7 +45,9 @@ class Tracker:
         is_request = notice.problem.is_request and notice.ended_at is None
         return is_request and notice.problem.key not in self._present
 
-    def note(self, status: Status, outbox: Outbox, now_s: float) -> list[Notice]:
+    def note(
+        self, status: Status, outbox: Outbox, now_s: float, source: PlanInput | None = None
+    ) -> list[Notice]:
         """Add the new notices after a cycle to the outbox, and return them."""
         found = problems_of(status)
         self._present = {one.key for one in found if one.needs_person or one.is_news}
@@ -62,11 +70,20 @@ class Tracker:
             risks = [one for one in wanted if one.risk and not one.outage]
             wanted = [one for one in wanted if one.outage or not one.risk]
             notices += self._first_risks(status, risks, outbox, now_s)
-        due = [notice for one in wanted if (notice := self._if_due(one, status, now_s))]
-        due += self._recoveries(status, outbox, now_s)
-        for notice in due:
+        outages = Outages(status, found, source)
+        self._losses.note(source)
+        self._follow_disks(outages, outbox)
+        updates = self._updates(found, outages, outbox, now_s)
+        ends = self._recoveries(outages, outbox, now_s)
+        untold = _without_told_news(wanted, status, outbox)
+        due = [problem for problem in untold if self._is_due(problem, outages, now_s)]
+        due += self._taken_along(untold, due, ends, outages, outbox)
+        begun = [_filled(self._begun.pop(problem.key)[0], problem, outages) for problem in due]
+        for notice in (*updates, *begun, *ends):
             outbox.add(notice)
-        return notices + due
+        if ends:
+            outbox.forget_old_ends(status.at)
+        return [*notices, *updates, *begun, *ends]
 
     def _is_new(self, problem: Problem, outbox: Outbox) -> bool:
         """Return whether a problem has to be sent. Note that a sent one is milder, or accepted."""
@@ -103,24 +120,99 @@ class Tracker:
         outbox.add_first_risks(summary, each)
         return summary
 
-    def _if_due(self, problem: Problem, status: Status, now_s: float) -> Notice | None:
-        if problem.key not in self._begun:
-            self._begun[problem.key] = Notice(problem=texts.told(problem), since=status.at), now_s
-        first, seen_s = self._begun[problem.key]
-        since, wait = first.since, status.waits.get(problem.key)
+    def _is_due(self, problem: Problem, outages: Outages, now_s: float) -> bool:
+        """Note when a problem began, and return whether it has lasted long enough."""
+        status = outages.status
+        first, seen_s = self._begun.get(problem.key) or (_first_notice(problem, outages), now_s)
+        if problem.since and (problem.outage or problem.is_news):
+            first = replace(first, since=min(first.since, problem.since))
+        wait = status.waits.get(problem.key)
         delay = problem.delay
-        if _kind(problem) in self._parts:
+        lasted_s = now_s - seen_s
+        if _kind(problem) in self._parts or outages.is_repeated_crash(problem):
             delay = max(delay, Delay.SLOW)
         elif wait is not None and wait.is_late:  # The time of its waiting is part of the delay.
-            since = wait.since
-            seen_s = min(seen_s, now_s - (status.at - wait.since).total_seconds())
-        if now_s - seen_s < delay * self._delay_s:
-            return None
-        del self._begun[problem.key]
-        return Notice(problem=texts.told(problem), since=since)
+            first = replace(first, since=wait.since)
+            lasted_s = max(lasted_s, (status.at - wait.since).total_seconds())
+        self._begun[problem.key] = first, seen_s
+        return lasted_s >= delay * self._delay_s
 
-    def _recoveries(self, status: Status, outbox: Outbox, now_s: float) -> list[Notice]:
+    def _taken_along(
+        self,
+        problems: Sequence[Problem],
+        due: Sequence[Problem],
+        ends: Sequence[Notice],
+        outages: Outages,
+        outbox: Outbox,
+    ) -> list[Problem]:
+        """Return the problems that are not due, and must not come later than an outage or its end."""
+        due_keys = {problem.key for problem in due}
+        waiting = [
+            problem
+            for problem in problems
+            if problem.key not in due_keys and _kind(problem) not in self._parts
+        ]
+        if not waiting:
+            return []
+        new_outages = [problem for problem in due if problem.outage]
+        keys = {problem.key for problem in outages.companions(new_outages, waiting)}
+        # The figures of a storage may arrive after the outage that it has caused.
+        for key, cause in outages.causes.items():
+            if key in outbox.reported and cause.outage is None:
+                keys.add(cause.key)
+        # After "Resolved" for a node, people go back to bed, while its guests may run twice.
+        if any(notice.problem.proof is Proof.NODE for notice in ends):
+            keys.update(
+                problem.key
+                for problem in waiting
+                if problem.finding and problem.topic is Topic.OUTAGES
+            )
+        return [problem for problem in waiting if problem.key in keys]
+
+    def _updates(
+        self, problems: Sequence[Problem], outages: Outages, outbox: Outbox, now_s: float
+    ) -> list[Notice]:
+        """Return the sent outages that have had a new remedy for long enough."""
+        pending = {key: new for key, new in self._new_remedies.items() if key in outbox.reported}
+        self._new_remedies = pending
+        updates = []
+        for problem in problems:
+            sent = outbox.reported.get(problem.key)
+            if sent is None or problem.outage is None or not problem.is_alarm:
+                continue
+            guest = outages.guest_of(problem)
+            values = remedies.values_of(problem, guest)
+            if sent.remedies is None:  # An upgrade sends nothing again.
+                outbox.reported[problem.key] = replace(sent, remedies=tuple(sorted(values)))
+                continue
+            if not remedies.asks_for_action(outages.status, problem, guest):
+                continue  # The time goes on, or each new attempt would hide a failing restore.
+            unsent = values.difference(sent.remedies)
+            if problem.key not in pending or pending[problem.key][0] != unsent:
+                pending[problem.key] = unsent, now_s
+            if unsent and now_s - pending[problem.key][1] >= problem.delay * self._delay_s:
+                update = _filled(replace(sent, is_update=True), problem, outages)
+                if update.problem != sent.problem:
+                    updates.append(update)
+        return updates
+
+    def _follow_disks(self, outages: Outages, outbox: Outbox) -> None:
+        def followed(notice: Notice) -> Notice:
+            if notice.disks is None or (guest := outages.guest_of(notice.problem)) is None:
+                return notice
+            return replace(notice, disks=self._losses.followed(notice.disks, guest, notice.since))
+
+        if not outages.status.is_read:
+            return
+        for key, (notice, seen_s) in self._begun.items():
+            self._begun[key] = followed(notice), seen_s
+        for key, notice in outbox.reported.items():
+            if notice.disks is not None:
+                outbox.reported[key] = followed(notice)
+
+    def _recoveries(self, outages: Outages, outbox: Outbox, now_s: float) -> list[Notice]:
         """Return the reported problems whose end has been proven for long enough."""
+        status = outages.status
         begun = {key: notice for key, (notice, _) in self._begun.items()}
         known: Mapping[str, Notice] = begun | outbox.reported
         evidence, ended = Evidence(status), []
@@ -137,10 +229,46 @@ class Tracker:
             if key in outbox.reported
         }
         return [
-            replace(outbox.reported[key], ended_at=at)
+            self._with_outcome(replace(outbox.reported[key], ended_at=at), outages)
             for key, (at, seen_s) in self._ended.items()
             if now_s - seen_s >= self._delay_s
         ]
+
+    def _with_outcome(self, end: Notice, outages: Outages) -> Notice:
+        guest = outages.guest_of(end.problem)
+        return end if guest is None else self._losses.at_end(end, guest, outages.status)
+
+
+def _without_told_news(
+    problems: Sequence[Problem], status: Status, outbox: Outbox
+) -> list[Problem]:
+    """Return the problems. News that an outage has told is noted as sent, and left out."""
+    untold = []
+    for problem in problems:
+        since = problem.since or status.at
+        if problem.told_by and outbox.has_told(problem.told_by, since):
+            outbox.reported[problem.key] = Notice(problem=texts.told(problem), since=since)
+        else:
+            untold.append(problem)
+    return untold
+
+
+def _first_notice(problem: Problem, outages: Outages) -> Notice:
+    guest = outages.guest_of(problem)
+    disks = Disks(vmid=guest.vmid, node=guest.node) if guest else None
+    return Notice(problem=texts.told(problem), since=outages.status.at, disks=disks)
+
+
+def _filled(notice: Notice, problem: Problem, outages: Outages) -> Notice:
+    """Return a notice with the texts, the cause and the remedy that its problem has now."""
+    cause = outages.causes.get(problem.key)
+    notice = replace(
+        notice, problem=texts.told(problem), cause=texts.told(cause) if cause else None
+    )
+    if problem.outage is None:
+        return notice
+    values = remedies.values_of(problem, outages.guest_of(problem))
+    return replace(notice, remedies=tuple(sorted(values.union(notice.remedies or ()))))
 
 
 def _kind(problem: Problem) -> tuple[str, str]:

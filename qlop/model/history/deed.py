@@ -23,6 +23,8 @@ class Deed:
     """The disks were rolled back. ``detail`` says what is lost."""
     needs_repair: bool = False
     """That rollback has failed, and left the guest without a disk."""
+    backup: str = ""
+    """The volume from which the guest was restored. Older journals lack it."""
     is_boot: bool = False
     awaits_start: bool = False
     """The guest is new, and qlop has not started it."""

@@ -1,17 +1,21 @@
-"""Group the outages by their causes, so that the page gives one remedy for each cause."""
+"""Group the outages by their causes, for the page and for notifications."""
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from qlop.model.guest.guest import Power
+from qlop.model.guest.trouble import Trouble
+from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
-from qlop.model.status.outage import Cause, with_guests
+from qlop.model.status.guest_record import GuestRecord, GuestRecords
+from qlop.model.status.outage import Cause, Outage, with_guests
 from qlop.model.status.problem import Problem
-from qlop.model.status.status import SubjectStatus
+from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.verdict import held_in
 from qlop.render.problems import space
 from qlop.render.status.situation import Situation
 
-_MAY_FOLLOW = frozenset({Cause.NOT_RUNNING, Cause.UNHEALTHY})
+_MAY_FOLLOW = frozenset({Cause.NOT_RUNNING, Cause.UNHEALTHY, Cause.HUNG})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,18 +32,27 @@ class Incident:
 
 
 def incidents_of(situation: Situation) -> list[Incident]:
+    """Return the incidents of the page."""
+    return grouped(situation.status, situation.problems, situation.source)
+
+
+def grouped(
+    status: Status, all_problems: Sequence[Problem], source: PlanInput | None
+) -> list[Incident]:
     """Return the incidents. Each outage is in exactly one of them."""
-    down = situation.outages
-    problems = {one.subject: one for one in situation.problems if one.outage}
-    urgent = {one.key: one for one in situation.problems if one.needs_person}
+    down = {problem.subject: problem.outage for problem in all_problems if problem.outage}
+    if not down:
+        return []
+    problems = {problem.subject: problem for problem in all_problems if problem.outage}
+    urgent = {problem.key: problem for problem in all_problems if problem.needs_person}
     needs: dict[str, str] = {}
     storages: dict[str, Problem] = {}
-    for guest in situation.status.subjects:
+    for guest in GuestRecords(status).unusual:
         if guest.name not in down or down[guest.name].cause not in _MAY_FOLLOW:
             continue
-        if keys := [key for key in _storage_keys(situation, guest) if key in urgent]:
+        if keys := [key for key in _storage_causes(status, guest) if key in urgent]:
             storages[guest.name] = urgent[keys[0]]
-        elif needed := _needed_guest(situation, guest):
+        elif guest.declared and (needed := _needed_guest(guest.declared, down, source)):
             needs[guest.name] = needed
     causes = {name: first for name in needs if (first := _first_cause(name, needs))}
     found: dict[str, Incident] = {}
@@ -58,33 +71,51 @@ def incidents_of(situation: Situation) -> list[Incident]:
     return [*found.values()]
 
 
-def _storage_keys(situation: Situation, guest: SubjectStatus) -> list[str]:
+def storage_keys(status: Status, guest: GuestRecord) -> list[str]:
+    """Return the keys of the problems that the storages of a guest can have."""
+    used = _storages_of(guest)
+    keys = _inactive_keys(status, guest)
+    for usage in status.usage.storages:
+        if usage.storage in used and usage.node in {None, guest.node}:
+            keys.append(space.storage_key(usage))
+    return keys
+
+
+def _storage_causes(status: Status, guest: GuestRecord) -> list[str]:
     """Return the keys of the problems with which a storage would keep a guest down.
 
     A storage that is nearly full explains only a pause: QEMU pauses a VM that can't write.
     """
-    source, usage = situation.source, situation.status.usage
-    have = source.observed.guests.get(guest.vmid) if source and guest.vmid else None
-    if have is None or not isinstance(have.config, Known):
-        return []
-    used = {one.storage for one in have.config.value.attached.values() if not one.is_cdrom}
-    keys = [
+    seen = guest.declared or guest.in_pve
+    cannot_write = seen is not None and seen.power is Power.PAUSED
+    if guest.troubled is not None:
+        cannot_write = guest.troubled.trouble is Trouble.IO_ERROR
+    return storage_keys(status, guest) if cannot_write else _inactive_keys(status, guest)
+
+
+def _inactive_keys(status: Status, guest: GuestRecord) -> list[str]:
+    used = _storages_of(guest)
+    return [
         space.inactive_key(name)
-        for name, node in usage.inactive_storages
+        for name, node in status.usage.inactive_storages
         if name in used and node == guest.node
     ]
-    if guest.power is Power.PAUSED:
-        keys += [
-            space.storage_key(one)
-            for one in usage.storages
-            if one.storage in used and one.node in {None, guest.node}
-        ]
-    return keys
 
 
-def _needed_guest(situation: Situation, guest: SubjectStatus) -> str:
+def _storages_of(guest: GuestRecord) -> set[str | None]:
+    if guest.in_pve is None or not isinstance(guest.in_pve.config, Known):
+        return set()
+    disks = guest.in_pve.config.value.attached.values()
+    return {disk.storage for disk in disks if not disk.is_cdrom}
+
+
+def _needed_guest(
+    guest: SubjectStatus, down: Mapping[str, Outage], source: PlanInput | None
+) -> str:
     """Return a guest that is down, and without which ``guest`` does not start or work."""
-    down, held, source = situation.outages, held_in(guest.verdict), situation.source
+    held = held_in(guest.verdict)
+    if down[guest.name].cause is Cause.HUNG:
+        return ""  # Its agent needs no other guest.
     if down[guest.name].cause is Cause.NOT_RUNNING:
         return next((name for name in (held.waits_for if held else ()) if name in down), "")
     if source is None or guest.service not in (services := source.desired.services):

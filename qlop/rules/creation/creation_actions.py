@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 
+from qlop.model.action import expect
 from qlop.model.action.action import CloneGuest, CreateGuest, Creation, RestoreGuest, StartGuest
 from qlop.model.desired.source_name import source_name
 from qlop.model.desired.state import (
@@ -446,6 +447,8 @@ def _with_following(
         hardware_id=_hardware_id(request),
         notes=_recorded_notes(request),
     )
+    if isinstance(action, RestoreGuest):
+        step = replace(step, expects=expect.BACKUP.of(action.volume))
     held = root_only.start_hold(guest, have)
     start: tuple[ProposedAction, ...] = ()
     if guest.power is Power.RUNNING and held is None:

@@ -88,6 +88,7 @@ def _deed(intended: Intended, at: datetime) -> Deed:
         what=what,
         detail=detail,
         needs_reboot=is_write and intended.impact in {Impact.REBOOT, Impact.DISCONNECT},
+        backup=expect.BACKUP.get(intended) or "",
         is_boot=intended.verb in _BOOTS,
     )
 

@@ -41,7 +41,7 @@ class Briefing:
     needs_you: tuple[Row, ...]
     waits: tuple[Row, ...]
     done: tuple[Row, ...] | None
-    """None if no journal was read."""
+    """None if no journal was read, and no incident is known."""
     done_since: datetime
     safe: tuple[Safety, ...]
     has_manifests: bool = True
@@ -64,7 +64,7 @@ def briefing_of(
         down=down,
         needs_you=needs_you,
         waits=waits,
-        done=None if status.deeds is None else done_rows(status, since),
+        done=done_rows(status, since, situation.problems),
         done_since=since,
         safe=(*safety_of(status, now, situation.problems), *_unseen(situation)),
         has_manifests=status.revision is not None and not status.only_watches,

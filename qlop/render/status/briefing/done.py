@@ -1,15 +1,20 @@
-"""Say what qlop has done since some time, in one row for each guest or service."""
+"""Say what qlop has done since some time, and which incidents are over."""
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
 from qlop.model.guest.guest import Power
 from qlop.model.history.deed import Deed
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.status.guest_record import GuestRecords
+from qlop.model.status.problem import Problem
 from qlop.model.status.status import Status
 from qlop.model.subject import SubjectKind, parse_subject
 from qlop.model.units import counted
 from qlop.render import by_hand
+from qlop.render.problems import crashes
 from qlop.render.status.briefing.rows import Note, Row
 
 DETAILS_SHOWN = 2
@@ -23,9 +28,40 @@ _OBJECTS: Mapping[SubjectKind, str] = {
     SubjectKind.HA_GROUP: "HA group",
 }
 """Several objects of these kinds are counted, because their names tell little."""
+_INCIDENTS = frozenset({"unclean-boot", "gap"})
 
 
-def done_rows(status: Status, since: datetime) -> tuple[Row, ...]:
+def done_rows(
+    status: Status, since: datetime, problems: Sequence[Problem] = ()
+) -> tuple[Row, ...] | None:
+    """Return the incidents, and then qlop's own work. None without an incident and a journal."""
+    incidents = (*_site_rows(problems), *_crash_rows(status, since))
+    if status.deeds is None:
+        return incidents or None
+    return (*incidents, *_deed_rows(status, since))
+
+
+def _site_rows(problems: Sequence[Problem]) -> Iterator[Row]:
+    """Yield the news of nodes and of qlop. A long gap began before the period, and ended in it."""
+    for problem in problems:
+        if problem.code in _INCIDENTS and problem.is_news:
+            note = Note(topic="done", message=f"{problem.title} {problem.message}".strip())
+            yield Row(names=(), notes=(note,))
+
+
+def _crash_rows(status: Status, since: datetime) -> Iterator[Row]:
+    for guest, known in reversed(crashes.by_guest(status, GuestRecords(status))):
+        ended = [crash for crash in known if crash.ended_at and crash.ended_at >= since]
+        if not ended:
+            continue
+        counts = Counter(crashes.WORDS[crash.trouble] for crash in ended)
+        texts = [what if count == 1 else f"{what} {count} times" for what, count in counts.items()]
+        history = command("qlop", "history", guest.name if guest.declared else guest.vmid)
+        note = Note(topic="done", message="; ".join(texts), remedy=Remedy(history))
+        yield Row(names=(guest.name,), notes=(note,))
+
+
+def _deed_rows(status: Status, since: datetime) -> tuple[Row, ...]:
     """Return the rows, the newest first. Guests to which the same was done share a row."""
     undone = [*by_hand.undone(status, status.at)]
     by_service: dict[str, list[Deed]] = {}
@@ -40,12 +76,12 @@ def done_rows(status: Status, since: datetime) -> tuple[Row, ...]:
         shared.setdefault((_text(found[::-1]), ways_back, noun), []).append(name)
     rows = []
     for (text, ways_back, noun), names in shared.items():
-        command = f"`qlop history {names[0]}`" if len(names) == 1 else "`qlop history`"
+        history = f"`qlop history {names[0]}`" if len(names) == 1 else "`qlop history`"
         note = Note(
-            topic="done", message=text, remedy=command, details=tuple(filter(None, ways_back))
+            topic="done", message=text, remedy=history, details=tuple(filter(None, ways_back))
         )
         if noun and len(names) > 1:
-            message = f"{counted(len(names), noun)} {text}: {command}"
+            message = f"{counted(len(names), noun)} {text}: {history}"
             note = Note(topic="done", message=message, details=(", ".join(sorted(names)),))
             rows.append(Row(names=(), notes=(note,)))
         else:

@@ -1,0 +1,178 @@
+"""Follow the disks of a guest during its outage, and say at the end which data is lost.
+
+PVE lists only its newest tasks, and a dead node no longer tells the age of its replicas. So the
+facts are collected in each cycle.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import datetime
+from typing import Final
+
+from qlop.model.history.deed import Deed
+from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.messages.text import sentence
+from qlop.model.observed.state import ObservedTask
+from qlop.model.observed.task_words import RESTORES
+from qlop.model.observed.users import is_qlop
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.relocation import MIGRATIONS
+from qlop.model.reading import Known
+from qlop.model.status.guest_record import GuestRecord
+from qlop.model.status.status import Status
+from qlop.model.times.local_time import utc_text
+from qlop.notify import texts
+from qlop.notify.outbox import Disks, Notice
+from qlop.rules.stops.power_tasks import has_succeeded
+
+_ROLLBACKS: Final = frozenset({"qmrollback", "vzrollback"})
+_LOST: Final = "Data written after that time is lost."
+_ONLY_UNWRITTEN: Final = (
+    "qlop has seen no restore or rollback. Data that was not yet written to disk may be lost."
+)
+_UNKNOWN: Final = (
+    "qlop could not watch the whole outage, and can't tell whether data is lost. The task history"
+    " of the guest in PVE shows restores and rollbacks."
+)
+
+
+class LossWatch:
+    """Keeps ``Notice.disks`` up to date."""
+
+    def __init__(self) -> None:
+        self._source: PlanInput | None = None
+        self._watching_since: datetime | None = None
+        """Since when each cycle has read the tasks."""
+        self._jobs: object = None
+        self._copied_at: dict[tuple[VmId | None, NodeName | None], datetime] = {}
+
+    def note(self, source: PlanInput | None) -> None:
+        """Note the data of a cycle."""
+        self._source = source
+        if source is None or not source.observed.has_tasks:
+            self._watching_since = None
+            return
+        self._watching_since = self._watching_since or source.now
+        replication = source.observed.replication
+        if replication is self._jobs or not isinstance(replication, Known):
+            return
+        self._jobs = replication
+        for jobs in replication.value.values():
+            for job in jobs:
+                if job.synced_at is not None:
+                    self._copied_at[job.vmid, job.target] = job.synced_at - source.cluster_ahead
+
+    def followed(self, disks: Disks, guest: GuestRecord, since: datetime) -> Disks:
+        """Return what is known of the disks after this cycle."""
+        source = self._source
+        if guest.vmid is None or guest.vmid != disks.vmid:
+            disks = replace(disks, vmid=guest.vmid, node=guest.node, is_other_guest=True)
+        if source is None or guest.in_pve is None:
+            return disks
+        tasks = [*_finished_tasks(source, guest, since)]
+        for task in tasks:
+            if task.verb in RESTORES | _ROLLBACKS and not is_qlop(task.user, source.caller):
+                return replace(disks, node=guest.node, loss=_loss_by_hand(task))
+        config = guest.in_pve.config
+        if guest.node == disks.node or not isinstance(config, Known):
+            return disks
+        if any(task.verb in MIGRATIONS and task.node == disks.node for task in tasks):
+            return replace(disks, node=guest.node, replica="")
+        if not disks.replica and source.observed.local_among(config.value.disk_volumes):
+            # The task of a migration may still be running, so a later cycle can take this back.
+            disks = replace(disks, replica=self._loss_of_replica(guest))
+        return disks
+
+    def _loss_of_replica(self, guest: GuestRecord) -> str:
+        started = f"It was started from its replica on {guest.node}."
+        if copied_at := self._copied_at.get((guest.vmid, guest.node)):
+            return (
+                f"{started} The last replication that qlop saw was at {utc_text(copied_at)}."
+                " Data written after the last replication is lost."
+            )
+        return f"{started} qlop does not know the time of that copy. {_LOST}"
+
+    def at_end(self, notice: Notice, guest: GuestRecord, status: Status) -> Notice:
+        """Return the notice of a recovery with the lines about the data."""
+        losses = [*self._losses(notice, guest, status)]
+        lines = losses or [_UNKNOWN]
+        is_watched = self._watching_since is not None and self._watching_since < notice.since
+        if not losses and is_watched:
+            lines = [_ONLY_UNWRITTEN]
+        outcome = texts.printable((*lines, *_earlier_beginning(notice, guest, status)))
+        return replace(notice, outcome=outcome, has_lost_data=bool(losses))
+
+    def _losses(self, notice: Notice, guest: GuestRecord, status: Status) -> Iterator[str]:
+        deeds = [*_deeds_with_loss(status, guest, notice.since)]
+        for deed in reversed(deeds):
+            yield self._loss_by_qlop(deed, status)
+        disks = notice.disks
+        if disks is None:
+            return
+        if disks.loss:
+            yield disks.loss
+        elif any(deed.backup for deed in deeds):
+            return
+        elif disks.is_other_guest:
+            yield f"Guest {guest.vmid} has taken its place. qlop can't tell which data it has."
+        elif disks.replica:
+            yield disks.replica
+
+    def _loss_by_qlop(self, deed: Deed, status: Status) -> str:
+        if deed.loses_data:
+            return sentence(f"qlop rolled back its disks: {deed.detail}")
+        lost = _LOST
+        if any(dump.guest == deed.subject for dump in status.dumps):
+            lost = "Data written after that time is lost, unless a database dump has it."
+        if taken_at := _time_of(deed.backup, self._source):
+            return f"qlop restored it from the backup of {utc_text(taken_at)}. {lost}"
+        return f"qlop restored it from {deed.backup}, and does not know the time of that backup. {lost}"
+
+
+def _time_of(volume: str, source: PlanInput | None) -> datetime | None:
+    if source is None or source.observed.listed_backups is None:
+        return None
+    listed = source.observed.listed_backups.on_storage.get(StorageId(volume.partition(":")[0]))
+    if not isinstance(listed, Known):
+        return None
+    for archives in listed.value.values():
+        for archive in archives:
+            if archive.volume == volume:
+                return archive.taken_at
+    return None
+
+
+def _finished_tasks(
+    source: PlanInput, guest: GuestRecord, since: datetime
+) -> Iterator[ObservedTask]:
+    for task in source.observed.tasks:
+        if task.vmid != guest.vmid or not has_succeeded(task):
+            continue
+        if (task.ended_at or task.started_at) >= since + source.cluster_ahead:
+            yield task
+
+
+def _loss_by_hand(task: ObservedTask) -> str:
+    if task.verb in RESTORES:
+        return (
+            f"{task.user} restored it in PVE. qlop does not know the time of the backup. {_LOST}"
+        )
+    return (
+        f"{task.user} rolled it back in PVE. qlop does not know the time of the snapshot. {_LOST}"
+    )
+
+
+def _deeds_with_loss(status: Status, guest: GuestRecord, since: datetime) -> Iterator[Deed]:
+    for deed in reversed(status.deeds or ()):
+        if deed.at < since:
+            return
+        if deed.subject == guest.name and (deed.loses_data or deed.backup):
+            yield deed
+
+
+def _earlier_beginning(notice: Notice, guest: GuestRecord, status: Status) -> Iterator[str]:
+    """Yield that the outage may be longer, because the guest crashed while qlop was away."""
+    for crash in status.seen.crashes:
+        is_same = crash.at < notice.since <= (crash.ended_at or status.at)
+        if crash.vmid == guest.vmid and is_same and not crash.is_exact:
+            yield f"The outage may have begun earlier: qlop last saw it running at {utc_text(crash.at)}."

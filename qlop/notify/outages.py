@@ -1,0 +1,83 @@
+"""Find what belongs to the outages of one status: their guests, their causes, and their neighbours."""
+
+from collections.abc import Iterable, Sequence
+from functools import cached_property
+
+from qlop.model.ids import VmId
+from qlop.model.plan.plan import PlanInput
+from qlop.model.status.guest_record import GuestRecord, GuestRecords
+from qlop.model.status.outage import Cause
+from qlop.model.status.problem import DOWN, Problem, Proof
+from qlop.model.status.status import Status, SubjectStatus
+from qlop.notify.outbox import Told
+from qlop.render.page import incidents
+from qlop.render.problems.crashes import CRASHES_OFTEN
+
+
+class Outages:
+    """Each answer is made when it is needed, because most cycles have no outage."""
+
+    def __init__(
+        self, status: Status, problems: Sequence[Problem], source: PlanInput | None
+    ) -> None:
+        self.status, self._problems, self._source = status, problems, source
+        self._records = GuestRecords(status)
+
+    def guest_of(self, problem: Problem | Told) -> GuestRecord | None:
+        """Return the guest of an outage, None for any other problem."""
+        if not problem.key.startswith(DOWN):
+            return None
+        if problem.proof is Proof.WATCHED:
+            return self._records.with_vmid(VmId(int(problem.key.rpartition("/")[2])))
+        if problem.proof is Proof.WORKING and problem.subject in self._declared:
+            return self._records.of(self._declared[problem.subject])
+        return None
+
+    @cached_property
+    def _declared(self) -> dict[str, SubjectStatus]:
+        return {guest.name: guest for guest in self.status.subjects}
+
+    @cached_property
+    def causes(self) -> dict[str, Problem]:
+        """Return the problem under which the page shows another one, by the key of the latter."""
+        keys = {problem.subject: problem.key for problem in self._problems if problem.outage}
+        causes = {}
+        for incident in incidents.grouped(self.status, self._problems, self._source):
+            for name in (*incident.guests, *incident.dependents):
+                causes[keys[name]] = incident.problem
+            for warning in incident.warnings:
+                causes[warning.key] = incident.problem
+        return causes
+
+    def is_repeated_crash(self, problem: Problem) -> bool:
+        """Return whether an outage is only one more stop of a guest that is known to crash."""
+        is_stop = problem.code in {Cause.NOT_RUNNING.value, Cause.UNHEALTHY.value}
+        return is_stop and problem.subject in self._crashing and problem.key not in self.causes
+
+    @cached_property
+    def _crashing(self) -> set[str]:
+        return {problem.subject for problem in self._problems if problem.code == CRASHES_OFTEN}
+
+    def companions(self, outages: Sequence[Problem], waiting: Iterable[Problem]) -> list[Problem]:
+        """Return the waiting problems that are sent together with these outages."""
+        if not outages:
+            return []
+        heads = {self._head(outage) for outage in outages}
+        nodes = {outage.node for outage in outages if outage.node}
+        subjects = {outage.subject for outage in outages}
+        storages: set[str] = set()
+        for guest in filter(None, map(self.guest_of, outages)):
+            storages.update(incidents.storage_keys(self.status, guest))
+
+        def belongs(problem: Problem) -> bool:
+            if self._head(problem) in heads:
+                return True
+            if problem.outage or problem.is_request or problem.is_unknown:
+                return False  # Another guest of the node may be back in a few seconds.
+            is_own_space = problem.proof is Proof.SPACE and problem.subject in subjects
+            return is_own_space or problem.node in nodes or problem.key in storages
+
+        return [*filter(belongs, waiting)]
+
+    def _head(self, problem: Problem) -> str:
+        return self.causes.get(problem.key, problem).key
