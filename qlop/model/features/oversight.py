@@ -97,7 +97,7 @@ class WatchReport:
     stuck: Mapping[VmId, datetime] = field(default_factory=dict)
     """Since when a guest has a lock without a task."""
     crashes: tuple[Crash, ...] = ()
-    """The open crashes and those of the last two days, at most 50 of each guest."""
+    """The last 50 crashes of each guest that has not had two calm days since, oldest first."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

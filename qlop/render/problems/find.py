@@ -19,6 +19,7 @@ from qlop.model.status.problem import Problem, Problems
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
 from qlop.render.problems import (
     accepted,
+    crashes,
     guests,
     holds,
     lost_data,
@@ -49,6 +50,7 @@ def _of_facts(status: Status, now: datetime) -> Problems:
     down = {one.subject for one in outages if one.code != Cause.HUNG.value}
     yield from outages
     if status.is_read:
+        yield from crashes.problems(status, records)
         yield from oversight.problems(status)
         yield from requests.fuses(status)
     yield from own_work.findings(status, Severity.ERROR)

@@ -159,7 +159,11 @@ def test_guest_that_does_not_work_is_never_resolved(desk, steps, is_down):
                 (desk.root_runs if accident.startswith("qm ") else desk.do)(accident, 0)
             desk.wait(480)
 
-        assert (len(desk.told("Guest erp")), desk.told("Resolved")) == (1, [])
+        first, *later = desk.told("Guest erp")
+        assert "Still down" not in first
+        assert all("Still down" in title for title in later)  # Its remedy is now a start.
+        assert len(later) <= 1
+        assert desk.told("Resolved") == []
         assert bool(health.cluster_problems(desk.view(), at_most=5)) is is_down
 
 

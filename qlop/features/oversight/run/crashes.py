@@ -74,10 +74,15 @@ class CrashLog:
 
     def end_mended(self, records: GuestRecords, now: datetime) -> None:
         """End the crashes of the guests that work again. Forget old ones, and those left off."""
+        recent = {
+            crash.vmid
+            for crash in self.memory.crashes
+            if now - (crash.ended_at or now) <= KEPT_FOR
+        }
         kept = []
         for crash in self.memory.crashes:
             if crash.ended_at is not None:
-                if now - crash.ended_at <= KEPT_FOR:
+                if crash.vmid in recent:  # A series must outlast its last crash.
                     kept.append(crash)
                 continue
             guest = records.with_vmid(crash.vmid)
