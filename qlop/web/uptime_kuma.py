@@ -5,8 +5,10 @@ import json
 from collections.abc import Callable
 from contextlib import suppress
 from http import HTTPStatus
+from pathlib import Path
 
 import structlog
+from pydantic import SecretStr
 
 from qlop.model.messages.finding import Finding
 from qlop.model.status.view import View
@@ -52,27 +54,29 @@ class UptimeKuma:
             return
         problems = health.cluster_problems(view, at_most=PROBLEMS_SENT)
         query = {"status": "down" if problems else "up", "msg": " ".join(problems) or "OK"}
-        # The URL that Uptime Kuma shows ends with "?status=up&msg=OK&ping=".
-        error = await self._send(self._settings.url.get_secret_value().partition("?")[0], query)
+        error = await send(self._settings.url, self._settings.ca_file, query)
         if error and error != self._error:
             log.warning("push to Uptime Kuma failed", error=error)
         self._error = error
 
-    async def _send(self, url: str, query: dict[str, str]) -> str:
-        """Return why the request has failed, empty if it has succeeded."""
-        try:
-            context = await asyncio.to_thread(client_context, self._settings.ca_file)
-        except OSError:
-            return f"uptime_kuma.ca_file {self._settings.ca_file} is not a readable certificate"
-        try:
-            answer = await HTTP.send("GET", url, tls=context, query=query)
-        except http_client.UntrustedError:
-            return "its certificate is not trusted; set uptime_kuma.ca_file"
-        except http_client.InvalidRequestError:
-            return "the URL is invalid; write https://HOST/api/push/TOKEN"
-        except http_client.HttpError:
-            return "the server does not answer"
-        return _refusal(answer.status, answer.body)
+
+async def send(url: SecretStr, ca_file: Path | None, query: dict[str, str]) -> str:
+    """Return why the request has failed, empty if it has succeeded."""
+    try:
+        context = await asyncio.to_thread(client_context, ca_file)
+    except OSError:
+        return f"uptime_kuma.ca_file {ca_file} is not a readable certificate"
+    # The URL that Uptime Kuma shows ends with "?status=up&msg=OK&ping=".
+    address = url.get_secret_value().partition("?")[0]
+    try:
+        answer = await HTTP.send("GET", address, tls=context, query=query)
+    except http_client.UntrustedError:
+        return "its certificate is not trusted; set uptime_kuma.ca_file"
+    except http_client.InvalidRequestError:
+        return "the URL is invalid; write https://HOST/api/push/TOKEN"
+    except http_client.HttpError:
+        return "the server does not answer"
+    return _refusal(answer.status, answer.body)
 
 
 def _refusal(status: int, body: bytes) -> str:

@@ -15,6 +15,7 @@ from tests.e2e import node_shell, served
 from tests.e2e.pseudo_terminal import PseudoTerminal
 from tests.e2e.test_setup import commands_in
 from tests.features.risks.office import spec_of, vm
+from tests.monitoring.servers import receiving
 from tests.notify import receivers
 from tests.pve.http.https_server import make_certificate
 
@@ -33,6 +34,7 @@ def test_two_commands_lead_to_the_message_about_a_crash(tmp_path: Path) -> None:
     with (
         served.serve_site(tmp_path, spec_of([vm(100, "erp", onboot="0")]), speed=30) as site,
         receivers.webhook(certificate) as (port, bodies),
+        receiving(b'{"ok":true}') as kuma,
     ):
         environment = served.clean_environment({**settings, "COLUMNS": "400"})
         with PseudoTerminal(environment, "setup", "--read-only", site.server.url) as terminal:
@@ -43,11 +45,18 @@ def test_two_commands_lead_to_the_message_about_a_crash(tmp_path: Path) -> None:
             for path in ("mistyped", receivers.TOKEN):
                 terminal.wait_for(QUESTION)
                 terminal.paste(f"jsons://127.0.0.1:{port}/{path}\n")
+            push_url = f"http://127.0.0.1:{kuma.port}/api/push/{receivers.TOKEN}?status=up"
+            for pasted in (f"/{receivers.TOKEN}", f"{push_url}\n{push_url}", push_url):
+                terminal.wait_for("Paste the push URL")
+                terminal.paste(f"{pasted}\n")
             assert terminal.exit_code() == 0, terminal.text
         assert "qlop run --watch" in terminal.text
         assert receivers.TOKEN not in terminal.text
         assert [one["title"] for one in bodies] == ["[qlop] Test message"]
         assert stat.S_IMODE((tmp_path / "etc" / "notify-urls").stat().st_mode) == 0o600
+        saved = tmp_path / "etc" / "uptime-kuma-url"
+        assert (saved.read_text(), stat.S_IMODE(saved.stat().st_mode)) == (f"{push_url}\n", 0o600)
+        assert len(kuma.requests) == 1
 
         fast = {"QLOP_INTERVAL": "1s", "QLOP_NOTIFY_DELAY": "1s", "QLOP_NOTIFY_GROUP_WAIT": "1s"}
         with served.run_daemon(settings | fast, words=WATCH) as daemon:

@@ -56,6 +56,8 @@ def test_first_step_only_reads_and_later_tokens_have_the_rights_asked_for(
             terminal.type("n\n")
             terminal.wait_for("Where should messages go?")
             terminal.type("\n")
+            terminal.wait_for("Paste the push URL")
+            terminal.type("\n")
             terminal.wait_for("Next, see whether your guests are safe: qlop status")
         changes = len(site.cluster.changes)
 

@@ -96,6 +96,8 @@ def test_tutorial_needs_no_cluster(guide: Guide, tmp_path: Path) -> None:
                 terminal.type("\n")
                 terminal.wait_for("Let qlop keep changes")
                 terminal.type("y\n")
+                terminal.wait_for("Paste the push URL")
+                terminal.type("\n")
                 assert "The cluster is simulated" in terminal.wait_for("(sim) ")
                 terminal.type(guide.take("qlop new web"))
                 for _ in ("address", "backup"):

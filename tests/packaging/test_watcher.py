@@ -59,6 +59,7 @@ def test_setup_starts_a_watcher_and_later_replaces_it(machine, node, received):
                 "Write manifests": "n",
                 "Where should messages go?": "json://127.0.0.1:8099",
                 "as a watcher?": "y",
+                "Paste the push URL": "",
             },
         )
         assert terminal.exit_code() == 0, terminal.text + machine.log()
@@ -72,7 +73,7 @@ def test_setup_starts_a_watcher_and_later_replaces_it(machine, node, received):
         node(shown.partition("stays the same.")[2].split("\n\n")[1].splitlines())
         terminal.type("y\n")
         answer(terminal, {"Write manifests": "y", "Install and start the service": "y"})
-        answer(terminal, {"Let qlop keep changes": "n"})
+        answer(terminal, {"Let qlop keep changes": "n", "Paste the push URL": ""})
         assert terminal.exit_code() == 0, terminal.text + machine.log()
 
     machine.run("qlop adopt --all")

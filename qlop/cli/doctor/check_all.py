@@ -103,6 +103,7 @@ def _machine_results(settings: Settings) -> list[CheckResult]:
     return [
         *machine.check_service(settings),
         *machine.check_space(settings),
+        reporting.check_outside_monitor(settings),
         *reporting.check_trail(settings.log.audit_socket),
     ]
 

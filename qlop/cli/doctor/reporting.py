@@ -32,6 +32,16 @@ async def check_notifications(settings: Settings) -> list[CheckResult]:
     ]
 
 
+def check_outside_monitor(settings: Settings) -> CheckResult:
+    """Return whether a monitor gets pushes. qlop can't know of one that asks it instead."""
+    if settings.uptime_kuma.url is not None:
+        return passed("An outside monitor is set up: the daemon pushes to Uptime Kuma.")
+    return skipped(
+        "No outside monitor is set up in qlop. Without one, nobody is told while qlop is off.",
+        "Add one, unless a monitor already asks /cluster-ok: docs/monitoring.md#uptime-kuma",
+    )
+
+
 # Check that the audit trail reaches the system's journal, and whether rsyslog copies it.
 
 RSYSLOG = Path("/etc/rsyslog.d")

@@ -8,8 +8,6 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-import typer
-
 from qlop.cli import options, terminal
 from qlop.cli.setup import receiver_unit, sections, unit
 from qlop.cli.setup.dialog import Dialog
@@ -31,13 +29,15 @@ _DEFAULT = ("spec", "defaults", *_KEY)
 
 
 def is_wanted(dialog: Dialog) -> bool:
-    """Ask the question. A script that does not know it has no more input, which means no."""
+    """Ask the question.
+
+    Raises:
+        typer.Abort: if a script has no more input.
+    """
     terminal.say("")
     terminal.say("If somebody changes a managed guest in the GUI, qlop can write this change into")
     terminal.say("the manifest, and with git commit it. Otherwise, it asks you each time.")
-    with contextlib.suppress(typer.Abort):
-        return dialog.confirm("Let qlop keep changes from the GUI?", default=False)
-    return False
+    return dialog.confirm("Let qlop keep changes from the GUI?", default=False)
 
 
 def allow(installation: Installation) -> None:

@@ -20,7 +20,7 @@ START_LIMIT_S = 240.0
 """The service is ready after its first cycle. systemd waits three minutes for it."""
 _PROGRAM = "/opt/qlop/bin/qlop"
 _SECRET = "/etc/qlop/api-token"  # noqa: S105 - a path
-_URLS = Path("/etc/qlop/notify-urls")
+_URLS = (Path("/etc/qlop/notify-urls"), Path("/etc/qlop/uptime-kuma-url"))
 HIDDEN = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")  # noqa: S108 - only compared
 """The service can't see these directories (``ProtectHome``, ``PrivateTmp``)."""
 
@@ -129,8 +129,9 @@ def unit_text(installation: Installation) -> str:
     text = shipped_file(f"systemd/{UNIT}").read_text(encoding="utf-8")
     text = text.replace(_PROGRAM, str(installation.program))
     text = text.replace(_SECRET, str(installation.secret))
-    if os.path.lexists(urls := installation.config.with_name(_URLS.name)):
-        text = text.replace(str(_URLS), str(urls))
+    for usual in _URLS:
+        if os.path.lexists(urls := installation.config.with_name(usual.name)):
+            text = text.replace(str(usual), str(urls))
     if installation.config != paths.SETTINGS:
         line = f"Environment=QLOP_CONFIG={installation.config}\nStateDirectory="
         text = text.replace("StateDirectory=", line, 1)

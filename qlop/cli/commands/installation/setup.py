@@ -1,6 +1,7 @@
 """``qlop setup``: connect qlop to a cluster, import its guests, and start the service."""
 
 import asyncio
+import contextlib
 import os
 from dataclasses import dataclass
 from datetime import datetime
@@ -22,6 +23,7 @@ from qlop.cli.setup import (
     high_availability,
     keeping,
     messages,
+    outside_monitor,
     repository,
     sections,
     unit,
@@ -373,8 +375,16 @@ def _offer_service(installation: Installation, dialog: Dialog, *, default: bool)
 
 def _ask_last(installation: Installation, dialog: Dialog) -> None:
     """Ask the newer questions. They come last, because scripts answer in order."""
+    if not messages.offer(installation.config, dialog):
+        return
+    with contextlib.suppress(typer.Abort):  # An older script has no more answers.
+        _offer_keeping(installation, dialog)
+        outside_monitor.offer(installation.config, dialog)
+
+
+def _offer_keeping(installation: Installation, dialog: Dialog) -> None:
     config = installation.config
-    if not messages.offer(config, dialog) or {"keep", "git"} & existing_settings(config).keys():
+    if {"keep", "git"} & existing_settings(config).keys():
         return
     has_run = os.access(options.settings_of(config, None).journal, os.F_OK)
     if keeping.is_wanted(dialog):
@@ -389,15 +399,21 @@ def _offer_watcher(installation: Installation, dialog: Dialog) -> None:
     """Start the service as a watcher, but only if a person answers yes."""
     if not messages.offer(installation.config, dialog):
         return
+    starts = _is_watcher_wanted(installation, dialog)
+    outside_monitor.offer(installation.config, dialog)
+    if starts:
+        _install(installation, watches=True)
+
+
+def _is_watcher_wanted(installation: Installation, dialog: Dialog) -> bool:
     if reason := unit.obstacle(installation, watches=True):
         terminal.show_note(f"The service is not installed. {reason}")
-        return
+        return False
     if unit.manages_guests(installation):
         terminal.show_note("The service manages guests, and also watches. It stays as it is.")
-        return
+        return False
     terminal.say("The service can watch all guests, and report problems. It changes nothing.")
-    if dialog.confirm("Start the service as a watcher?"):
-        _install(installation, watches=True)
+    return dialog.confirm("Start the service as a watcher?")
 
 
 def _install(installation: Installation, *, watches: bool) -> None:
