@@ -46,10 +46,18 @@ class Tracker:
         return is_request and notice.problem.key not in self._present
 
     def note(
-        self, status: Status, outbox: Outbox, now_s: float, source: PlanInput | None = None
+        self,
+        status: Status,
+        outbox: Outbox,
+        now_s: float,
+        source: PlanInput | None = None,
+        problems: Sequence[Problem] | None = None,
     ) -> list[Notice]:
-        """Add the new notices after a cycle to the outbox, and return them."""
-        found = problems_of(status)
+        """Add the new notices after a cycle to the outbox, and return them.
+
+        ``problems`` are those of the status, if the caller has them already.
+        """
+        found = problems_of(status) if problems is None else problems
         self._present = {one.key for one in found if one.needs_person or one.is_news}
         kinds = (
             {_kind(one) for one in found if one.need is not Need.INFO} if self._parts else set()
