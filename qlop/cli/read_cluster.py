@@ -1,15 +1,16 @@
 """Read the cluster without a daemon."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from datetime import timedelta
+from functools import partial
 from typing import TypeVar
 
 from qlop.cli import status_line
 from qlop.cli.site_zone import SITE_ZONE
 from qlop.cli.terminal import CommandError
 from qlop.command_rules.answers import is_answered
-from qlop.controller.cycle import CycleResult
+from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.manifests.cached import CachedManifests
 from qlop.controller.prediction.comparison import compared
 from qlop.controller.prediction.preview import problem_of, with_future
@@ -143,7 +144,6 @@ def read_more(
     settings: Settings,
     check: Callable[[CycleResult], None],
     *more: Callable[[CycleResult], Questions],
-    with_risks: bool = False,
 ) -> CycleResult:
     """Return the state of the cluster with the answers to the questions of ``more``, in order.
 
@@ -152,21 +152,32 @@ def read_more(
 
     async def read_all() -> CycleResult:
         async with for_commands.read_only(settings) as parts:
-            if with_risks:
-                parts.cycle_runner.features.report_risks()
             seen = await observe(parts)
             check(seen)
             runner = parts.cycle_runner
+            again = partial(runner.cycle, read_manifests=False, act=False)
             for ask in more:
-                while not is_answered(asked := ask(seen), runner.also_read, seen.source):
-                    if seen.source is None or not seen.source.observed.storages:
-                        raise CommandError(problem_of(seen) or "PVE has listed no storage")
-                    runner.also_read = runner.also_read.joined(asked)
-                    seen = await runner.cycle(read_manifests=False, act=False)
-                    check(seen)
+                seen = await answered(seen, runner, again, check, ask)
             return seen
 
     return asyncio.run(read_all())
+
+
+async def answered(
+    seen: CycleResult,
+    runner: CycleRunner,
+    again: Callable[[], Awaitable[CycleResult]],
+    check: Callable[[CycleResult], object],
+    ask: Callable[[CycleResult], Questions],
+) -> CycleResult:
+    """Read the cluster ``again`` until ``ask`` has no new question."""
+    while not is_answered(asked := ask(seen), runner.also_read, seen.source):
+        if seen.source is None or not seen.source.observed.storages:
+            raise CommandError(problem_of(seen) or "PVE has listed no storage")
+        runner.also_read = runner.also_read.joined(asked)
+        seen = await again()
+        check(seen)
+    return seen
 
 
 async def observe(parts: Components) -> CycleResult:

@@ -8,6 +8,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.render.handbook.facts import Facts
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.data.judged_backup import by_hardware
 
 
 def managed(source: PlanInput) -> dict[GuestName, ObservedGuest]:
@@ -23,11 +24,18 @@ def managed(source: PlanInput) -> dict[GuestName, ObservedGuest]:
 def backup_counts(source: PlanInput, plan: Plan, facts: Facts) -> Mapping[GuestName, int]:
     """Count the sound backups of each guest, up to the newest one that the status accepts."""
     builder, counts = PlanBuilder(holdings.for_status(source)), {}
-    for name, status in facts.backups.items():
-        if name in facts.managed and status.newest_at is not None:
-            judged = backup_list.judged(builder, plan, facts.desired.guests[name]) or ()
-            counts[name] = sum(
-                one.is_sound and one.backup.taken_at <= status.newest_at
-                for one in holdings.possible(builder.source.observed, judged)
-            )
+    for guest in facts.records:
+        name, backup = GuestName(guest.name), guest.backup
+        if backup is None or backup.newest_at is None or guest.in_pve is None:
+            continue
+        if name in facts.managed:
+            judged = backup_list.judged(builder, plan, facts.desired.guests[name]) or []
+        elif guest.declared is None:
+            judged = by_hardware(builder.source, guest.in_pve)
+        else:
+            continue
+        counts[name] = sum(
+            one.is_sound and one.backup.taken_at <= backup.newest_at
+            for one in holdings.possible(builder.source.observed, judged)
+        )
     return counts

@@ -7,19 +7,19 @@ from typing import assert_never
 from qlop.features.backups.show.backups import backup_row
 from qlop.features.survive.show.outlook import outlook_document, outlook_lines
 from qlop.model.evidence import Evidence
-from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.messages.text import after_colon
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.reading import Absent, Known, Unknown
+from qlop.model.status.guest_record import GuestRecord
 from qlop.model.status.needs import need_of
 from qlop.model.subject import (
     SubjectKind,
     parse_subject,
 )
-from qlop.model.times.local_time import utc_text
 from qlop.model.units import format_size, format_span
 from qlop.model.verdict import Act, Converged, Held
+from qlop.render import guest_record
 from qlop.render.action import action_text
 from qlop.render.explain_manifest import manifest_fields
 from qlop.render.explanation import ENTRIES_SHOWN, Explanation
@@ -44,20 +44,19 @@ def explanation_lines(found: Explanation, *, now: datetime) -> list[Line]:
         for entry in found.entries[-ENTRIES_SHOWN:]
         for shown in entry_lines(entry, now=now)
     ]
+    record = found.record
     sections = [
         [
+            *(guest_record.outage_lines(record) if record else ()),
             *_verdict_lines(found, now=now),
             *(line(Span("  Warning: ", Tone.WARN), warning) for warning in warnings),
         ],
         outlook_lines(found.survive, now),
         _section("What will change", changes),
         _manifest_lines(found),
-        _observed_lines(found.have, found.built_from),
+        _observed_lines(found),
         _section("Health", _health_rows(found.health, now=now)),
-        _section("Backups", table([backup_row(found.backup, now)[1:]], indent="    "))
-        if found.backup is not None
-        else [],
-        _section("Snapshots", _snapshot_rows(found)),
+        *(_record_sections(record, now) if record else ()),
         _section(
             "When qlop last read the facts behind this status", evidence_lines(found.evidence, now)
         ),
@@ -89,7 +88,7 @@ def _verdict_lines(found: Explanation, *, now: datetime) -> list[Line]:
         case Converged(note=note):
             rest = f" ({note})" if note else ""
             text = f"  {what} matches its manifest{rest}."
-            return [*_unhealthy_lines(found), line(Span(text, Tone.GOOD))]
+            return [line(Span(text, Tone.GOOD))]
         case Act(held=held):
             text = f"  qlop is changing {after_colon(what)} to match its manifest."
             return [
@@ -100,19 +99,6 @@ def _verdict_lines(found: Explanation, *, now: datetime) -> list[Line]:
             return _held_lines(found, held, now)
         case _ as never:
             assert_never(never)
-
-
-def _unhealthy_lines(found: Explanation) -> list[Line]:
-    """Return that a running guest does not work, and how to restart it. Empty if it works."""
-    health, have = found.health, found.have
-    if have is None or have.power is not Power.RUNNING or health is None:
-        return []
-    if health.condition is not Condition.UNHEALTHY:
-        return []
-    return [
-        line(Span("  Unhealthy: ", Tone.BAD), health.message),
-        line(Span("  Remedy: ", Tone.STRONG), f"Restart it with `qlop restart {found.name}`."),
-    ]
 
 
 def _held_lines(found: Explanation, held: Held, now: datetime) -> list[Line]:
@@ -146,15 +132,16 @@ def _manifest_lines(found: Explanation) -> list[Line]:
     ]
 
 
-def _observed_lines(have: ObservedGuest | None, built_from: str) -> list[Line]:
+def _observed_lines(found: Explanation) -> list[Line]:
+    have = found.have
     if have is None:
         return []
     return _field_section(
         "In the cluster",
         {
             "memory": format_size(have.memory_bytes) if have.memory_bytes else "",
-            "built from": built_from,
-            "lock": have.lock,
+            "built from": found.built_from,
+            "lock": guest_record.lock_text(found.record) if found.record else have.lock,
             "HA": have.ha_state,
             "pool": have.pool or "",
             "tags": have.tags,
@@ -163,22 +150,15 @@ def _observed_lines(have: ObservedGuest | None, built_from: str) -> list[Line]:
     )
 
 
-def _snapshot_rows(found: Explanation) -> list[Line]:
-    """Return the snapshots with their times. qlop reads them only if the manifest needs them."""
-    if found.have is None:
-        return []
-    if not isinstance(found.have.snapshots, Known):
-        is_declared = found.want and (found.want.snapshots.schedule or found.want.snapshots.keep)
-        return [line("    unknown: the list was not read")] if is_declared else []
-    rows = [
-        (
-            Span(one.name),
-            Span(f"taken {utc_text(one.taken_at)}" if one.taken_at else ""),
-            Span("incomplete" if one.stage else "", Tone.WARN),
-        )
-        for one in found.have.snapshots.value
+def _record_sections(guest: GuestRecord, now: datetime) -> list[list[Line]]:
+    backups = [line("    unknown: the storages were not read")] if guest.in_pve else []
+    if guest.backup is not None:
+        backups = table([backup_row(guest.backup, now)[1:]], indent="    ")
+    return [
+        _section("Backups", backups),
+        _section("Snapshots", guest_record.snapshot_lines(guest)),
+        _section("Disk space", guest_record.space_lines(guest)),
     ]
-    return table(rows, indent="    ")
 
 
 _TONES = {
@@ -250,7 +230,8 @@ def explanation_document(found: Explanation) -> Document:
         "survive": next(
             (outlook_document(one, at) for one in found.survive if (at := found.judged_at)), None
         ),
-        "backup": json_value(found.backup),
+        "backup": json_value(found.record.backup if found.record else None),
+        "record": guest_record.record_document(found.record) if found.record else None,
         "facts": [*map(evidence_document, found.evidence)],
         "actions": [
             {

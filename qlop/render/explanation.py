@@ -13,7 +13,6 @@ from qlop.model.desired.state import (
     declared_job,
 )
 from qlop.model.evidence import Evidence
-from qlop.model.features.backups import BackupStatus
 from qlop.model.features.survive import SurviveStatus
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.health import Health
@@ -25,6 +24,7 @@ from qlop.model.ids import GuestName, ObjectId, ServiceName, SubjectId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput, Planned
 from qlop.model.status.green_words import evidence_of
+from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.status.waits import key_of
 from qlop.model.subject import (
@@ -60,7 +60,8 @@ class Explanation:
     built_from: str = ""
     """The version of the guest's template, if qlop builds that."""
     survive: tuple[SurviveStatus, ...] = ()
-    backup: BackupStatus | None = None
+    record: GuestRecord | None = None
+    """None for an object or a template."""
     evidence: tuple[Evidence, ...] = ()
     judged_at: datetime | None = None
     is_late: bool = False
@@ -102,6 +103,9 @@ def explanations_of(
 
 def _as_in(status: Status, found: Explanation) -> Explanation:
     """Return an explanation with only those green words that the status has, and their facts."""
+    records = GuestRecords(status)
+    if found.verdict is None and found.have is not None:
+        return replace(found, record=records.with_vmid(found.have.vmid))
     shown = next((one for one in status.everything if one.name == found.name), None)
     if shown is None or found.verdict is None:
         return found
@@ -115,7 +119,7 @@ def _as_in(status: Status, found: Explanation) -> Explanation:
         found,
         health=shown.health or found.health,
         survive=tuple(one for one in status.survive if one.guest == found.name),
-        backup=next((one for one in status.backups if one.guest == found.name), None),
+        record=records.of(shown),
         evidence=tuple(evidence_of(status, shown)),
         judged_at=status.at,
     )

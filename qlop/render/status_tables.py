@@ -2,15 +2,20 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from datetime import datetime
 from typing import assert_never
 
+from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.observed.unmanaged import Unmanaged
+from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.needs import Need, need_of
+from qlop.model.status.outage import Cause
 from qlop.model.status.status import NodeStatus, ObjectStatus, Status, SubjectStatus
 from qlop.model.status.waits import need_in
 from qlop.model.units import GIB, counted
 from qlop.model.verdict import Act, Converged, Held, Hold, held_in
+from qlop.text.duration import age_text
 from qlop.text.line import Line, Span, Tone, line
 from qlop.text.wrap import narrow_table
 
@@ -79,18 +84,55 @@ def _memory_text(node: NodeStatus) -> str:
 
 def guests_lines(status: Status) -> list[Line]:
     """Return a row per guest: its VMID, node and power, and whether it matches its manifest."""
+    records = GuestRecords(status)
     rows = [
         line(
             guest.name,
             str(guest.vmid or "-"),
             guest.node or "-",
-            Span(power_text(guest), Tone.BAD if guest.is_unhealthy else Tone.PLAIN),
+            _state_span(records.of(guest), power_text(guest)),
             *verdict_spans(status, guest),
         )
         for guest in status.subjects
     ]
     head = _head("name", "VMID", "node", "state", "manifest")
     return narrow_table([head, *rows]) if rows else []
+
+
+def _state_span(guest: GuestRecord, power: str) -> Span:
+    """Return the power of a guest, and what that hides: a hung VM runs, and a crashed one is off."""
+    has_health = guest.declared is not None and guest.declared.health is not None
+    if guest.state is State.DOWN:
+        is_said = guest.outage is not None and guest.outage.cause is Cause.UNHEALTHY
+        return Span(power if is_said else f"{power}, down", Tone.BAD)
+    if guest.state is State.UNKNOWN and guest.power is Power.RUNNING and not has_health:
+        return Span(f"{power}, health unknown")
+    return Span(power)
+
+
+def others_lines(status: Status, guests: Sequence[Unmanaged], now: datetime) -> list[Line]:
+    """Return a row per guest without a manifest, with its state and its newest backup."""
+    records = GuestRecords(status)
+    rows = []
+    for guest in guests:
+        record = records.with_vmid(guest.vmid)
+        state, backup = Span("template"), ""
+        if record is not None:
+            power = record.power or Power.UNKNOWN
+            state = _state_span(record, power.value) if status.is_read else Span("unknown")
+            backup = _backup_age(record, now + status.cluster_ahead)
+        why = Span("" if status.only_watches else guest.why, Tone.DIM)
+        name = guest.name or "unnamed"
+        rows.append(line(str(guest.vmid), name, guest.kind.noun, guest.node, state, backup, why))
+    head = _head("VMID", "name", "type", "node", "state", "backup")
+    return narrow_table([head, *rows]) if rows else []
+
+
+def _backup_age(guest: GuestRecord, now: datetime) -> str:
+    backup = guest.backup
+    if backup is None or backup.is_unread:
+        return "unknown"
+    return f"{age_text(now - backup.newest_at)} ago" if backup.newest_at else "none"
 
 
 def objects_lines(status: Status) -> list[Line]:

@@ -136,6 +136,7 @@ JSON_KEYS = {
     "ListedBackup": """taken_at vmid volume size_bytes is_protected counts is_in_doubt reason
         is_default restore_test""",
     "LoadTested": "at service index vmid name revision run stage result message figures",
+    "FileSystem": "mountpoint used_bytes total_bytes",
     "Named": "name vmid note",
     "Nic": "slot mac properties",
     "NodeDrain": "node state cause is_declared moved guests expected_s warning",

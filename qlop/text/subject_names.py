@@ -26,7 +26,7 @@ def note_lines(named: Named | None) -> list[Line]:
 
 def hint(name: str, known: tuple[str, ...]) -> str:
     """Return a hint with all names, or with the similar ones if there are many."""
-    if len(known) <= NAMES_MAX:
+    if 0 < len(known) <= NAMES_MAX:
         return f"known: {', '.join(known)}"
     close = get_close_matches(name, known, n=3)
     return (

@@ -15,7 +15,7 @@ from qlop.render import explain, explanation, history, history_folding, plan
 from qlop.render.status import status
 from qlop.text import subject_names
 from qlop.text.line import Line, line, plain, printable
-from qlop.web import health, history_query, journal_threads
+from qlop.web import explain_query, health, history_query, journal_threads
 from qlop.web.authorization import Caller, Refusal, Right
 
 ENTRIES_MAX = 50
@@ -80,7 +80,9 @@ def _plan(view: View, _: str) -> list[Line]:
 def _explain(view: View, name: str) -> list[Line]:
     if view.source is None:
         raise _no_data(view)
-    shown, lines = _shown_plan(view), []
+    is_watcher = view.status is not None and view.status.only_watches
+    shown = explain_query.plan_to_explain(view) if is_watcher else _shown_plan(view)
+    lines = []
     records = view.records(explanation.selection_for(name, view.source, shown))
     for found in explanation.explanations_of(
         name, given=view.source, plan=shown, records=records, status=view.status

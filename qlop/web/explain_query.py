@@ -1,5 +1,6 @@
 """Answer ``qlop explain``, with or without a daemon."""
 
+from qlop.model.plan.plan import Plan
 from qlop.model.status.status import ONLY_WATCHES
 from qlop.model.status.view import View
 from qlop.render import explain
@@ -15,20 +16,34 @@ def no_plan(view: View) -> NoAnswerError:
     return NoAnswerError(503, "no plan yet")
 
 
+def plan_to_explain(view: View) -> Plan:
+    """Return the last plan. That of a watcher is empty."""
+    if view.plan is not None:
+        return view.plan
+    if view.source is None or view.status is None or not view.status.only_watches:
+        raise no_plan(view)
+    revision = view.source.desired.revision
+    return Plan(revision=revision, actions=(), verdicts={}, unmanaged=view.status.unmanaged)
+
+
 def explanations(view: View, name: str, *, with_note: bool = True) -> Answer:
     """Return the state of each guest or object that ``name`` means, with the reasons."""
-    if view.source is None or view.plan is None:
+    if view.source is None:
         raise no_plan(view)
+    plan = plan_to_explain(view)
     named = view.named(name)
     name = named.name
-    records = view.records(selection_for(name, view.source, view.plan))
+    records = view.records(selection_for(name, view.source, plan))
     found = explanations_of(
-        name, given=view.source, plan=view.plan, records=records, status=view.status
+        name, given=view.source, plan=plan, records=records, status=view.status
     )
+    if not found and view.status is not None and not view.status.is_read and view.plan is None:
+        raise NoAnswerError(503, "the cluster could not be read", remedy="run `qlop doctor`")
     if not found:
-        hint = subject_names.hint(name, subject_names.known_names(view.source, view.plan))
+        hint = subject_names.hint(name, subject_names.known_names(view.source, plan))
         raise NoAnswerError(404, f"no guest, service or VMID {line.printable(name)}", remedy=hint)
-    lines = subject_names.note_lines(named) if with_note else []
+    # The explanation of an unmanaged guest says that itself, after its outage.
+    lines = subject_names.note_lines(named) if with_note and not named.unmanaged_vmid else []
     for explanation in found:
         lines += [*explain.explanation_lines(explanation, now=view.now), line.line()]
     return [*map(explain.explanation_document, found)], lines[:-1]

@@ -12,15 +12,13 @@ from aiohttp import web
 from qlop.model.desired.offer import Consent
 from qlop.model.desired.patch import Wishes
 from qlop.model.history.by_hand import HandState
-from qlop.model.history.selection import (
-    about,
-)
 from qlop.model.ids import OrderId, ServiceName
 from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.usage import PERIODS
 from qlop.model.orders.orders import Head
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.guest_names import AmbiguousNameError
+from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.status import SubjectStatus
 from qlop.model.status.view import Control, View
 from qlop.ports import PortError
@@ -32,7 +30,7 @@ from qlop.render.status.situation import Fields, Situation, first_rows, situatio
 from qlop.text import line
 from qlop.text.json_value import Plain, json_value
 from qlop.version import full_version
-from qlop.web import health, journal_threads, page_orders
+from qlop.web import health, history_query, journal_threads, page_orders
 from qlop.web.authorization import Caller, Refusal, Right
 
 STATIC = Path(__file__).parent / "static"
@@ -128,13 +126,15 @@ class Page:
 
     async def _changes(self, request: web.Request) -> web.Response:
         view = self._control.view()
-        guest = _guest_in(view, request.query)
+        guest = _record_in(view, request.query)
         if guest is None:
             raise web.HTTPNotFound
         try:
             orders = guests.orders_for(view.orders(), guest)
+            name = guest.name if guest.declared else str(guest.vmid)
+            without_orders = replace(view, orders=tuple)  # The page has those of its node too.
             actions = await journal_threads.run(
-                lambda: history.entries(view.records(about(guest.name)), guest.name)
+                lambda: history_query.entries(without_orders, name)
             )
             entries = history.with_orders(actions, orders)
         except PortError as error:
@@ -170,7 +170,7 @@ class Page:
 
     async def _plots(self, request: web.Request) -> web.Response:
         view, period = self._control.view(), request.query.get("period", "")
-        guest = _guest_in(view, request.query)
+        guest = _record_in(view, request.query)
         if period not in PERIODS:
             raise web.HTTPNotFound
         observed = view.source.observed.guests if view.source is not None else {}
@@ -267,11 +267,25 @@ async def _form_in(request: web.Request) -> page_orders.Form:
     raise web.HTTPBadRequest(text="This request is not valid. Reload the page.")
 
 
-def _guest_in(view: View, query: Mapping[str, str]) -> SubjectStatus | None:
+def _record_in(view: View, query: Mapping[str, str]) -> GuestRecord | None:
     status, name = view.status, query.get("name", "")
     if status is None:
         return None
-    return status.guest_named(name) or status.guest_named(view.named(name).name)
+    records = GuestRecords(status)
+    if declared := status.guest_named(name):
+        return records.of(declared)
+    for guest in records.others():
+        if guest.name == name:
+            return guest
+    named = view.named(name)
+    if declared := status.guest_named(named.name):
+        return records.of(declared)
+    return records.with_vmid(named.unmanaged_vmid) if named.unmanaged_vmid else None
+
+
+def _guest_in(view: View, query: Mapping[str, str]) -> SubjectStatus | None:
+    record = _record_in(view, query)
+    return record.declared if record else None
 
 
 def _filter_in(query: Mapping[str, str]) -> guests.Filter:
@@ -308,7 +322,7 @@ def _searched(view: View, text: str) -> str:
 
 
 def _guest(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:
-    guest = _guest_in(view, query)
+    guest = _record_in(view, query)
     if guest is None:
         return {}
     last_event = max((one.at for one in view.events if one.subject == guest.name), default=None)

@@ -1,5 +1,6 @@
-"""The page of a watcher shows what is down."""
+"""The page of a watcher shows what is down, and the record of each guest."""
 
+import re
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
@@ -8,9 +9,12 @@ import pytest
 from playwright.sync_api import Browser, expect
 
 from qlop.model.status.view import View
+from qlop.web.authorization import Right
+from qlop.web.tokens import line_of
 from tests.features.oversight.test_facts import GUESTS
 from tests.features.oversight.watch_desk import watch_desk
 from tests.features.risks.office import spec_of
+from tests.inherited.site import watched
 from tests.page.browser import visiting
 from tests.page.fixed_daemon import serving
 from tests.web.views import Obedient
@@ -35,3 +39,37 @@ def test_page_of_a_watcher_shows_unmanaged_guests_and_pools(
         expect(visit.page.get_by_role("heading", level=1)).to_have_text("2 guests are down")
         for text in ("erp (100) does not answer", "crm (101) is not running", "is DEGRADED"):
             expect(visit.page.get_by_text(text)).to_be_visible()
+
+
+def crashed_mail(root: Path, *names: str) -> View:
+    with watched(root, *names) as site:
+        site.in_gui("mail", "POST", "/snapshot", snapname="friday")
+        site.wait(300)
+        site.do(f"guest {site.guest('mail').vmid} crash", wait_s=300)
+        return replace(site.view(), orders=tuple)
+
+
+def test_watched_guest_has_a_row_and_a_page(browser: Browser, tmp_path: Path) -> None:
+    with ThreadPoolExecutor(1) as thread:
+        view = thread.submit(crashed_mail, tmp_path, "mail", "wiki", "old-his").result()
+    tokens = tmp_path / "page-tokens"
+    tokens.mkdir()
+    (tokens / "ani").write_text(line_of("act", Right.OPERATE))
+    with serving(Obedient(seen=view), tokens) as url, visiting(browser, url) as visit:
+        page = visit.page
+        orders = page.locator("main button[aria-label*=': ']")
+        visit.sign_in("act")
+        expect(page.locator("tbody th")).to_have_text(["mail", "wiki", "old-his"])
+        expect(page.locator("td.state")).to_have_text(["Down", "Running", "Stopped"])
+        expect(page.locator("td.backup").first).to_contain_text("minutes ago")
+        assert set(orders.all_inner_texts()) == {"Accept risk"}
+
+        page.get_by_role("link", name="is not running").click()
+
+        expect(page.get_by_role("heading", level=1)).to_have_text("mail")
+        expect(page.get_by_role("region", name="Snapshots")).to_contain_text("friday")
+        expect(page.get_by_role("region", name="Uptime")).to_contain_text(
+            re.compile("Down [45] min")
+        )
+        assert orders.count() == 0
+        visit.check_accessibility()

@@ -6,12 +6,14 @@ import pytest
 
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.reading import NOT_READ, Known
+from qlop.model.status.guest_record import GuestRecords
+from qlop.model.verdict import Converged
 from qlop.render.explain import explanation_lines
 from qlop.render.explanation import Explanation
 from qlop.text.line import plain
 from tests.features.drain.plan.clusters import ours
 from tests.manifest.trees import VM, loaded, service
-from tests.render.worlds import NOW
+from tests.render.worlds import NOW, STATUS, subject
 
 LATE = ObservedSnapshot(
     name="late-1900", taken_at=NOW.replace(hour=19, minute=33), ours=True, with_memory=False
@@ -22,7 +24,11 @@ LATE = ObservedSnapshot(
 def test_snapshots_are_explained(found, shown):
     (want,) = loaded(service(VM + "snapshots: {schedule: daily}\n")).desired.guests.values()
     have = replace(ours(), snapshots=found)
-    about = Explanation(name="web", verdict=None, actions=(), entries=(), want=want, have=have)
+    status = replace(STATUS, guests={have.vmid: have})
+    record = GuestRecords(status).of(subject("web", have.vmid, Converged()))
+    about = Explanation(
+        name="web", verdict=None, actions=(), entries=(), want=want, have=have, record=record
+    )
 
     above, _, below = plain(explanation_lines(about, now=NOW)).partition("Snapshots")
 

@@ -41,7 +41,8 @@ def watch(
 
 def files(home: Path, facts: Facts = FACTS, now: datetime = THIRD, asked=None) -> dict[str, str]:
     source = PlanInput(desired=facts.desired, observed=facts.observed, history=History(), now=now)
-    return dict(book.files(replace(facts, month=read_month.read(home / "journal", source, asked))))
+    month = read_month.read(home / uptime_file.NAME, source, None, asked)
+    return dict(book.files(replace(facts, month=month)))
 
 
 @pytest.mark.parametrize(

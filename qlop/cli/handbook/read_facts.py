@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import date, datetime
 
-from qlop.cli import daemon_client, read_cluster
+from qlop.cli import daemon_client, read_guests
 from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.cli.handbook import read_month
 from qlop.cli.terminal import CommandError
@@ -17,8 +17,11 @@ from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.model.ids import VmId
 from qlop.model.observed.account import Account
+from qlop.model.observed.usage import FileSystem
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
+from qlop.model.status.guest_record import GuestRecord, GuestRecords
+from qlop.model.status.status import Status
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.http.client import ProxmoxerApi
@@ -29,6 +32,7 @@ from qlop.render.handbook.facts import Facts, Privileges
 from qlop.render.handbook.period import Period
 from qlop.settings.reporting import WebSettings
 from qlop.settings.settings import Settings
+from qlop.text.json_value import documents_in
 from qlop.web.authorization import Right
 from qlop.web.tokens import Tokens
 
@@ -39,8 +43,12 @@ def read(settings: Settings, month: Period | date | None = None) -> Facts:
     Raises:
         CommandError: if the manifests have errors, or the list of guests can't be read.
     """
-    result = read_cluster.read_more(
-        settings, _check, lambda _: Questions(archives=True, reused_vmids=True), with_risks=True
+    result = read_guests.read(
+        settings,
+        check=_check,
+        ask=lambda _: Questions(archives=True, reused_vmids=True),
+        needs_risks=lambda _: True,
+        snapshots_of=lambda seen: seen.status.guests,
     )
     _check(result)
     source = result.source
@@ -59,13 +67,33 @@ def read(settings: Settings, month: Period | date | None = None) -> Facts:
         },
         privileges=Unknown("no guest with patient data was found"),
         operators=operators(settings.web, settings.socket_group),
-        month=read_month.read(settings.journal, source, month),
+        month=read_month.read(read_month.file_of(settings, source), source, result.plan, month),
         risks=result.status.risks,
+        records=_records(result.status, daemon_client.ask(settings.socket_file, "status")),
     )
     facts = replace(facts, backup_counts=handbook.backup_counts(source, result.plan, facts))
     if vmids := [have.vmid for have in facts.patient_guests]:
         return replace(facts, privileges=asyncio.run(_privileges(settings, vmids)))
     return facts
+
+
+def _records(status: Status, reply: DaemonReply | Refusal | None) -> list[GuestRecord]:
+    """Return all guests. Only the daemon asks guest agents, so it adds the file systems of VMs."""
+    document = reply.document if isinstance(reply, DaemonReply) else None
+    rows = documents_in(document.get("all_guests")) if isinstance(document, dict) else []
+    of_daemon = {str(row["name"]): documents_in(row["file_systems"]) for row in rows}
+    records = []
+    for guest in GuestRecords(status):
+        disks = tuple(
+            FileSystem(
+                mountpoint=str(disk["mountpoint"]),
+                used_bytes=int(str(disk["used_bytes"])),
+                total_bytes=int(str(disk["total_bytes"])),
+            )
+            for disk in of_daemon.get(guest.name, ())
+        )
+        records.append(replace(guest, file_systems=guest.file_systems or disks))
+    return records
 
 
 def verified_at(reply: DaemonReply | Refusal | None) -> Known[datetime | None] | Unknown:

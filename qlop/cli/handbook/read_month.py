@@ -1,18 +1,21 @@
 """Read the uptime for the monthly report from the daemon's file."""
 
+import contextlib
 from datetime import date
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
 from qlop.cli.terminal import CommandError
 from qlop.controller import uptime_file
-from qlop.model.orders.renames import former_names
-from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known, Unknown
-from qlop.model.status.service_uptime import ServiceUptime
+from qlop.model.status.service_uptime import ServiceUptime, uptime_name
+from qlop.model.status.uptime_names import names_of_service
 from qlop.render.handbook import period
 from qlop.render.handbook.facts import Month
 from qlop.render.handbook.period import Period
+from qlop.settings.settings import Settings
+from qlop.wiring.watcher import state_file
 
 
 def first_day(month: str) -> date:
@@ -23,11 +26,11 @@ def first_day(month: str) -> date:
         raise CommandError(f"'{month}' is not a valid month", "write it like 2026-11") from None
 
 
-def read(journal: Path, source: PlanInput, asked: Period | date | None) -> Month:
+def read(file: Path, source: PlanInput, plan: Plan | None, asked: Period | date | None) -> Month:
     """Return the uptime in a period, in the month with this first day, or in the usual month."""
     zone, services = source.desired.cluster.policy.timezone, source.desired.services
     today = source.now.astimezone(ZoneInfo(zone)).date()
-    saved = uptime_file.read(journal.with_name(uptime_file.NAME))
+    saved = uptime_file.read(file)
     counted = saved.value if isinstance(saved, Known) else ServiceUptime()
     asked = asked or period.usual(today, counted.days)
     chosen = period.of_month(asked, today) if isinstance(asked, date) else asked
@@ -35,7 +38,19 @@ def read(journal: Path, source: PlanInput, asked: Period | date | None) -> Month
         raise CommandError("no day of this month has ended yet", "choose an earlier month")
     uptime = {}
     for name in services:
-        former = (one for one in former_names(source.orders.renames, name) if one not in services)
-        uptime[name] = counted.on(chosen.days, (name, *former), source.now, zone)
+        names = names_of_service(name, source, plan)
+        uptime[name] = counted.on(chosen.days, names, source.now, zone)
+    for name in map(uptime_name, source.observed.guests):
+        uptime[name] = counted.on(chosen.days, [name], source.now, zone)
     unread = saved.reason if isinstance(saved, Unknown) else ""
     return Month(period=chosen, uptime=uptime, unread=unread)
+
+
+def file_of(settings: Settings, source: PlanInput) -> Path:
+    """Return the file of the daemon. Until a daemon manages guests, that is a watcher."""
+    managing = state_file(settings, uptime_file.NAME, watches=False)
+    watching = state_file(settings, uptime_file.NAME, watches=True)
+    with contextlib.suppress(OSError):  # Reading the file gives the reason.
+        if watching.exists() and not (source.desired.revision and managing.exists()):
+            return watching
+    return managing

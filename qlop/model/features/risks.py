@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import Enum
 
+from qlop.model.features.backups import BackupStatus
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.messages.remedy import Command
 
@@ -118,6 +119,8 @@ class RiskReport:
     """Of all guests that could be read."""
     helpers: frozenset[VmId] = frozenset()
     """The guests that qlop has added for its tests. They have no data and no users."""
+    other_backups: Mapping[VmId, BackupStatus] = field(default_factory=dict, repr=False)
+    """The backups of the guests that ``Status.backups`` lacks. Views read ``GuestRecords``."""
 
     def guests_with(self, kind: RiskKind) -> list[GuestAtRisk]:
         """Return the guests that have a kind of risk."""

@@ -1,17 +1,19 @@
 """Give one record for each guest of the cluster, whoever manages it. All views read it."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from enum import Enum
 from functools import cached_property
 
+from qlop.model.features.backups import BackupStatus
 from qlop.model.features.oversight import TroubledGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.usage import FileSystem
+from qlop.model.reading import Known
 from qlop.model.status.guest_outage import is_missing, outage_of
 from qlop.model.status.outage import Outage
 from qlop.model.status.status import Status, SubjectStatus
@@ -30,6 +32,18 @@ class State(Enum):
     """It has given no sign of life yet, or qlop can't see it."""
 
 
+class _Backups:
+    """The judged backups of a status. Only a view needs them by name, and no cycle does."""
+
+    def __init__(self, status: Status) -> None:
+        self._declared = status.backups
+        self.by_vmid = status.risks.other_backups if status.risks else {}
+
+    @cached_property
+    def by_name(self) -> dict[str, BackupStatus]:
+        return {backup.guest: backup for backup in self._declared}
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GuestRecord:
     """What is true of one guest."""
@@ -43,12 +57,42 @@ class GuestRecord:
     """Why it does not work, and since when. If a person has accepted that, it is not ``DOWN``."""
     troubled: TroubledGuest | None
     in_pve: ObservedGuest | None
-    """Its power, lock, disks and snapshots. None if it does not exist."""
+    """Its configuration. None if it does not exist."""
     declared: SubjectStatus | None
     """What its manifest adds, None without one."""
     file_systems: tuple[FileSystem, ...]
     stuck_since: datetime | None
     """Since when it has a lock without a task."""
+    snapshots: tuple[ObservedSnapshot, ...] | None
+    """None if they are unknown."""
+    unmanaged: Unmanaged | None
+    """Why qlop does not manage it. None if it is ``declared``."""
+    _backups: _Backups = field(compare=False, repr=False)
+
+    @property
+    def backup(self) -> BackupStatus | None:
+        """Return how well the guest is backed up, None if this is unknown."""
+        backup = self._backups.by_name.get(self.name)
+        if backup is None and self.vmid is not None:
+            return self._backups.by_vmid.get(self.vmid)
+        return backup
+
+    @property
+    def power(self) -> Power | None:
+        """Return the power of the guest, None if it does not exist."""
+        if self.declared is not None:
+            return self.declared.power
+        return self.in_pve.power if self.in_pve else Power.UNKNOWN
+
+    @property
+    def lock(self) -> str:
+        """Return the lock of the guest in PVE, empty if it has none."""
+        return self.in_pve.lock if self.in_pve else ""
+
+    @property
+    def short_name(self) -> str:
+        """Return the name for a place that shows the VMID beside it."""
+        return self.name.removesuffix(f" ({self.vmid})")
 
 
 class GuestRecords:
@@ -56,12 +100,17 @@ class GuestRecords:
 
     def __init__(self, status: Status) -> None:
         self._status = status
+        self._backups = _Backups(status)
         self._troubled = {guest.vmid: guest for guest in status.seen.guests}
         self._hiding = {node.name for node in status.nodes if node.hides_guests}
 
     def __iter__(self) -> Iterator[GuestRecord]:
         """Yield the guests of the manifests, and then all others. Templates are no guests."""
         yield from map(self.of, self._status.subjects)
+        yield from self.others()
+
+    def others(self) -> Iterator[GuestRecord]:
+        """Yield the guests without a manifest."""
         for vmid in self._other_names:
             if vmid not in self._declared:
                 yield self._record(self._other_names[vmid], vmid, None)
@@ -104,10 +153,16 @@ class GuestRecords:
         return {guest.vmid: guest for guest in self._status.subjects if not is_missing(guest)}
 
     @cached_property
+    def _unmanaged(self) -> dict[VmId | None, Unmanaged]:
+        return {guest.vmid: guest for guest in (*self._status.unmanaged, *self._status.unknown)}
+
+    @cached_property
     def _other_names(self) -> dict[VmId, str]:
         names = {}
-        for guest in (*self._status.unmanaged, *self._status.unknown):
-            names[guest.vmid] = str(guest)
+        for guest in self._unmanaged.values():
+            in_pve = self._status.guests.get(guest.vmid)
+            if in_pve is None or not in_pve.template:
+                names[guest.vmid] = str(guest)
         for vmid, troubled in self._troubled.items():
             # After some minutes, PVE lists the guests of an offline node without their names.
             names[vmid] = f"{troubled.name or 'unnamed'} ({vmid})"
@@ -127,10 +182,12 @@ class GuestRecords:
             state = self._while_running(guest)
         else:
             state = self._while_off(guest)
+        unmanaged = None if declared else self._unmanaged.get(vmid)
+        listed = guest or unmanaged
         return GuestRecord(
             name=name,
             vmid=vmid,
-            node=guest.node if guest else None,
+            node=listed.node if listed else None,
             state=state,
             outage=outage,
             troubled=troubled,
@@ -138,7 +195,14 @@ class GuestRecords:
             declared=declared,
             file_systems=file_systems_of(status, guest) if guest else (),
             stuck_since=status.seen.stuck.get(vmid) if vmid else None,
+            snapshots=self._snapshots(in_pve) if in_pve and status.is_read else None,
+            unmanaged=unmanaged,
+            _backups=self._backups,
         )
+
+    def _snapshots(self, guest: ObservedGuest) -> tuple[ObservedSnapshot, ...] | None:
+        of_plan = guest.snapshots.value if isinstance(guest.snapshots, Known) else None
+        return self._status.snapshots.get(guest.vmid, of_plan)
 
     def _while_running(self, guest: SubjectStatus | ObservedGuest) -> State:
         if isinstance(guest, SubjectStatus) and (guest.has_checks or guest.health):

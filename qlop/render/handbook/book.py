@@ -38,7 +38,7 @@ _CHAPTERS = {
 
 def files(facts: Facts) -> Mapping[str, str]:
     """Return the text of each file of the handbook, by its name."""
-    site, pages = facts.desired.cluster.name, {}
+    site, pages = facts.desired.cluster.name or "the cluster", {}
     if month := facts.month:
         title = f"Monthly report of {site}: {month.period.text}"
         pages[monthly.FILE] = _page(title, monthly.page(facts, month))

@@ -13,8 +13,10 @@ from qlop.model.history.records import History
 from qlop.model.ids import GuestName, ServiceName, StorageId, VmId
 from qlop.model.observed.account import Account
 from qlop.model.observed.job_coverage import Coverage, jobs_in
+from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known, Unknown
+from qlop.model.status.guest_record import GuestRecord
 from qlop.model.status.service_uptime import ServiceDay
 from qlop.model.times.local_time import local_day_text, with_local_times
 from qlop.render.handbook.period import Period
@@ -27,7 +29,7 @@ Privileges = Mapping[Account, Mapping[VmId, frozenset[str]]]
 
 @dataclass(frozen=True, kw_only=True)
 class Month:
-    """The uptime of each service on the days of the monthly report."""
+    """The uptime of each service and unmanaged guest on the days of the monthly report."""
 
     period: Period
     uptime: Mapping[ServiceName, Sequence[ServiceDay]]
@@ -56,6 +58,16 @@ class Facts:
     backup_counts: Mapping[GuestName, int] = field(default_factory=dict)
     """How many usable backups each managed guest has."""
     risks: RiskReport | None = None
+    records: Sequence[GuestRecord] = ()
+
+    @cached_property
+    def unmanaged(self) -> Mapping[VmId, GuestRecord]:
+        """Return the guests without a manifest, except for temporary ones."""
+        guests = {}
+        for guest in self.records:
+            if guest.declared is None and guest.in_pve is not None and is_lasting(guest.in_pve):
+                guests[guest.in_pve.vmid] = guest
+        return guests
 
     @cached_property
     def at_risk(self) -> frozenset[tuple[VmId, RiskKind]]:

@@ -8,9 +8,13 @@ from qlop.model.ids import NodeName
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
+from qlop.model.status.guest_record import GuestRecord
 from qlop.model.units import rounded_size
 from qlop.render.handbook import cells
 from qlop.render.handbook.facts import Facts
+
+NEARLY_FULL = 0.9
+"""The used space changes all day, so the page only says whether it is above this share."""
 
 
 def page(facts: Facts) -> Iterator[str]:
@@ -33,6 +37,20 @@ def page(facts: Facts) -> Iterator[str]:
     )
     if others := sorted(facts.desired.guests.keys() - facts.managed.keys()):
         yield f"**No managed guest was found for: {', '.join(others)}.** `qlop status` says why."
+    if guests := [guest for guest in facts.records if guest.in_pve is not None]:
+        yield "## Space, locks and snapshots"
+        yield cells.table(
+            ("Guest", "File systems", "Lock", "Snapshots by people"),
+            (
+                (
+                    cells.text(guest.name),
+                    _space(guest),
+                    cells.text(guest.lock),
+                    _snapshots(facts, guest),
+                )
+                for guest in guests
+            ),
+        )
 
 
 def disks(have: ObservedGuest) -> str:
@@ -84,6 +102,28 @@ def _guest(facts: Facts, have: ObservedGuest) -> list[str]:
         _size(have.memory_bytes),
         disks(have),
     ]
+
+
+def _space(guest: GuestRecord) -> str:
+    texts = []
+    for disk in guest.file_systems:
+        text = cells.text(f"{disk.mountpoint}: {rounded_size(disk.total_bytes)}")
+        if disk.used_share > NEARLY_FULL:
+            text += f" (**over {NEARLY_FULL:.0%} used**)"
+        texts.append(text)
+    return "; ".join(texts) or cells.UNKNOWN
+
+
+def _snapshots(facts: Facts, guest: GuestRecord) -> str:
+    """Return the snapshots without those of qlop, which come and go every hour."""
+    if guest.snapshots is None:
+        return cells.UNKNOWN
+    texts = []
+    for snapshot in guest.snapshots:
+        if not snapshot.ours:
+            day = f" ({facts.day(snapshot.taken_at)})" if snapshot.taken_at else ""
+            texts.append(cells.text(snapshot.name) + day)
+    return "; ".join(texts) or "none"
 
 
 def _cpus(have: ObservedGuest) -> str:

@@ -4,9 +4,13 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.backups import BackupStatus
 from qlop.model.features.restore_tests import TestResult
+from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.text import first_names
 from qlop.model.observed.lasting import is_lasting
+from qlop.model.status.guest_record import GuestRecord
+from qlop.model.status.service_uptime import ServiceDay, uptime_name
 from qlop.model.units import counted
 from qlop.render.handbook import cells, recovery
 from qlop.render.handbook.facts import Facts, Month
@@ -27,33 +31,79 @@ class _Seconds:
     unknown: int
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Guest:
+    """A row of the report. An unmanaged guest is a service of its own."""
+
+    name: str
+    service: str
+    backup: BackupStatus | None
+    backup_count: int
+    has_backup: bool
+    faults: Sequence[str]
+    last_test: str = "*none*"
+
+
 def page(facts: Facts, month: Month) -> Iterator[str]:
     """Yield the paragraphs of the page."""
-    guests = [want for _, want in sorted(facts.desired.guests.items())]
-    times = {
-        str(name): _Seconds(
-            up=sum(one.up for one in days),
-            down=sum(one.down for one in days),
-            planned=sum(one.planned for one in days),
-            unknown=sum(one.unknown for one in days),
-        )
-        for name, days in month.uptime.items()
-    }
+    declared = [want for _, want in sorted(facts.desired.guests.items())]
+    guests = [_declared(facts, want) for want in declared]
+    times = {str(name): _summed(month.uptime[name]) for name in facts.desired.services}
+    for vmid, record in facts.unmanaged.items():
+        guest = _other(facts, vmid, record)
+        guests.append(guest)
+        times[guest.service] = _summed(month.uptime.get(uptime_name(vmid), ()))
     points = (
         f"Uptime: {_uptime(month, times)}",
         f"Backups: {_backups(facts, guests)}",
-        f"Restore tests: {_tests(facts, month, guests)}",
+        f"Restore tests: {_tests(facts, month, declared)}",
         *_unmanaged(facts),
     )
     yield "\n".join(f"- {point}" for point in points)
-    yield cells.table(_HEADS, (_row(facts, want, times[want.service]) for want in guests))
+    yield cells.table(_HEADS, (_row(facts, guest, times[guest.service]) for guest in guests))
     yield (
         "Uptime is the share of the time in which the service of the guest worked. Planned"
-        " downtime and time that qlop did not see are left out. Without a health check, a running"
-        " guest is assumed to work. The last three columns show the state when this page was"
-        " written. [Recovery](recovery.md) has the details."
+        " downtime and time that qlop did not see are left out. Without a health check or a"
+        " guest agent, a running guest is assumed to work. The last three columns show the state"
+        " when this page was written. [Recovery](recovery.md) has the details."
     )
     yield month.period.mark
+
+
+def _declared(facts: Facts, want: DesiredGuest) -> _Guest:
+    count = facts.backup_counts.get(want.name, 0)
+    return _Guest(
+        name=want.name,
+        service=want.service,
+        backup=facts.backups.get(want.name) if want.name in facts.managed else None,
+        backup_count=count,
+        has_backup=count > 0,
+        faults=recovery.backup_faults(facts, want),
+        last_test=_last_test(facts, want),
+    )
+
+
+def _other(facts: Facts, vmid: VmId, guest: GuestRecord) -> _Guest:
+    name, backup = cells.text(guest.name), guest.backup
+    has_job = backup is None or backup.jobs != ()
+    return _Guest(
+        name=name,
+        service=name,
+        backup=backup,
+        backup_count=facts.backup_counts.get(GuestName(guest.name), 0),
+        # A token that only reads learns the newest backup, and can't count the others.
+        has_backup=backup is not None and backup.newest_at is not None,
+        faults=recovery.faults_of(facts, vmid, backup, has_job=has_job),
+    )
+
+
+def _summed(days: Sequence[ServiceDay]) -> _Seconds:
+    return _Seconds(
+        up=sum(day.up for day in days),
+        down=sum(day.down for day in days),
+        planned=sum(day.planned for day in days),
+        unknown=sum(day.unknown for day in days),
+    )
 
 
 def _uptime(month: Month, times: dict[str, _Seconds]) -> str:
@@ -75,12 +125,12 @@ def _uptime(month: Month, times: dict[str, _Seconds]) -> str:
     )
 
 
-def _backups(facts: Facts, guests: Sequence[DesiredGuest]) -> str:
-    lacking = [want.name for want in guests if not facts.backup_counts.get(want.name)]
+def _backups(facts: Facts, guests: Sequence[_Guest]) -> str:
+    lacking = [guest.name for guest in guests if not guest.has_backup]
     faults: dict[str, list[str]] = {}
-    for want in guests:
-        for fault in recovery.backup_faults(facts, want):
-            faults.setdefault(fault, []).append(want.name)
+    for guest in guests:
+        for fault in guest.faults:
+            faults.setdefault(fault, []).append(guest.name)
     return (
         f"found for {len(guests) - len(lacking)} of {counted(len(guests), 'guest')}."
         + _named("None is known for", lacking)
@@ -90,6 +140,8 @@ def _backups(facts: Facts, guests: Sequence[DesiredGuest]) -> str:
 
 
 def _tests(facts: Facts, month: Month, guests: Sequence[DesiredGuest]) -> str:
+    if not guests:
+        return "none, because qlop manages no guest."
     days = set(map(str, month.period.days))
 
     def ended(result: TestResult) -> list[str]:
@@ -112,32 +164,32 @@ def _unmanaged(facts: Facts) -> Iterator[str]:
         for vmid, have in sorted(facts.observed.guests.items())
         if vmid not in facts.wanted and is_lasting(have)
     ]:
-        yield f"Not covered, because qlop does not manage them: {first_names(names, NAMES_SHOWN)}."
+        yield f"Not managed by qlop: {first_names(names, NAMES_SHOWN)}."
 
 
-def _row(facts: Facts, want: DesiredGuest, time: _Seconds) -> list[str]:
+def _row(facts: Facts, guest: _Guest, time: _Seconds) -> list[str]:
     without = "off" if time.planned else cells.UNKNOWN
     return [
-        want.name,
+        guest.name,
         _percent(time.up, time.up + time.down) if time.up + time.down else without,
         f"**{_span(time.down)}**" if time.down else "",
         _span(time.planned),
         _span(time.unknown),
-        str(facts.backup_counts.get(want.name) or ""),
-        _newest(facts, want),
-        _last_test(facts, want),
+        str(guest.backup_count or ""),
+        _newest(facts, guest),
+        guest.last_test,
     ]
 
 
-def _newest(facts: Facts, want: DesiredGuest) -> str:
+def _newest(facts: Facts, guest: _Guest) -> str:
     """Return only the date, so that each row has one line. The summary has the faults."""
-    status = facts.backups.get(want.name)
-    if status is None or want.name not in facts.managed:
+    status = guest.backup
+    if status is None:
         return cells.UNKNOWN
     if status.newest_at is None:
         return cells.UNKNOWN if status.is_unread or facts.unread_storages else "**none**"
     day = facts.day(status.newest_at)
-    return f"**{day}**" if recovery.backup_faults(facts, want) else day
+    return f"**{day}**" if guest.faults else day
 
 
 def _last_test(facts: Facts, want: DesiredGuest) -> str:

@@ -8,12 +8,12 @@ from qlop.features.survive.show.outlook import outlook_text
 from qlop.model.archives import backup_job
 from qlop.model.archives.retention import Retention
 from qlop.model.desired.state import DesiredGuest, DesiredService
-from qlop.model.features.backups import BackupState
+from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.dumps import DesiredDump, LocalFolder
 from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.features.risks import RiskKind
 from qlop.model.features.survive import SurviveState, SurviveStatus
-from qlop.model.ids import ServiceName
+from qlop.model.ids import ServiceName, VmId
 from qlop.model.reading import Known
 from qlop.model.units import format_span
 from qlop.render.handbook import cells
@@ -208,21 +208,32 @@ def _problems(facts: Facts, want: DesiredGuest) -> str:
 
 def backup_faults(facts: Facts, want: DesiredGuest) -> list[str]:
     """Return what is wrong with the backups of a guest, whichever job makes them."""
-    found = []
     if want.name not in facts.managed:
-        found.append("no managed guest found")
-    elif (status := facts.backups.get(want.name)) is not None:
-        if status.state in {BackupState.LATE, BackupState.DAMAGED, BackupState.SMALL}:
-            found.append(f"backup is {status.state.value}")
-        if status.newest_at is not None:
-            vmid = facts.managed[want.name].vmid
-            found += [_FAULTS[one] for one in _FAULTS if (vmid, one) in facts.at_risk]
-            found += ["in no job"] * lacks_job(facts, want)
-        if status.missing_keys:
-            found.append("the encryption key of backups is missing")
-        if status.left_out:
-            found.append(f"in no backup: {', '.join(status.left_out)}")
-    return list(dict.fromkeys(found))
+        return ["no managed guest found"]
+    status = facts.backups.get(want.name)
+    return faults_of(
+        facts, facts.managed[want.name].vmid, status, has_job=not lacks_job(facts, want)
+    )
+
+
+def faults_of(
+    facts: Facts, vmid: VmId, status: BackupStatus | None, *, has_job: bool
+) -> list[str]:
+    """Return the same for any guest that exists."""
+    if status is None:
+        return []
+    faults = []
+    if status.state in {BackupState.LATE, BackupState.DAMAGED, BackupState.SMALL}:
+        faults.append(f"backup is {status.state.value}")
+    if status.newest_at is not None:
+        faults += [text for kind, text in _FAULTS.items() if (vmid, kind) in facts.at_risk]
+        if not has_job:
+            faults.append("in no job")
+    if status.missing_keys:
+        faults.append("the encryption key of backups is missing")
+    if status.left_out:
+        faults.append(f"in no backup: {', '.join(status.left_out)}")
+    return list(dict.fromkeys(faults))
 
 
 def _dump(facts: Facts, dump: DesiredDump) -> list[str]:

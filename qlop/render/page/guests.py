@@ -14,8 +14,10 @@ from qlop.model.addresses.guest_addresses import desired_addresses, known_addres
 from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.risks import RiskKind
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.ids import GuestName
 from qlop.model.messages.text import short
-from qlop.model.orders.orders import BreakGlass, Freeze, Order, Revoke, Suspend
+from qlop.model.orders.orders import Accept, BreakGlass, Freeze, Order, Revoke, Suspend
+from qlop.model.status.guest_record import GuestRecord, State
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Problem
 from qlop.model.status.status import SubjectStatus
@@ -23,7 +25,9 @@ from qlop.model.status.view import View
 from qlop.model.status.waits import need_in
 from qlop.model.verdict import Converged, Held, held_in
 from qlop.render import history
+from qlop.render.guest_record import state_note
 from qlop.render.order import subject_of
+from qlop.render.page import uptime
 from qlop.render.page.approvals import approval_rows, order_rows
 from qlop.render.status.situation import PROBLEMS, Fields, GuestState, Situation
 from qlop.text import line
@@ -33,7 +37,7 @@ CHANGES_SHOWN = 12
 REASON_LENGTH_MAX = 400
 """In the list. The view of one guest has the whole text."""
 
-RatedGuest = tuple[GuestState, SubjectStatus]
+RatedGuest = tuple[GuestState, GuestRecord]
 T = TypeVar("T")
 _DIGITS = re.compile(r"\d+")
 
@@ -64,7 +68,7 @@ class Filter:
 def by_urgency(situation: Situation) -> list[RatedGuest]:
     """Return all guests with their states, the most urgent first."""
     ranks = {state: rank for rank, state in enumerate(GuestState)}
-    rated = ((situation.state_of(guest), guest) for guest in situation.status.subjects)
+    rated = ((situation.state_of(guest), guest) for guest in situation.records)
     return sorted(rated, key=lambda pair: ranks[pair[0]])
 
 
@@ -78,14 +82,18 @@ def guest_list(situation: Situation, guests: Sequence[RatedGuest], wanted: Filte
         and (
             not wanted.search
             or wanted.finds(
-                guest.name, guest.vmid, guest.service, guest.node, _reason(situation, guest)
+                guest.name,
+                guest.vmid,
+                guest.declared and guest.declared.service,
+                guest.node,
+                _reason(situation, guest),
             )
         )
     ]
     return wanted.page_of(_sorted(situation, found, wanted.sort), partial(guest_row, situation))
 
 
-def _sorted(situation: Situation, guests: list[SubjectStatus], sort: str) -> list[SubjectStatus]:
+def _sorted(situation: Situation, guests: list[GuestRecord], sort: str) -> list[GuestRecord]:
     """Sort guests that are in the order of urgency. Unknown values are last in both directions."""
     column, is_descending = sort.removeprefix("-"), sort.startswith("-")
     if column in {"", "state"}:
@@ -96,9 +104,9 @@ def _sorted(situation: Situation, guests: list[SubjectStatus], sort: str) -> lis
     return [guest for _, guest in known] + [guest for value, guest in pairs if value is None]
 
 
-def _sort_value(situation: Situation, guest: SubjectStatus, column: str) -> float | str | None:
+def _sort_value(situation: Situation, guest: GuestRecord, column: str) -> float | str | None:
     """Return the value in a column. ``web-2`` is before ``web-10``, and no backup is the oldest."""
-    load, backup = situation.load_of(guest), situation.backups.get(guest.name)
+    load, backup = situation.load_of(guest), guest.backup
     if name := {"name": guest.name, "node": guest.node}.get(column):
         return _DIGITS.sub(lambda number: number[0].zfill(12), name)
     if column == "backup" and backup is not None and backup.newest_at is not None:
@@ -109,39 +117,48 @@ def _sort_value(situation: Situation, guest: SubjectStatus, column: str) -> floa
     return guest.vmid if column == "vmid" else loads.get(column)
 
 
-def guest_view(view: View, situation: Situation, guest: SubjectStatus) -> Fields:
+def guest_view(view: View, situation: Situation, guest: GuestRecord) -> Fields:
     """Return everything about one guest, except its plots and changes."""
-    status, held, load = situation.status, held_in(guest.verdict), situation.load_of(guest)
+    status, declared = situation.status, guest.declared
     waiting = [one for one in status.awaiting_approval if one.action.subject == guest.name]
-    remedy = held.remedy if held is not None and not held.repeats_request else ""
-    disks = load.file_systems if load is not None else ()
     survive = (one for one in status.survive if one.guest == guest.name)
     return {
         "guest": {
             **guest_row(situation, guest),
-            "service": guest.service,
-            "may_restart": guest.power is Power.RUNNING,
+            "service": declared.service if declared else None,
+            "may_restart": declared is not None and guest.power is Power.RUNNING,
             "may_restore": situation.may_restore(guest.name),
             "addresses": _addresses(view, guest),
             "pve_url": _pve_url(view, guest),
         },
-        "outage": situation.outages.get(guest.name),
-        "verdict": {"messages": _messages(guest), "remedy": remedy},
-        "comparison": view.compare(view, guest),
-        "health": guest.health,
-        "backup": situation.backups.get(guest.name),
+        "outage": guest.outage if guest.state is State.DOWN else None,
+        "verdict": _verdict_card(declared) if declared else None,
+        "comparison": view.compare(view, declared) if declared else None,
+        "health": declared.health if declared else None,
+        "backup": guest.backup,
+        "snapshots": guest.snapshots,
+        "lock": {"name": guest.lock, "stuck_since": guest.stuck_since},
+        "uptime": uptime.of_guest(view, situation, guest),
         "survive": next((outlook_document(one, situation.now) for one in survive), None),
-        "disks": [(disk.mountpoint, disk.used_bytes, disk.total_bytes) for disk in disks],
+        "disks": [
+            (disk.mountpoint, disk.used_bytes, disk.total_bytes) for disk in guest.file_systems
+        ],
         "approvals": approval_rows(situation, waiting),
-        "orders": order_rows([order for order in status.orders if applies_to(order, guest)]),
+        "orders": order_rows([order for order in status.orders if _concerns(order, guest)]),
     }
 
 
-def _addresses(view: View, guest: SubjectStatus) -> list[str]:
+def _verdict_card(guest: SubjectStatus) -> Fields:
+    held = held_in(guest.verdict)
+    remedy = held.remedy if held is not None and not held.repeats_request else ""
+    return {"messages": _messages(guest), "remedy": remedy}
+
+
+def _addresses(view: View, guest: GuestRecord) -> list[str]:
     """Return the IP addresses of a guest. A missing guest has those of its manifest."""
     source, found = view.source, []
     have = source.observed.guests.get(guest.vmid) if source and guest.vmid else None
-    want = source.desired.guests.get(guest.name) if source else None
+    want = source.desired.guests.get(GuestName(guest.name)) if source else None
     claims = known_addresses(want, have) if have is not None else desired_addresses(want)
     for text in (*(claim[0] for claim in claims), view.found_address(have.vmid) if have else ""):
         with suppress(ValueError):  # A MAC address, or none.
@@ -149,9 +166,10 @@ def _addresses(view: View, guest: SubjectStatus) -> list[str]:
     return [*dict.fromkeys(found)]
 
 
-def _pve_url(view: View, guest: SubjectStatus) -> str:
+def _pve_url(view: View, record: GuestRecord) -> str:
     """Return the link to a guest in PVE's web interface (``www/manager6/StateProvider.js``)."""
-    if not view.pve_url or guest.kind is None:
+    guest = record.declared or record.in_pve
+    if not view.pve_url or guest is None or guest.kind is None:
         return ""
     return (
         f"{view.pve_url}/#v1:0:={'qemu' if guest.kind is GuestKind.VM else 'lxc'}%2F{guest.vmid}"
@@ -166,9 +184,15 @@ def applies_to(order: Order, guest: SubjectStatus) -> bool:
     return isinstance(order, Freeze) or subject_of(order) in names
 
 
-def orders_for(orders: Sequence[Order], guest: SubjectStatus) -> list[Order]:
+def _concerns(order: Order, guest: GuestRecord) -> bool:
+    if guest.declared is not None:
+        return applies_to(order, guest.declared)
+    return isinstance(order, Accept) and order.subject == guest.name
+
+
+def orders_for(orders: Sequence[Order], guest: GuestRecord) -> list[Order]:
     """Return the orders that concern a guest, with those that have ended them."""
-    ids = {one.id for one in orders if applies_to(one, guest)}
+    ids = {one.id for one in orders if _concerns(one, guest)}
     return [one for one in orders if (one.order if isinstance(one, Revoke) else one.id) in ids]
 
 
@@ -182,16 +206,18 @@ def change_rows(entries: Sequence[history.Entry]) -> list[Fields]:
     return rows
 
 
-def guest_row(situation: Situation, guest: SubjectStatus) -> Fields:
+def guest_row(situation: Situation, guest: GuestRecord) -> Fields:
     """Return a guest as a row of a list."""
-    held, load = held_in(guest.verdict), situation.load_of(guest)
-    backup = situation.backups.get(guest.name)
+    declared, backup = guest.declared, guest.backup
+    held = held_in(declared.verdict) if declared else None
+    load = situation.load_of(guest)
     return {
         "name": guest.name,
-        "vmid": guest.vmid,
+        "label": guest.short_name,
+        "vmid": declared.vmid if declared else guest.vmid,
         "node": guest.node,
         "state": situation.state_of(guest),
-        "verdict": _verdict(situation, guest),
+        "verdict": _verdict(situation, declared) if declared else None,
         "hold": held.reason if held else None,
         "why": short(_reason(situation, guest), REASON_LENGTH_MAX),
         "cpu": round(load.cpu, 3) if load else None,
@@ -244,15 +270,17 @@ def _messages(guest: SubjectStatus) -> list[str]:
     return [text for text in (held.message if held else running, *guest.warnings, note) if text]
 
 
-def _reason(situation: Situation, guest: SubjectStatus) -> str:
-    """Return the most important thing that is wrong with a guest, empty if nothing is."""
-    if (outage := situation.outages.get(guest.name)) is not None:
-        return outage.detail or outage.message
-    backup = situation.backups.get(guest.name)
+def _reason(situation: Situation, guest: GuestRecord) -> str:
+    """Return the most important thing that is wrong with a guest, else why it is not managed."""
+    if guest.outage is not None:
+        return guest.outage.detail or guest.outage.message
+    declared, backup = guest.declared, guest.backup
     texts = (
-        *_messages(guest),
-        guest.health.message if guest.health is not None else "",
+        *(_messages(declared) if declared else ()),
+        declared.health.message if declared and declared.health else "",
         problem.message if (problem := situation.needing_person.get(guest.name)) else "",
         backup.message if backup is not None and backup.state not in HARMLESS else "",
+        state_note(guest) if situation.is_current else "",
+        guest.unmanaged.why if guest.unmanaged and not situation.status.only_watches else "",
     )
     return next(filter(None, texts), "")

@@ -8,12 +8,13 @@ from functools import partial
 from qlop.features.dumps.show.dumps import summary_rows
 from qlop.features.gateways.show import gateways
 from qlop.model.features.drain import DrainState, NodeDrain
-from qlop.model.guest.guest import Power
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.usage import StorageUsage
+from qlop.model.orders.orders import Accept
+from qlop.model.status.guest_record import GuestRecord, State
 from qlop.model.status.outage import CLUSTER, Cause
 from qlop.model.status.problem import Doubt
-from qlop.model.status.status import NodeStatus
+from qlop.model.status.status import NodeStatus, Status
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.page.approvals import order_rows, tonight
 from qlop.render.page.guests import Filter, RatedGuest, by_urgency, guest_list
@@ -44,13 +45,20 @@ def headline(situation: Situation) -> Fields:
         "guests_unknown": first_rows(
             situation.in_doubt(Doubt.STATE, Doubt.HEALTH, Doubt.NOT_HEALTHY)
             if situation.is_current
-            else [one.name for one in status.subjects]
+            else [guest.name for guest in situation.records]
         ),
         "guests_left_off": first_rows(situation.in_doubt(Doubt.LEFT_OFF)),
         "only_watches": status.only_watches,
+        "foreign_orders": _foreign_orders(status),
         "nodes_down": nodes_down,
         "guests_down": len(outages) - nodes_down - (CLUSTER in outages),
     }
+
+
+def _foreign_orders(status: Status) -> list[str]:
+    """Return the orders for a managing daemon, which a watcher beside it can't end."""
+    orders = status.orders if status.only_watches else ()
+    return [order.id for order in orders if not isinstance(order, Accept)]
 
 
 def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
@@ -70,14 +78,9 @@ def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
     storages = sorted(
         status.usage.storages, key=lambda one: -one.used_bytes / (one.total_bytes or 1)
     )
-    unmanaged = [
-        guest
-        for guest in (*status.unknown, *(() if wanted.only_problems else status.unmanaged))
-        if wanted.node in {"", guest.node} and wanted.finds(guest.name, guest.vmid, guest.node)
-    ]
     return {
         "outages": first_rows(incidents, partial(_incident, situation, briefing)),
-        "totals": _totals(situation),
+        "totals": _totals(situation, guests),
         "parts": four_parts(situation, briefing),
         "orders": order_rows([one for one in status.orders if one.id not in told]),
         "nodes": [_node(situation, node, on_node[node.name]) for node in status.nodes],
@@ -85,14 +88,17 @@ def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
         "storages": first_rows(storages, _storage, STORAGES_SHOWN),
         "dumps": first_rows(line.document(summary_rows(status.dumps, situation.now))),
         "gateways": first_rows(line.document(gateways.summary_rows(status))),
-        "unmanaged": first_rows(unmanaged),
     }
 
 
 def _incident(situation: Situation, briefing: Briefing, incident: Incident) -> Fields:
     problem, guests, outage = incident.problem, incident.guests, incident.problem.outage
     name = problem.subject
-    is_guest = bool(outage and name != CLUSTER and situation.status.guest_named(name))
+    is_guest = (
+        outage is not None
+        and name != CLUSTER
+        and any(guest.name == name for guest in situation.records.unusual)
+    )
     details = Remedy("For details: ", command("qlop", "explain", name), ".") if is_guest else ""
     groups = situation.by_remedy(guests) if outage else {"": guests}
     followers = (*(() if outage else guests), *incident.dependents)
@@ -118,11 +124,11 @@ def _incident(situation: Situation, briefing: Briefing, incident: Incident) -> F
     }
 
 
-def _totals(situation: Situation) -> Fields:
+def _totals(situation: Situation, guests: Sequence[RatedGuest]) -> Fields:
     """Return for each figure how many are good, and how many should be."""
     status = situation.status
-    serving = [guest for guest in status.subjects if guest.is_in_service]
-    up = sum(one.power is Power.RUNNING and one.name not in situation.outages for one in serving)
+    serving = [guest for _, guest in guests if _should_work(guest)]
+    up = sum(guest.state is State.WORKS for guest in serving)
     not_adopted = len(situation.not_adopted())
     return {
         "up": (up, len(serving)),
@@ -132,10 +138,14 @@ def _totals(situation: Situation) -> Fields:
     }
 
 
+def _should_work(guest: GuestRecord) -> bool:
+    if guest.declared is not None:
+        return guest.declared.is_in_service or guest.state is State.DOWN
+    return guest.state is not State.OFF
+
+
 def _node(situation: Situation, node: NodeStatus, guests: Sequence[RatedGuest]) -> Fields:
     status = situation.status
-    watched = status.unmanaged if status.only_watches else ()
-    total = len(guests) + sum(one.node == node.name for one in watched)
     named = guests if len(guests) <= NAMES_ON_NODE_MAX else ()
     load = status.usage.nodes.get(node.name)
     drain = next((one for one in status.drains if one.node == node.name), None)
@@ -145,7 +155,7 @@ def _node(situation: Situation, node: NodeStatus, guests: Sequence[RatedGuest]) 
         "state": "online" if node.online else "maintenance" if is_drained else "offline",
         "cpu": round(load.cpu, 3) if load else None,
         "memory": (load.memory_used_bytes, load.memory_bytes) if load else None,
-        "guests": {"rows": [(guest.name, state) for state, guest in named], "total": total},
+        "guests": {"rows": [(guest.name, state) for state, guest in named], "total": len(guests)},
         "problems": sum(state in PROBLEMS for state, _ in guests),
         "drain": _drain(drain) if drain is not None else None,
     }

@@ -7,12 +7,12 @@ from qlop.features.survive.show.outlook import outlook_document, worst_first
 from qlop.model.desired.state import Desired, DesiredService
 from qlop.model.features.balancer import Route
 from qlop.model.ids import ServiceName
-from qlop.model.orders.renames import former_names
-from qlop.model.status.service_uptime import ServiceState, ServiceUptime, service_states
+from qlop.model.status.service_uptime import ServiceState, service_states
 from qlop.model.status.view import View
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.units import format_span
 from qlop.model.verdict import Converged, held_in
+from qlop.render.page import uptime
 from qlop.render.page.approvals import approval_rows, order_rows
 from qlop.render.page.guests import GUESTS_SHOWN, Filter, applies_to, backup_cell, guest_row
 from qlop.render.status.situation import PROBLEMS, Fields, GuestState, Situation, first_rows
@@ -47,7 +47,7 @@ def service_list(view: View, situation: Situation, wanted: Filter) -> Fields:
             "state": states[name],
             "guests": len(desired.services[name].guests),
             "address": addresses.get(name, ""),
-            "uptime": _uptime(view, situation, name),
+            "uptime": uptime.of_service(view, situation, name),
         },
     )
 
@@ -79,8 +79,10 @@ def service_view(view: View, situation: Situation, name: ServiceName) -> Fields:
             "owner": service.annotations.get("owner", ""),
             "manifest": service.origin.file,
         },
-        "uptime": _uptime(view, situation, name),
-        "guests": first_rows(guests, lambda guest: guest_row(situation, guest), GUESTS_SHOWN),
+        "uptime": uptime.of_service(view, situation, name),
+        "guests": first_rows(
+            guests, lambda guest: guest_row(situation, situation.records.of(guest)), GUESTS_SHOWN
+        ),
         "needs": related(sorted(service.depends_on)),
         "needed_by": related(users),
         "publishes": related(routed),
@@ -102,9 +104,9 @@ def _states(situation: Situation, desired: Desired) -> Mapping[ServiceName, Gues
     found = service_states(situation.status, desired) if situation.is_current else None
     if found is None:
         return dict.fromkeys(desired.services, GuestState.UNKNOWN)
-    states = {name: _STATES[state] for name, state in found.items()}
+    states = {name: _STATES[found[name]] for name in desired.services}
     for guest in situation.status.subjects:
-        before, own = states.get(guest.service), situation.state_of(guest)
+        before, own = states.get(guest.service), situation.state_of(situation.records.of(guest))
         if before is GuestState.RUNNING and own in PROBLEMS:
             states[guest.service] = GuestState.ATTENTION
         elif before in {GuestState.STOPPED, GuestState.UNKNOWN} and own in {
@@ -113,18 +115,6 @@ def _states(situation: Situation, desired: Desired) -> Mapping[ServiceName, Gues
         }:
             states[guest.service] = own
     return states
-
-
-def _uptime(view: View, situation: Situation, name: ServiceName) -> Fields:
-    """Return the seconds of each day in each state, also from before a rename."""
-    assert view.source is not None, "the manifests have the service"
-    former = former_names(view.source.orders.renames, name)
-    names = (name, *(one for one in former if one not in view.source.desired.services))
-    days = (view.uptime or ServiceUptime()).of(names, situation.now, situation.status.zone)
-    return {
-        "first_day": days[0].day,
-        "days": [(day.up, day.planned, day.down, day.unknown) for day in days],
-    }
 
 
 def _published(desired: Desired) -> Published:

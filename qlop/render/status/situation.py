@@ -9,15 +9,15 @@ from typing import TypeVar
 from qlop.model.features.backups import BackupStatus
 from qlop.model.features.risks import RiskKind
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition
 from qlop.model.ids import GuestName
 from qlop.model.observed.usage import Load
 from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import PlanInput
+from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import CLUSTER, Cause, Outage, offline_remedy
 from qlop.model.status.problem import Doubt, Problem, Proof
-from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status, SubjectStatus
+from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
 from qlop.model.status.waits import need_in
 from qlop.model.verdict import Act, Hold, held_in
 from qlop.render.problems.find import problems_of
@@ -42,6 +42,12 @@ class GuestState(Enum):
 
 
 PROBLEMS = frozenset({GuestState.DOWN, GuestState.ATTENTION, GuestState.UNKNOWN})
+_WORDS = {
+    State.WORKS: GuestState.RUNNING,
+    State.INTERRUPTED: GuestState.CHANGING,
+    State.OFF: GuestState.STOPPED,
+    State.UNKNOWN: GuestState.UNKNOWN,
+}
 _OF_BACKUPS = frozenset(
     {"backup", RiskKind.NO_RECENT_BACKUP.value, RiskKind.KEY_MISSING.value, RiskKind.DAMAGED.value}
 )
@@ -63,6 +69,7 @@ class Situation:
     backup_problems: Mapping[str, Problem]
     """What is wrong with the backups that a guest has or lacks, also if that is accepted."""
     source: PlanInput | None
+    records: GuestRecords
 
     def by_remedy(self, guests: Sequence[str]) -> dict[str, list[str]]:
         """Return the guests of an offline node, grouped by what they add to its remedy."""
@@ -73,27 +80,25 @@ class Situation:
             groups.setdefault("" if adds_nothing else outage.remedy, []).append(name)
         return groups
 
-    def state_of(self, guest: SubjectStatus) -> GuestState:
-        """Return the state of a guest."""
+    def state_of(self, guest: GuestRecord) -> GuestState:
+        """Return the state in the record of a guest, unless work on the guest is more urgent."""
         if not self.is_current:
             return GuestState.UNKNOWN
-        if guest.name in self.outages:
+        if guest.state is State.DOWN:
             return GuestState.DOWN
-        need = need_in(self.status, guest)
-        if guest.inflight is not None and need is not Need.PERSON:
+        declared = guest.declared
+        need = need_in(self.status, declared) if declared else Need.INFO
+        if declared and declared.inflight is not None and need is not Need.PERSON:
             return GuestState.CHANGING
         if guest.power is Power.UNKNOWN:
             return GuestState.UNKNOWN
         if guest.name in self.needing_person:
             return GuestState.ATTENTION
-        if isinstance(guest.verdict, Act):
+        if declared and isinstance(declared.verdict, Act):
             return GuestState.CHANGING
-        if need is not Need.INFO and not guest.is_kept:
+        if declared and need is not Need.INFO and not declared.is_kept:
             return GuestState.WAITING
-        if guest.power is not Power.RUNNING:
-            return GuestState.STOPPED
-        is_healthy = guest.health is None or guest.health.condition is Condition.HEALTHY
-        return GuestState.RUNNING if is_healthy else GuestState.UNKNOWN
+        return _WORDS[guest.state]
 
     def may_restore(self, name: str) -> bool:
         """Return whether a guest is missing, and no order restores it yet."""
@@ -112,7 +117,7 @@ class Situation:
         )
         return {one.name for one, held in holds if held and held.reason is Hold.ADOPTION}
 
-    def load_of(self, guest: SubjectStatus) -> Load | None:
+    def load_of(self, guest: GuestRecord) -> Load | None:
         """Return the usage of a guest, None if it is unknown."""
         return self.status.usage.guests.get(guest.vmid) if guest.vmid is not None else None
 
@@ -140,6 +145,7 @@ def situation_of(
         outages=found,
         needing_person={name: one for one in reversed(urgent) for name in one.subjects},
         source=source,
+        records=GuestRecords(known),
         backups={backup.guest: backup for backup in known.backups},
         backup_problems={name: one for one in reversed(of_backups) for name in one.subjects},
     )

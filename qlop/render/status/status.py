@@ -22,6 +22,7 @@ from qlop.model.verdict import SubjectVerdict
 from qlop.render import status_tables as tables
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.finding import finding_document, finding_lines
+from qlop.render.guest_record import record_document
 from qlop.render.order import order_document, order_lines, order_text, with_end
 from qlop.render.plan import approval_document, matching_text, verdict_document
 from qlop.render.problems.accepted import problem_document
@@ -103,8 +104,8 @@ def _tables(situation: Situation) -> dict[str, list[Line]]:
         "Database dumps": narrow_table(summary_rows(status.dumps, now)),
         "VPN and WAF": narrow_table(gateways.summary_rows(status)),
         "Backups": [line(f"  {names}: {text}") for names, text in dependent_rows(status)],
-        "Unknown whether managed": tables.unmanaged_lines(status.unknown),
-        "Unmanaged": tables.unmanaged_lines(status.unmanaged),
+        "Unknown whether managed": tables.others_lines(status, status.unknown, now),
+        "Unmanaged": tables.others_lines(status, status.unmanaged, now),
         "Notes": [line("  ", *shown) for one in status.findings for shown in finding_lines(one)],
     }
 
@@ -142,6 +143,7 @@ def briefing_document(
     document = status_document(status)
     if status.only_watches:
         document["down"] = json_value([*situation.outages.values()])
+    document["all_guests"] = [*map(record_document, situation.records)]
     return {**document, "problems": problems, "briefing": json_value(briefing)}
 
 

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.status.down import subjects_down, unseen_guests
+from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.needs import Need
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.status.waits import need_in
@@ -32,6 +33,22 @@ def _info(status: Status) -> Series:
         if guest.kind is not None:
             kind = guest.kind.name.lower()
             yield (guest.name, guest.service, guest.node or "", str(guest.vmid), kind), 1
+
+
+def _labels(guest: GuestRecord) -> tuple[str, str]:
+    return guest.short_name, str(guest.vmid)
+
+
+def _unmanaged_down(status: Status) -> Series:
+    for guest in GuestRecords(status).others():
+        if guest.state is not State.UNKNOWN:
+            yield _labels(guest), guest.state is State.DOWN
+
+
+def _unmanaged_backups(status: Status) -> Series:
+    for guest in GuestRecords(status).others():
+        if guest.backup is not None and not guest.backup.is_unread:
+            yield _labels(guest), timestamp(guest.backup.newest_at)
 
 
 def _running(guest: SubjectStatus) -> bool | None:
@@ -127,6 +144,19 @@ GAUGES = (
         "1 for each guest that should work, while qlop can't see whether it does.",
         GUEST,
         _unseen,
+    ),
+    StatusGauge(
+        "unmanaged_guest_down",
+        "1 while a guest without a manifest has crashed or hangs; no series while this is unknown.",
+        ("guest", "vmid"),
+        _unmanaged_down,
+    ),
+    StatusGauge(
+        "unmanaged_guest_backup_timestamp_seconds",
+        "Time of the newest usable backup of a guest without a manifest; 0 if none; no series"
+        " while this is unknown.",
+        ("guest", "vmid"),
+        _unmanaged_backups,
     ),
     of_guests("running", "1 while the guest runs; only for guests that should run.", _running),
     of_guests(

@@ -1,4 +1,4 @@
-// Show one guest: its verdict, health, backup, plots and last changes.
+// Show one guest: its outage, verdict, health, backup, snapshots, uptime, plots and last changes.
 
 import { Comparison } from "./comparison.js";
 import { Badge, Fact, Message, Meter, Reason, Remedy, Section, Spans, html, serviceLink } from "./elements.js";
@@ -9,40 +9,56 @@ import { Patch } from "./patch.js";
 import { Plots } from "./plots.js";
 import { ask } from "./state.js";
 import { outageTitle } from "./summary.js";
+import { Uptime } from "./uptime.js";
 import { Component } from "./vendor/preact.js";
 
-export function Guest({ guest, outage, verdict, health, backup, survive, disks, comparison, patch, approvals, orders, last_event: lastEvent }) {
+export function Guest({ guest, outage, verdict, health, backup, snapshots, lock, uptime, survive, disks, comparison, patch, approvals, orders, last_event: lastEvent }) {
   if (!guest) return html`<h1>${t("Guest not found")}</h1><p><a href="#/">${t("Show all guests")}</a></p>`;
   const { name, vmid, node, service } = guest;
   const facts = [vmid && `VMID ${vmid}`, node && `${t("Node")} ${node}`, ...guest.addresses];
   return html`
     <div class="title">
       <div>
-        <div class="name"><h1>${name}</h1><${Badge} of=${guest.state} /></div>
+        <div class="name"><h1>${guest.label}</h1><${Badge} of=${guest.state} /></div>
         <p class="minor">
-          ${t("Service")} <a href=${serviceLink(service)}>${service}</a>${facts.filter(Boolean).map((fact) => ` · ${fact}`)}
+          ${service ? html`${t("Service")} <a href=${serviceLink(service)}>${service}</a>` : t("Not managed by qlop")}${facts.filter(Boolean).map((fact) => ` · ${fact}`)}
         </p>
-        ${outage && html`<p class="text bad"><b>${outageTitle(outage)}</b></p><${Remedy} text=${outage.remedy} />`}
+        ${outage ? outageLines(outage, verdict, health) : !verdict && guest.why && html`<p><${Message} text=${guest.why} /></p>`}
       </div>
       <div class="buttons">
         ${guest.pve_url && html`<a class="button" href=${guest.pve_url} target="_blank" rel="noreferrer">${t("Open in PVE")}</a>`}
         ${guest.may_restore && html`<${OrderButton} kind="restore" target=${name} />`}
         ${guest.may_restart && html`<${OrderButton} kind="restart" target=${name} vmid=${vmid} />`}
-        <${OrderButton} kind="suspend" target=${name} />
+        ${verdict && html`<${OrderButton} kind="suspend" target=${name} />`}
       </div>
     </div>
-    <div class="grid">${verdictCard(guest, verdict, outage)}${healthCard(health)}${backupCard(guest, backup)}${survive && surviveCard(survive, outage)}</div>
+    <div class="grid">
+      ${verdict && verdictCard(guest, verdict, outage)}${verdict && healthCard(health)}${backupCard(guest, backup)}
+      ${node && snapshotCard(snapshots)}${lock.name && lockCard(lock)}${survive && surviveCard(survive, outage)}
+    </div>
     <${Approvals} list=${approvals} />
     <${Orders} list=${orders} />
     ${patch && html`<${Patch} name=${name} isAsked=${approvals.rows.some((one) => one.undo)} ...${patch} />`}
     ${comparison && html`<${Comparison} ...${comparison} isWaiting=${["changing", "waiting"].includes(guest.state)} />`}
+    ${uptime && html`<${Uptime} of=${uptime} />`}
     ${node && html`<${Plots} key=${vmid} name=${name} />`}
-    ${disks.length > 0 && html`<${Section} title=${t("Disk space")}>
+    ${node && html`<${Section} title=${t("Disk space")}>
       <div class="card grid storages">
+        ${!disks.length && html`<p class="minor">${t("Not read")}</p>`}
         ${disks.map(([path, used, whole]) => html`<${Meter} label=${path} share=${used / whole} text="${size(used)} / ${size(whole)}" />`)}
       </div>
     <//>`}
-    <${Changes} name=${name} version=${[lastEvent, guest.verdict, ...orders.rows.map(({ id }) => id)].join()} />
+    <${Changes} name=${name} version=${[lastEvent, guest.verdict, guest.state, node, snapshots?.length, ...orders.rows.map(({ id }) => id)].join()} />
+  `;
+}
+
+// The cards have the message of a hold, and that of a failed check.
+function outageLines(outage, verdict, health) {
+  const isInCard = outage.detail === health?.message || verdict?.messages.includes(outage.detail);
+  return html`
+    <p class="text bad"><b>${outageTitle(outage)}</b> ${outage.since && t("since {time}", { time: time(outage.since) })}</p>
+    ${outage.detail && !isInCard && html`<p><${Message} text=${outage.detail} /></p>`}
+    <${Remedy} text=${outage.remedy} />
   `;
 }
 
@@ -78,11 +94,22 @@ function healthCard(health) {
 function backupCard(guest, backup) {
   if (!guest.backup) return null;
   return card(t("Last backup"), guest.backup.is_good ? "good" : "plain", backupAge(guest.backup), backup && html`
-    ${backup.newest_at && html`<p class="minor">${time(backup.newest_at)} · ${backup.storage} · ${size(backup.size_bytes)}</p>`}
+    ${backup.newest_at && html`<p class="minor">${time(backup.newest_at)} · ${backup.storage}${backup.size_bytes > 0 && ` · ${size(backup.size_bytes)}`}</p>`}
     <p><${Message} text=${backup.message || guest.backup.problem} /></p>
     ${backup.needs_qlop && html`<p>${t("No backup is made while qlop is off.")}</p>`}
     ${backup.left_out.length > 0 && html`<p>${t("Disks in no backup:")} ${backup.left_out.join(", ")}</p>`}
   `);
+}
+
+function snapshotCard(snapshots) {
+  if (!snapshots) return card(t("Snapshots"), "dim", t("Not read"));
+  return card(t("Snapshots"), "plain", snapshots.length || t("None"), snapshots.map(({ name, taken_at: at, stage }) => html`<p>
+    <code>${name}</code> <span class="minor">${at && time(at)}</span> ${stage && html`<span class="text warn">${t("incomplete")}</span>`}
+  </p>`));
+}
+
+function lockCard({ name, stuck_since: since }) {
+  return card(t("Lock"), since ? "warn" : "plain", name, since && html`<p>${t("Without a task since {time}", { time: time(since) })}</p>`);
 }
 
 export function surviveWords(state) {

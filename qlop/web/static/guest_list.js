@@ -34,7 +34,7 @@ function sortingHead([key, title]) {
 }
 
 export function guestTable(list, head = ([, title]) => html`<th>${title}</th>`) {
-  if (!list.total) return !state.site.only_watches && html`<p class="empty" role="status">${t("No guests found.")}</p>`;
+  if (!list.total) return html`<p class="empty" role="status">${t("No guests found.")}</p>`;
   return html`<table>
     <thead><tr>${Object.entries(titles()).map(head)}<th>${t("Details")}</th></tr></thead>
     <tbody>${list.rows.map(row)}</tbody>
@@ -59,14 +59,14 @@ function filters(query, nodes) {
 
 function row(guest) {
   return html`<tr key=${guest.name}>
-    <th scope="row"><a href=${guestLink(guest.name)}>${guest.name}</a></th>
+    <th scope="row"><a href=${guestLink(guest.name)}>${guest.label}</a></th>
     <td class="vmid minor">${guest.vmid}</td>
     <td class="state"><${Badge} of=${guest.state} /></td>
     <td class="where">${guest.node}</td>
     <td class="load">${!guest.is_off && html`<${Meter} share=${guest.cpu} />`}</td>
     <td class="load">${!guest.is_off && html`<${Meter} share=${guest.memory} mayBeFull />`}</td>
     <td class="backup" data-label=${t("Backup")}>${guest.backup && backupAge(guest.backup)}</td>
-    <td class="why">${guest.why && html`<${Reason} hold=${guest.hold} text=${guest.why} />`}</td>
+    <td class="why">${!guest.verdict && !state.site.only_watches && html`<span class="minor">${t("Not managed by qlop")}: </span>`}${guest.why && html`<${Reason} hold=${guest.hold} text=${guest.why} />`}</td>
   </tr>`;
 }
 

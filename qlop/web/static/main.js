@@ -46,8 +46,8 @@ function navigation() {
     ${label} ${count > 0 && html`<span class="count">${count}</span>`}
   </a>`;
   return html`<nav>
-    ${link("overview", "#/", t("Overview"))} ${link("services", "#/services", t("Services"))}
-    ${link("plan", "#/plan", t("Plan"), state.site.planned)}
+    ${link("overview", "#/", t("Overview"))}
+    ${!state.site.only_watches && html`${link("services", "#/services", t("Services"))} ${link("plan", "#/plan", t("Plan"), state.site.planned)}`}
     ${link("events", "#/events", t("Events"))} ${state.site.has_fleet && link("fleet", "#/fleet", t("Clusters"))}
   </nav>`;
 }

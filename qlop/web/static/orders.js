@@ -50,9 +50,15 @@ function wordsFor({ kind, approval, night = state.site.tonight }) {
   }[kind];
 }
 
+// A watcher only accepts a risk, and ends that.
+function isTaken({ kind, target }) {
+  if (!state.site.only_watches || kind === "accept") return true;
+  return kind === "revoke" && !state.site.foreign_orders.includes(target);
+}
+
 export function OrderButton(order) {
   const [label] = wordsFor(order);
-  return state.caller.may_order && html`<button class=${["approve", "restore"].includes(order.kind) && !order.approval?.undo ? "primary" : ""} disabled=${state.isLost}
+  return state.caller.may_order && isTaken(order) && html`<button class=${["approve", "restore"].includes(order.kind) && !order.approval?.undo ? "primary" : ""} disabled=${state.isLost}
     aria-label="${label}: ${order.name ?? order.target}" onClick=${() => update({ order, notice: "" })}>${label}</button>`;
 }
 

@@ -5,10 +5,10 @@ import { size, t } from "./format.js";
 import { GuestList, showGuests } from "./guest_list.js";
 import { OrderButton, Orders } from "./orders.js";
 import { OpenParts, ReportParts } from "./parts.js";
-import { isCurrent, state as page } from "./state.js";
+import { isCurrent } from "./state.js";
 import { Summary, headline } from "./summary.js";
 
-export function Overview({ outages, totals, parts, orders, nodes, storages, guests, dumps, gateways, unmanaged }) {
+export function Overview({ outages, totals, parts, orders, nodes, storages, guests, dumps, gateways }) {
   return html`
     <${Summary} outages=${outages} totals=${totals} />
     <${OpenParts} ...${parts} isCalm=${headline().tone === "good"} />
@@ -26,7 +26,6 @@ export function Overview({ outages, totals, parts, orders, nodes, storages, gues
     <${ListSection} title=${t("VPN and WAF")} list=${gateways} row=${(spans) => html`<${Spans} of=${spans} />`} />
     <${ListSection} title=${t("Database dumps")} list=${dumps} row=${(spans) => html`<${Spans} of=${spans} />`} />
     <${GuestList} list=${guests} nodes=${nodes} />
-    <${ListSection} title=${t("Not managed by qlop")} list=${unmanaged} row=${unmanagedRow} />
   `;
 }
 
@@ -48,7 +47,7 @@ function nodeCard(node) {
       ${isCurrent() && !guests.rows.length && node.problems > 0 && html`<span class="badge warn">
         ${t("{count} problem|{count} problems", { count: node.problems })}
       </span>`}
-      ${node.state !== "offline" && !page.site.only_watches && html`<${OrderButton} kind=${drain && drain.state !== "returning" ? "undrain" : "drain"} target=${name} />`}
+      ${node.state !== "offline" && html`<${OrderButton} kind=${drain && drain.state !== "returning" ? "undrain" : "drain"} target=${name} />`}
     </div>
   </article>`;
 }
@@ -65,9 +64,4 @@ function drainProgress({ state, cause, warning, moved, total }) {
     <p><span class="badge ${tone}">${word}</span> ${total > 0 && t("{moved} of {total} guests moved", { moved, total })}</p>
     ${(cause || warning) && html`<p class="minor"><${Message} text="${cause} ${warning}" /></p>`}
   `;
-}
-
-function unmanagedRow(guest) {
-  return html`<div><b>${guest.name}</b> <span class="minor">${guest.vmid} · ${guest.node}</span></div>
-    <span class="minor"><${Message} text=${guest.why} /></span>`;
 }

@@ -72,7 +72,8 @@ def test_status_and_page_show_each_moment_of_a_build():
     for seen in (cycle.status for cycle in cycles):
         situation = situation_of(seen, now=seen.at, is_old=False)
         views = [
-            guests.guest_view(replace(VIEW, status=seen), situation, one) for one in seen.subjects
+            guests.guest_view(replace(VIEW, status=seen), situation, situation.records.of(one))
+            for one in seen.subjects
         ]
         json.dumps(json_value([overview.overview(situation, guests.Filter()), *views]))
         lines = status.status_lines(

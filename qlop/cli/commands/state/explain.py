@@ -33,10 +33,10 @@ def _explain_now(
     name: str, config: Path | None, overrides: list[str] | None
 ) -> daemon_client.DaemonReply:
     """Read the cluster, and return the explanation."""
-    from qlop.cli import read_cluster, without_daemon
+    from qlop.cli import read_guests, without_daemon
     from qlop.web import explain_query
 
-    result, _ = read_cluster.read(options.settings_of(config, overrides))
+    result = read_guests.read_named(options.settings_of(config, overrides), name)
     if result.plan is None or result.source is None:
         raise terminal.CommandError(result.status.stalled or "no plan could be made")
     view = without_daemon.view_of_cluster(result, config, overrides)

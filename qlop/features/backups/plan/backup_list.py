@@ -1,5 +1,7 @@
 """List all backups of a guest, and say of each whether it counts."""
 
+from dataclasses import replace
+
 from qlop.model.archives.archives import Archive
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import GuestBackups, ListedBackup
@@ -87,16 +89,9 @@ def backups_of(source: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackup
     best = next((one for one in usable if not one.refusal or one.refusal == FUTURE), None)
     tests = source.history.restore_tests.get(want.replica, ())
     results = {test.backup: test for test in tests}
-    listed = (
-        ListedBackup(
-            taken_at=one.backup.taken_at,
-            vmid=one.vmid,
-            volume=one.backup.volume,
-            size_bytes=one.backup.size_bytes,
-            is_protected=one.backup.is_protected,
-            counts=one.is_restorable,
-            reason=one.refusal or one.damage or one.doubt,
-            is_in_doubt=not one.refusal and one.backup.is_usable and bool(one.doubt),
+    rows = (
+        replace(
+            listed(one),
             is_default=one is best and one.is_restorable,
             restore_test=results.get(one.backup.volume),
         )
@@ -106,7 +101,7 @@ def backups_of(source: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackup
     disabled = builder.catalogue.disabled
     return GuestBackups(
         guest=want.name,
-        backups=tuple(sorted(listed, key=lambda one: (one.taken_at, one.volume), reverse=True)),
+        backups=tuple(sorted(rows, key=lambda one: (one.taken_at, one.volume), reverse=True)),
         unread=tuple(sorted({*unread_storages(builder, want), *disabled})),
         disabled=disabled,
         unreadable=tuple(_unreadable(source, want, found)),
@@ -115,6 +110,23 @@ def backups_of(source: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackup
         cleanup=tuple(
             map(old_archives.deletion_command, old_archives.surplus(PlanBuilder(source), want))
         ),
+    )
+
+
+def listed(backup: Judged[Archive]) -> ListedBackup:
+    """Return a backup as a row of a list, without what only a managed guest has."""
+    archive = backup.backup
+    return ListedBackup(
+        taken_at=archive.taken_at,
+        vmid=backup.vmid,
+        volume=archive.volume,
+        size_bytes=archive.size_bytes,
+        is_protected=archive.is_protected,
+        counts=backup.is_restorable,
+        reason=backup.refusal or backup.damage or backup.doubt,
+        is_in_doubt=not backup.refusal and archive.is_usable and bool(backup.doubt),
+        is_default=False,
+        restore_test=None,
     )
 
 

@@ -1,6 +1,6 @@
 """Find out how well each guest is backed up."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from itertools import takewhile
@@ -162,7 +162,7 @@ def _status(
         )
         and not found.doubt,
         is_expected=state is BackupState.UNKNOWN and _is_off_between_runs(source, policy),
-        left_out=tuple(_left_out(guest, kept)) if guest is not None else (),
+        left_out=tuple(holdings.left_out(guest, kept)) if guest is not None else (),
         data_loss_max=policy.data_loss_max if policy is not None else None,
         is_guest_missing=is_missing,
         needs_root=_needs_root(source, guest) if guest is not None else (),
@@ -356,11 +356,3 @@ def needed_since(policy: BackupPolicy, now: datetime) -> datetime:
     last = schedule_times.last_due(policy.schedule, now)
     before = schedule_times.last_due(policy.schedule, last - _MOMENT) if last else None
     return before or now - timedelta(days=366)
-
-
-def _left_out(guest: ObservedGuest, kept: Holdings) -> Iterator[str]:
-    if not isinstance(guest.config, Known):
-        return
-    for slot, disk in sorted(guest.config.value.disks.items()):
-        if not is_in_backups(guest.kind, disk) or kept.lacks(disk):
-            yield slot

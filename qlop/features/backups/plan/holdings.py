@@ -1,6 +1,6 @@
 """Sum up the records of a guest's backups, for `qlop backups` and for "Are we safe?"."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from qlop.model.archives.archives import Archive, locked_out
@@ -11,6 +11,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.rules.data.judged_backup import DAMAGED, Judged
 from qlop.rules.ownership.catalogue import NOT_READ
+from qlop.rules.removal.backup_check import is_in_backups
 
 
 def for_status(source: PlanInput) -> PlanInput:
@@ -83,3 +84,12 @@ def are_lost_with_node(
     return any(
         one.storage and not one.is_cdrom and is_local(one.storage, guest.node) for one in disks
     )
+
+
+def left_out(guest: ObservedGuest, kept: Holdings) -> Iterator[str]:
+    """Yield the slots of the disks that are in no backup."""
+    if not isinstance(guest.config, Known):
+        return
+    for slot, disk in sorted(guest.config.value.disks.items()):
+        if not is_in_backups(guest.kind, disk) or kept.lacks(disk):
+            yield slot

@@ -16,8 +16,10 @@ from qlop.model.features.backups import (
     shared_storage_warning,
 )
 from qlop.model.features.restore_tests import TestResult
+from qlop.model.ids import GuestName
 from qlop.model.messages.text import names_text
 from qlop.model.status.event import Event, EventKind
+from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.status import Status, event_in
 from qlop.model.status.waits import key_of, need_in, newly_late
 from qlop.model.times.local_time import utc_seconds_text
@@ -55,10 +57,11 @@ HARMLESS = frozenset({BackupState.GOOD, BackupState.UNDECLARED})
 
 def backup_lines(status: Status, *, now: datetime) -> list[Line]:
     """Return a row for each guest: its newest backup, and what is wrong."""
+    backups = [*status.backups, *map(_known_backup, GuestRecords(status).others())]
     notes = [line(Span(f"{names}: {text}", Tone.WARN)) for names, text in _risks(status, ())]
     if without := [
         found.guest
-        for found in status.backups
+        for found in backups
         if found.is_running and found.newest_at is None and not found.is_unread
     ]:
         notes.insert(0, line(Span(f"Running without a backup: {', '.join(without)}.", Tone.BAD)))
@@ -67,12 +70,19 @@ def backup_lines(status: Status, *, now: datetime) -> list[Line]:
         for key, guests in missing_keys(status).items()
     ]
     is_saved = bool(status.backups) and all(found.jobs for found in status.backups)
-    if not is_saved and all(found.state is BackupState.UNDECLARED for found in status.backups):
+    is_declared = any(backup.state is not BackupState.UNDECLARED for backup in status.backups)
+    if not (is_saved or is_declared or status.only_watches):
         notes.append(line(NONE_DECLARED))
     return [
-        *table([backup_row(found, now + status.cluster_ahead) for found in status.backups]),
+        *table([backup_row(found, now + status.cluster_ahead) for found in backups]),
         *notes,
     ]
+
+
+def _known_backup(guest: GuestRecord) -> BackupStatus:
+    return guest.backup or BackupStatus(
+        guest=GuestName(guest.name), state=BackupState.UNDECLARED, message="not read"
+    )
 
 
 def missing_keys(status: Status) -> dict[MissingKey, list[str]]:
@@ -164,7 +174,7 @@ def backup_row(found: BackupStatus, now: datetime) -> tuple[Span, ...]:
     newest, size = "not known" if found.is_unread else "no backup", ""
     if found.newest_at is not None:
         newest = f"{age_text(now - found.newest_at)} ago on {found.storage}"
-        size = rounded_size(found.size_bytes)
+        size = rounded_size(found.size_bytes) if found.size_bytes else ""
     left_out = f"not in backups: {', '.join(found.left_out)}" if found.left_out else ""
     missing = "the guest is missing" if found.is_guest_missing else ""
     root = f"only root can restore it: {', '.join(found.needs_root)}" if found.needs_root else ""

@@ -137,6 +137,14 @@ class DataCheck:
         """Return why a guest may have a backup of any age that qlop does not know."""
         return self._doubt(self._cases[guest.vmid], _NEVER)
 
+    def backup_of(self, guest: ObservedGuest) -> BackupStatus:
+        """Return the backups from which the risks of a guest without a manifest follow."""
+        case = self._cases.get(guest.vmid) or self._case(guest)
+        doubt = self._doubt(case, max(case.newest.values(), default=_NEVER))
+        jobs = tuple(duty.job for duty in case.duties)
+        are_jobs_known = isinstance(self._duties.jobs, Known)
+        return self.storages.summary(guest, case.kept, doubt, jobs if are_jobs_known else None)
+
     def _leave(self, case: _Case, *kinds: RiskKind) -> None:
         """Leave these risks of a guest as they were in the last report."""
         self._unjudged.setdefault(case.guest.vmid, []).extend(kinds)

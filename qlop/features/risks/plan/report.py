@@ -96,6 +96,9 @@ def report_of(
         is_reading=data.storages.is_reading,
         losses=tuple(node_loss.losses(guests, source, data, memory, managed)),
         helpers=frozenset(helpers),
+        other_backups={
+            guest.vmid: data.backup_of(guest) for guest in guests if guest.vmid not in judged
+        },
     )
 
 

@@ -7,9 +7,10 @@ from qlop.features.backups.plan import holdings
 from qlop.features.risks.plan.memory import Memory
 from qlop.model.archives.archives import OF_THE_SYSTEM, disabled_text
 from qlop.model.evidence import Facts, Word, first_doubt
-from qlop.model.features.backups import Holdings
+from qlop.model.features.backups import BackupState, BackupStatus, Holdings, missing_keys_text
 from qlop.model.features.risks import RECENT, HiddenBackups
-from qlop.model.ids import NodeName, StorageId
+from qlop.model.guest.guest import Power
+from qlop.model.ids import GuestName, NodeName, StorageId
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
@@ -66,6 +67,27 @@ class Storages:
                 found[name] = at
                 self.unopened.add(name)
         return found
+
+    def summary(
+        self, guest: ObservedGuest, kept: Holdings, doubt: str, jobs: tuple[str, ...] | None
+    ) -> BackupStatus:
+        """Return the backups of an unmanaged guest, as those of a manifest without ``backup``."""
+        times = {} if self.outdated else self.newest(guest, kept)
+        storage = max(times, key=lambda name: times[name], default=None)
+        sizes = {backup.storage: backup.size_bytes for backup in kept.newest}
+        return BackupStatus(
+            guest=GuestName(f"{guest.name or 'unnamed'} ({guest.vmid})"),
+            state=BackupState.UNDECLARED,
+            message="; ".join(filter(None, (doubt, missing_keys_text(kept.missing_keys)))),
+            newest_at=times[storage] if storage else None,
+            storage=storage,
+            size_bytes=sizes.get(storage, 0) if storage else 0,
+            left_out=tuple(holdings.left_out(guest, kept)),
+            is_running=guest.power is Power.RUNNING,
+            missing_keys=kept.missing_keys,
+            jobs=jobs,
+            holdings=kept,
+        )
 
     def is_hidden(self, guest: ObservedGuest, storage: StorageId) -> bool:
         """Return whether PVE hides the backups of a guest from the token."""

@@ -1,6 +1,5 @@
 """``qlop backups [NAME]``: the newest backup of every guest, or all backups of one."""
 
-import functools
 from pathlib import Path
 from typing import Annotated
 
@@ -42,34 +41,12 @@ def backups(
 
 def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_json: bool) -> int:
     """Read and show all backups of a guest or service. The exit code is 1 if some may be missing."""
-    from qlop.cli import read_cluster
-    from qlop.cli.recovery import chosen_backup
-    from qlop.controller.cycle import CycleResult
+    from qlop.cli.recovery import read_backups
     from qlop.controller.prediction.preview import problem_of
-    from qlop.features.backups.plan import backup_list
     from qlop.features.backups.show.backups import list_lines
-    from qlop.model.desired.state import DesiredGuest
-    from qlop.model.plan.plan import Plan, PlanInput
-    from qlop.model.plan.questions import Questions
     from qlop.text.json_value import json_value
 
-    guests: list[DesiredGuest] = []
-
-    def planned(seen: CycleResult) -> tuple[PlanInput, Plan]:
-        if seen.source is None or seen.plan is None or not seen.source.observed.nodes:
-            raise terminal.CommandError(problem_of(seen))
-        guests[:] = guests or chosen_backup.guests_in(seen, name)
-        return seen.source, seen.plan
-
-    def check(seen: CycleResult) -> None:
-        planned(seen)
-
-    def ask(seen: CycleResult) -> Questions:
-        asked = (backup_list.questions(*planned(seen), want) for want in guests)
-        return functools.reduce(Questions.joined, asked)
-
-    seen = read_cluster.read_more(options.settings_of(config, overrides), check, ask)
-    found = [backup_list.backups_of(*planned(seen), want) for want in guests]
+    seen, found = read_backups.read(options.settings_of(config, overrides), name)
     if as_json:
         terminal.show_json(json_value(found))
     else:
@@ -82,7 +59,7 @@ def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_jso
 
 def _backups_now(config: Path | None, overrides: list[str] | None) -> tuple[DaemonReply, int]:
     """Read the cluster, and return the backups and the exit code."""
-    from qlop.cli import read_cluster, without_daemon
+    from qlop.cli import read_guests, without_daemon
     from qlop.controller.cycle import CycleResult
     from qlop.controller.prediction.preview import problem_of
     from qlop.features.backups.show import in_daemon
@@ -94,6 +71,10 @@ def _backups_now(config: Path | None, overrides: list[str] | None) -> tuple[Daem
         jobs = frozenset({SubjectKind.BACKUP_JOB} if is_read else ())
         return Questions(archives=is_read, reused_vmids=is_read, objects=jobs)
 
-    result = read_cluster.read_more(options.settings_of(config, overrides), lambda _: None, ask)
+    result = read_guests.read(
+        options.settings_of(config, overrides),
+        ask=ask,
+        needs_risks=lambda seen: bool(seen.status.unmanaged or seen.status.unknown),
+    )
     view = without_daemon.view_of_cluster(result, config, overrides)
     return without_daemon.ask(in_daemon.newest, view), options.ERROR if problem_of(result) else 0

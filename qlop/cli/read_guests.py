@@ -1,0 +1,110 @@
+"""Read the records of guests without a daemon, also on a site that is only watched."""
+
+import asyncio
+from collections.abc import Callable, Collection
+from dataclasses import replace
+from functools import partial
+
+from qlop.cli import read_cluster, status_line
+from qlop.cli.site_zone import SITE_ZONE
+from qlop.cli.terminal import CommandError
+from qlop.controller.cycle import CycleResult
+from qlop.controller.status import survey
+from qlop.features.oversight.run import snapshots
+from qlop.model.ids import VmId
+from qlop.model.plan.questions import NONE, Questions
+from qlop.model.reading import Known
+from qlop.model.status.guest_names import AmbiguousNameError, Named, resolve
+from qlop.model.status.status import Status
+from qlop.ports import PveApi
+from qlop.settings.settings import Settings
+from qlop.telemetry.machine import own_zone
+from qlop.wiring import for_commands
+from qlop.wiring.components import Components
+
+
+def read(
+    settings: Settings,
+    *,
+    needs_risks: Callable[[CycleResult], bool],
+    check: Callable[[CycleResult], object] = lambda _: None,
+    ask: Callable[[CycleResult], Questions] = lambda _: NONE,
+    snapshots_of: Callable[[CycleResult], Collection[VmId]] = lambda _: (),
+) -> CycleResult:
+    """Return the state of the cluster. ``check`` and ``ask`` are those of ``read_more``.
+
+    Only the report of risks has the backups of unmanaged guests, and it lists all storages.
+    """
+
+    async def read_all() -> CycleResult:
+        async with for_commands.read_only(settings) as parts:
+            runner = parts.cycle_runner
+            with status_line.showing(lambda: status_line.reading_text(parts.observer)):
+                seen = await _first_look(parts)
+            check(seen)
+
+            again = partial(runner.cycle, read_manifests=False, act=False)
+            if seen.status.only_watches:
+                again = partial(survey.read, runner, seen.status.zone)
+            elif seen.source is not None and needs_risks(seen):
+                runner.features.report_risks()
+                seen = await again()
+            if runner.features.risks and runner.features.risks.awaits_backups:
+                seen = await again()
+
+            seen = await read_cluster.answered(seen, runner, again, check, ask)
+            status = await _with_snapshots(parts.api, seen.status, snapshots_of(seen))
+            return replace(seen, status=status)
+
+    return asyncio.run(read_all())
+
+
+def read_named(settings: Settings, text: str) -> CycleResult:
+    """Return the state of the cluster, with the whole records of the guests that a person names."""
+
+    def named(seen: CycleResult) -> Named:
+        try:
+            return resolve(text, seen.source, seen.plan)
+        except AmbiguousNameError as error:
+            raise CommandError(str(error)) from None
+
+    def vmids(seen: CycleResult) -> set[VmId]:
+        meant = named(seen)
+        of_service = (guest.vmid for guest in seen.status.subjects if guest.service == meant.name)
+        return set(filter(None, (meant.vmid, meant.unmanaged_vmid, *of_service)))
+
+    def is_unmanaged(seen: CycleResult) -> bool:
+        return named(seen).unmanaged_vmid is not None
+
+    seen = read(settings, needs_risks=is_unmanaged, snapshots_of=vmids)
+    if seen.status.only_watches and not seen.status.guests and seen.status.stalled:
+        raise CommandError(seen.status.stalled)
+    return seen
+
+
+async def _first_look(parts: Components) -> CycleResult:
+    seen = await read_cluster.observe(parts)
+    if not seen.status.has_no_manifests:
+        return seen
+    surveyed = await survey.read(parts.cycle_runner, own_zone())
+    for guest in surveyed.status.guests.values():
+        if isinstance(guest.config, Known) and guest.config.value.mark is not None:
+            # The manifests are lost. A handbook without them would replace the good one.
+            return seen
+    SITE_ZONE.use(surveyed.status.zone)
+    return surveyed
+
+
+async def _with_snapshots(api: PveApi, status: Status, vmids: Collection[VmId]) -> Status:
+    lists = {}
+    silent_nodes = set()
+    for vmid in vmids:
+        guest = status.guests.get(vmid)
+        if guest is None or not isinstance(guest.config, Known) or guest.node in silent_nodes:
+            continue
+        answer = await snapshots.read(api, guest)
+        if isinstance(answer, Known):
+            lists[vmid] = answer.value
+        else:  # Each further guest of this node could take a whole timeout.
+            silent_nodes.add(guest.node)
+    return replace(status, snapshots=lists)

@@ -1,0 +1,63 @@
+"""Read all backups of the guest or service that a person names."""
+
+import functools
+
+from qlop.cli import read_guests
+from qlop.cli.recovery import chosen_backup
+from qlop.cli.terminal import CommandError
+from qlop.controller.cycle import CycleResult
+from qlop.controller.prediction.preview import problem_of
+from qlop.features.backups.plan import backup_list, unmanaged_list
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.backups import GuestBackups
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.questions import Questions
+from qlop.model.status.guest_names import AmbiguousNameError, resolve
+from qlop.model.status.guest_record import GuestRecords
+from qlop.settings.settings import Settings
+
+
+def read(settings: Settings, name: str) -> tuple[CycleResult, list[GuestBackups]]:
+    """Return the cluster, and the backups of each guest that ``name`` means.
+
+    Raises:
+        CommandError: if the cluster can't be read, or the name fits no guest or several.
+    """
+    declared: list[DesiredGuest] = []
+
+    def check(seen: CycleResult) -> None:
+        if not declared and _unmanaged(seen, name) is None:
+            declared.extend(chosen_backup.guests_in(seen, name))
+
+    def ask(seen: CycleResult) -> Questions:
+        source, plan = _planned(seen)
+        if guest := _unmanaged(seen, name):
+            return unmanaged_list.questions(source, guest)
+        check(seen)
+        asked = (backup_list.questions(source, plan, want) for want in declared)
+        return functools.reduce(Questions.joined, asked)
+
+    seen = read_guests.read(settings, check=check, ask=ask, needs_risks=lambda _: not declared)
+    source, plan = _planned(seen)
+    if guest := _unmanaged(seen, name):
+        record = GuestRecords(seen.status).with_vmid(guest.vmid)
+        return seen, [unmanaged_list.backups_of(source, guest, record.backup if record else None)]
+    return seen, [backup_list.backups_of(source, plan, want) for want in declared]
+
+
+def _planned(seen: CycleResult) -> tuple[PlanInput, Plan]:
+    if seen.source is None or seen.plan is None or not seen.source.observed.nodes:
+        raise CommandError(problem_of(seen))
+    return seen.source, seen.plan
+
+
+def _unmanaged(seen: CycleResult, name: str) -> ObservedGuest | None:
+    source, plan = _planned(seen)
+    try:
+        vmid = resolve(name, source, plan).unmanaged_vmid
+    except AmbiguousNameError as error:
+        raise CommandError(str(error)) from None
+    if vmid is None and seen.status.only_watches:
+        raise CommandError(f"no guest or VMID {name}", "`qlop backups` shows all names")
+    return source.observed.guests[vmid] if vmid is not None else None

@@ -1,0 +1,33 @@
+"""Read a site without manifests once, for a command that shows guests."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from qlop.controller.cycle import CycleResult, CycleRunner
+from qlop.controller.features import site_without_manifests
+from qlop.controller.status import status
+from qlop.controller.status.watch_status import WatchStatus
+from qlop.model.ids import CycleId
+from qlop.model.plan.plan import Plan
+
+
+async def read(runner: CycleRunner, zone: str) -> CycleResult:
+    """Return the cluster as a watcher sees it, with an empty plan and ``runner.also_read``."""
+    runner.features.report_risks()
+    wanted = runner.features.reads_without_manifests()
+    assert wanted is not None, "the risks are wanted"
+    wanted = replace(wanted, questions=wanted.questions.joined(runner.also_read))
+    observed = await runner.observer.observe(wanted)
+
+    ahead = runner.cluster_clock.ahead if runner.cluster_clock else timedelta()
+    source = site_without_manifests(observed, runner.clock.now(), ahead)
+    cluster = source.desired.cluster
+    cluster = replace(cluster, policy=replace(cluster.policy, timezone=zone))
+    source = replace(source, desired=replace(source.desired, cluster=cluster))
+
+    seen = WatchStatus(zone).build(source, CycleId(runner.ids.cycle_id()), None)
+    seen = replace(seen, facts=status.facts(source, None, None))
+    plan = Plan(
+        revision=source.desired.revision, actions=(), verdicts={}, unmanaged=seen.unmanaged
+    )
+    return CycleResult(status=runner.features.with_risks(seen, source), plan=plan, source=source)

@@ -1,0 +1,44 @@
+"""List the backups of a guest without a manifest."""
+
+from qlop.features.backups.plan import backup_list, holdings
+from qlop.model.features.backups import BackupStatus, GuestBackups
+from qlop.model.ids import GuestName
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known
+from qlop.model.times.local_time import utc_text
+from qlop.rules.data.judged_backup import by_hardware
+
+
+def questions(source: PlanInput, guest: ObservedGuest) -> Questions:
+    """Return what has to be read to know which backups are of this guest."""
+    backups = [judged.backup for judged in by_hardware(source, guest)]
+    volumes = frozenset(backup.volume for backup in backups if backup.is_usable)
+    return Questions(archives=True, reused_vmids=True, backup_contents=volumes)
+
+
+def backups_of(
+    source: PlanInput, guest: ObservedGuest, known: BackupStatus | None
+) -> GuestBackups:
+    """Return all backups with the VMID of a guest. ``known`` is from its record."""
+    source = holdings.for_status(source)
+    observed = source.observed
+    lists = observed.archives.on_storage if observed.archives else {}
+    unread = {name for name, listed in lists.items() if not isinstance(listed, Known)}
+
+    hidden = hint = ""
+    rights = observed.own_rights
+    if rights is None or not all(rights.sees_backups(guest.vmid, name) for name in lists):
+        hidden = "the API token may not list backups"
+    if hidden and known is not None and known.newest_at is not None:
+        hint = f"The newest known backup is from {utc_text(known.newest_at)}, on {known.storage}."
+
+    return GuestBackups(
+        guest=GuestName(f"{guest.name or 'unnamed'} ({guest.vmid})"),
+        backups=tuple(map(backup_list.listed, by_hardware(source, guest))),
+        unread=tuple(sorted({*unread, *observed.disabled})),
+        disabled=tuple(sorted(observed.disabled)),
+        hidden=hidden,
+        hint=hint,
+    )
