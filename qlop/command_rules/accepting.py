@@ -6,6 +6,8 @@ from qlop.model.messages.command_error import CommandError
 from qlop.model.messages.remedy import command
 from qlop.model.messages.text import first_names
 from qlop.model.orders.orders import Accept, Head
+from qlop.model.status.outage import CLUSTER
+from qlop.render.problems.warnings import WITH_SUBJECT
 from qlop.text.json_value import Document, texts_in
 
 
@@ -19,25 +21,36 @@ def orders(
     """
     risks = [one for one in problems if one.get("risk")]
     kinds = {str(one["risk"]) for one in risks} & {*names[1:]}
-    chosen = {
-        found: None for name in names if name not in kinds for found in _risks(name, kinds, risks)
-    }
-    typed = {_subject(one): tuple(texts_in(one["other_names"])) for one in risks}
-    return [
-        Accept(**new_head(), subject=subject, risk=risk, other_names=typed[subject])
-        for subject, risk in chosen
-    ]
+    chosen: dict[tuple[str, str, str], Accept] = {}
+    for name in names:
+        if name in kinds:
+            continue
+        for risk in _risks(name, kinds, risks):
+            typed = texts_in(risk["other_names"])
+            if name == CLUSTER and _subject(risk) != CLUSTER:  # For `qlop revoke cluster`.
+                typed = [*typed, CLUSTER]
+            order = Accept(
+                **new_head(),
+                subject=_subject(risk),
+                risk=str(risk["risk"]),
+                cause=str(risk.get("cause") or ""),
+                other_names=tuple(typed),
+            )
+            chosen.setdefault((order.subject, order.risk, order.cause), order)
+    return [*chosen.values()]
 
 
 def _subject(risk: Document) -> str:
-    return next(iter(texts_in(risk["subjects"])), "cluster")
+    return next(iter(texts_in(risk["subjects"])), CLUSTER)
 
 
-def _risks(typed: str, kinds: set[str], risks: Sequence[Document]) -> list[tuple[str, str]]:
-    """Return the subject and the risks that a person means by a name."""
+def _risks(typed: str, kinds: set[str], risks: Sequence[Document]) -> list[Document]:
+    """Return the risks that a person means by a name. ``cluster`` also has all open warnings."""
     own = [one for one in risks if typed == _subject(one)] or [
         one for one in risks if typed in texts_in(one["other_names"])
     ]
+    if typed == CLUSTER:
+        own += [risk for risk in risks if risk["risk"] in WITH_SUBJECT]
     meant = [one for one in own if one["risk"] in kinds] if kinds else own
     if not kinds:
         meant = [one for one in own if one["need"] == "person" and not one["part_of"]] or own
@@ -48,9 +61,13 @@ def _risks(typed: str, kinds: set[str], risks: Sequence[Document]) -> list[tuple
             f"{typed} has no such risk. Nothing was accepted.",
             f"These can be accepted: {first_names(listed, 10) or 'none'}",
         )
+    if typed == CLUSTER:
+        found = [*dict.fromkeys((CLUSTER, risk) for _, risk in found)]
     if len(found) > 1 and not (kinds and len({subject for subject, _ in found}) == 1):
         raise CommandError(
             f"{typed} means several risks. Nothing was accepted. Choose one:",
             "\n".join(command("qlop", "accept", *one, "-r", "WHY").text for one in found),
         )
-    return found
+    # A cause that is already accepted keeps its reason when a person accepts another one.
+    new = {risk["risk"] for risk in meant if not risk.get("accepted")}
+    return [risk for risk in meant if not (risk.get("accepted") and risk["risk"] in new)]

@@ -1,6 +1,6 @@
 """Describe the verdict on each subject, with the reason if it is held."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import Enum
 
@@ -184,6 +184,12 @@ class Held:
     """The waiting changes that ``qlop restart`` would apply."""
     is_new_change: bool = False
     """These changes are from a revision that no daemon and no ``qlop apply`` has seen yet."""
+    parts: "tuple[Held, ...]" = field(default=(), compare=False, repr=False)
+    """The holds that were merged into this one. Read them with ``parts_of``."""
+    setting: str = field(default="", compare=False, repr=False)
+    """The disk, NIC or option that is held. It tells apart two holds with one reason."""
+    is_complete: bool = field(default=False, compare=False, repr=False)
+    """All settings of the guest were compared, so this hold hides no other one."""
 
 
 def merged(*holds: Held | None) -> Held | None:
@@ -202,7 +208,44 @@ def merged(*holds: Held | None) -> Held | None:
         waits_for=found[0].waits_for,
         with_restart=tuple(one for held in found for one in held.with_restart),
         is_new_change=any(held.is_new_change for held in found),
+        parts=tuple(found),
+        is_complete=any(held.is_complete for held in found),
     )
+
+
+def parts_of(held: Held) -> list[Held]:
+    """Return the single holds of which a hold consists."""
+    original = merged(*held.parts)
+    if original is None or original.reason is not held.reason:
+        return [held]
+
+    # A later rule may have added advice to the whole. It has judged by the first reason.
+    first, *others = held.parts
+    if held.message != original.message:
+        first = replace(first, message=held.message.replace(original.message, first.message))
+    if held.remedy != original.remedy:
+        first = replace(first, remedy=held.remedy.replace(original.remedy, first.remedy))
+
+    singles = []
+    for part in (first, *others):
+        if held.is_intended and part.reason is held.reason:
+            singles += parts_of(replace(part, is_intended=True))
+        else:
+            singles += parts_of(part)
+    return singles
+
+
+def by_cause(held: Held | None) -> dict[str, Held]:
+    """Return a hold for each cause, such as ``no-pool`` or ``no-bridge/net1``."""
+    if held is None:
+        return {}
+    holds: dict[str, Held] = {}
+    for part in parts_of(held):
+        cause = part.reason.value
+        if part.setting:
+            cause += f"/{part.setting}"
+        holds[cause] = merged(holds.get(cause), part) or part
+    return holds
 
 
 KEEPING = frozenset({Hold.ORPHANED, Hold.PROTECTED, Hold.REPLACEMENT, Hold.TOMBSTONED})

@@ -9,13 +9,16 @@ from typing import Final
 import structlog
 
 from qlop.model.messages.finding import Finding
+from qlop.model.plan.plan import PlanInput
+from qlop.model.status.problem import Problem
 from qlop.model.status.status import NOTIFICATION_FAILED, Status
 from qlop.model.times.pauses import grown
-from qlop.notify import destination, message, outbox
+from qlop.notify import destination, former_keys, message, outbox
 from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender
 from qlop.notify.parts import Refused
 from qlop.notify.tracker import Tracker
+from qlop.render.problems.find import problems_of
 from qlop.settings.reporting import NotifySettings
 from qlop.system import atomic_file
 
@@ -52,6 +55,7 @@ class Notifier:
         self._deliveries: dict[str, _Delivery] = {}
         self._processes = asyncio.Semaphore(PROCESSES_MAX)
         self._save_error = ""
+        self._first_read_s: float | None = None
 
     async def run(self) -> None:
         """Deliver until this is cancelled. Call it only after the wait for the lease."""
@@ -64,7 +68,13 @@ class Notifier:
         finally:
             self._group = None
 
-    def note(self, status: Status, cluster: str) -> None:
+    def note(
+        self,
+        status: Status,
+        cluster: str,
+        source: PlanInput | None = None,
+        problems: Sequence[Problem] | None = None,
+    ) -> None:
         """Save the new notices after a cycle, and start their delivery."""
         if self._group is None:
             return
@@ -73,7 +83,10 @@ class Notifier:
         self._outbox.use_destinations(current)
         now_s = asyncio.get_running_loop().time()
         before = dict(self._outbox.reported), self._outbox.has_first_risks
-        notices = self._tracker.note(status, self._outbox, now_s)
+        if problems is None:
+            problems = problems_of(status)
+        former_keys.follow(self._outbox, problems, self._read_for_s(status, now_s))
+        notices = self._tracker.note(status, self._outbox, now_s, source)
         after = self._outbox.reported, self._outbox.has_first_risks
         if notices or before != after or self._save_error:
             self._save()
@@ -85,6 +98,12 @@ class Notifier:
             delivery.destination = one
             if delivery.task is None and self._outbox.waiting(one.id)[0]:
                 delivery.task = self._group.create_task(self._deliver(delivery))
+
+    def _read_for_s(self, status: Status, now_s: float) -> float:
+        """Return for how long the cluster has been readable."""
+        if self._first_read_s is None or not status.is_read:
+            self._first_read_s = now_s
+        return now_s - self._first_read_s
 
     def findings(self) -> tuple[Finding, ...]:
         """Return a warning for each destination that fails, and if notices can't be saved."""

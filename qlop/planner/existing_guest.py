@@ -266,9 +266,10 @@ def _changes(
         checked = snippets.check(builder, want, guest, have, is_new=is_new)
         steps += checked.steps
         holds += [checked.held] if checked.held is not None else []
+    whole = merged(*holds)
     return Proposal(
         steps=tuple(steps),
-        held=merged(*holds),
+        held=whole and replace(whole, is_complete=True),
         note=_note(builder, want, guest, have) if not steps else "",
         warnings=tuple(parts.warnings),
     )

@@ -1,6 +1,6 @@
 """Turn a confirmed dialog of the page into orders, if they still fit the state of the cluster."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
@@ -33,6 +33,7 @@ from qlop.model.status.status import Status
 from qlop.model.status.view import Control, OfferedRestore
 from qlop.model.units import parse_span
 from qlop.render.page.approvals import tonight
+from qlop.render.problems import accepted
 from qlop.render.problems.find import problems_of
 from qlop.telemetry.clock import SystemIds
 from qlop.text.json_value import iso_text
@@ -72,7 +73,7 @@ def orders_of(
                 Revoke(**head(now + REVOKED_FOR), order=one) for one in _drains(target, status)
             ]
         case "accept":
-            return [_acceptance(target, form.get("risk", ""), status, head(NO_END))]
+            return [*_acceptances(target, form.get("risk", ""), status, lambda: head(NO_END))]
         case "revoke":
             return [_revocation(target, status, head(now + REVOKED_FOR))]
         case _:
@@ -170,11 +171,18 @@ def _drain(name: str, status: Status, head: Head) -> Drain:
     return Drain(**head, node=NodeName(name))
 
 
-def _acceptance(subject: str, risk: str, status: Status, head: Head) -> Accept:
-    for one in problems_of(status):
-        if risk and (one.subject or CLUSTER, one.risk) == (subject, risk):
-            return Accept(**head, subject=subject, risk=risk, other_names=one.other_names)
-    raise ValueError("This risk no longer exists, or it is different now.")
+def _acceptances(
+    subject: str, risk: str, status: Status, new_head: Callable[[], Head]
+) -> list[Accept]:
+    """Return an order for each cause that the risk of a subject has now."""
+    causes = {}
+    for problem in problems_of(status):
+        if risk and (problem.subject or CLUSTER, problem.risk) == (subject, risk):
+            causes[problem.risk_cause] = problem
+    if not causes:
+        raise ValueError("This risk no longer exists, or it is different now.")
+    new = [problem for problem in causes.values() if not problem.accepted]
+    return [accepted.order_for(problem, new_head()) for problem in new or causes.values()]
 
 
 def _revocation(order: str, status: Status, head: Head) -> Revoke:

@@ -1,6 +1,7 @@
 """Check the endpoints, the token, the policies and the own disk beside the cycles of the daemon."""
 
 import asyncio
+import re
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -11,7 +12,7 @@ from pydantic import TypeAdapter
 from qlop.controller.early_warnings import endpoints, own_disk, policies
 from qlop.controller.early_warnings.endpoints import Answer
 from qlop.model.desired.state import Desired
-from qlop.model.messages.finding import Finding
+from qlop.model.messages.finding import TOKEN_EXPIRES, Finding
 from qlop.model.reading import Unknown
 from qlop.model.status.status import Status
 from qlop.ports import Clock, PveApi
@@ -26,6 +27,8 @@ WARNED_PERIOD_S = 60.0
 SECOND_TRY_S = 10.0
 """A node that restarts its services refuses connections and tokens for a moment."""
 _DISK = "disk"
+_TOKEN_IN_1_3 = re.compile(r"(\S+) expires$")
+_REFUSAL_IN_1_3 = re.compile("PVE refuses")
 
 _Warnings = dict[str, tuple[Finding, ...]]
 
@@ -57,7 +60,21 @@ class AccessWatch:
                 self._saved = TypeAdapter(_Warnings).validate_json(content)
         urls = (one.url for one in self.settings.api.endpoints)
         keys = (_DISK, policies.TOKENS, policies.VMIDS, *urls)
-        self._found = {key: self._saved.get(key, ()) for key in keys}
+        for key in keys:
+            saved = self._saved.get(key, ())
+            self._found[key] = tuple(self._with_subject(key, warning) for warning in saved)
+
+    def _with_subject(self, key: str, warning: Finding) -> Finding:
+        """Return a saved warning. Releases up to 1.3 stored subject and cause only as text."""
+        if warning.subject:
+            return warning
+        if warning.code == TOKEN_EXPIRES and (name := _TOKEN_IN_1_3.search(warning.title)):
+            return replace(warning, subject=name[1])
+        if warning.code == endpoints.UNUSABLE:
+            cause = "token" if _REFUSAL_IN_1_3.match(warning.detail) else "certificate"
+            warning = replace(warning, cause=cause)
+        names = {endpoint.url: endpoint.authority for endpoint in self.settings.api.endpoints}
+        return replace(warning, subject=names.get(key, ""))
 
     def added_to(self, status: Status, desired: Desired | None) -> Status:
         """Return the status of a cycle with the warnings."""
@@ -115,7 +132,7 @@ class AccessWatch:
 
     def _note(self, key: str, found: tuple[Finding, ...]) -> None:
         before, self._found[key] = self._found[key], found
-        if [one.title for one in before] != [one.title for one in found]:
+        if _identities(before) != _identities(found):
             self._save()
             self.on_change()
 
@@ -125,3 +142,7 @@ class AccessWatch:
             with suppress(OSError):  # The next check tries again.
                 atomic_file.write(self.file, TypeAdapter(_Warnings).dump_json(found))
                 self._saved = found
+
+
+def _identities(warnings: tuple[Finding, ...]) -> list[tuple[str, str, str]]:
+    return [(warning.code, warning.subject, warning.cause) for warning in warnings]

@@ -7,7 +7,12 @@ from datetime import datetime, timedelta
 
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.early_warnings.policies import new_date, setup_again
-from qlop.model.messages.finding import Finding, titled_warning
+from qlop.model.messages.finding import (
+    CERTIFICATE_EXPIRES,
+    ENDPOINT_REFUSED,
+    Finding,
+    titled_warning,
+)
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.datacenter import TokenPolicy
 from qlop.model.reading import Unknown
@@ -22,8 +27,8 @@ from qlop.pve.reads.api_reads import UNAUTHORIZED
 from qlop.settings.connections import ApiSettings
 from qlop.settings.values import Address
 
-UNUSABLE = "endpoint-refused"
-EXPIRES = "certificate-expires"
+UNUSABLE = ENDPOINT_REFUSED
+EXPIRES = CERTIFICATE_EXPIRES
 _MANUAL = " See docs/install.md#change-the-certificates-of-the-nodes."
 
 TIMEOUT = timedelta(seconds=6)
@@ -116,7 +121,11 @@ def warnings(answer: Answer, settings: ApiSettings, now: datetime) -> tuple[Find
     else:
         detail, remedy = _distrust(endpoint, found, settings, now)
     title = f"qlop can't use {endpoint.url}"
-    return (titled_warning(UNUSABLE, title=title, detail=detail, hint=remedy),)
+    cause = "token" if answer.is_refused else "certificate"
+    warning = titled_warning(
+        UNUSABLE, subject=endpoint.authority, cause=cause, title=title, detail=detail, hint=remedy
+    )
+    return (warning,)
 
 
 def _distrust(
@@ -159,7 +168,11 @@ def _of_expiry(
     if found.expires_at - now >= notice:
         return ()
     title = f"The certificate of {endpoint.url} expires"
-    return (titled_warning(EXPIRES, title=title, detail=detail, hint=remedy),)
+    return (
+        titled_warning(
+            EXPIRES, subject=endpoint.authority, title=title, detail=detail, hint=remedy
+        ),
+    )
 
 
 def _renewal(found: ServerCertificate) -> Remedy:

@@ -6,7 +6,7 @@ from dataclasses import replace
 from qlop.model.guest.guest import Power
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import NodeName, VmId
-from qlop.model.messages.finding import Finding, titled_warning
+from qlop.model.messages.finding import CANNOT_START, Finding, titled_warning
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import names_text
 from qlop.model.observed.state import Observed, ObservedGuest
@@ -21,7 +21,7 @@ from qlop.rules.gates import interruption
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.ownership.ownership import Ownership
 
-CODE = "cannot-start-again"
+CODE = CANNOT_START
 MOVES_SHOWN = 3
 _READ_RARELY = frozenset({Hold.NO_BRIDGE, Hold.NO_DEVICE})
 
@@ -84,6 +84,9 @@ class NextStartCheck:
             if one.reason not in unread & _READ_RARELY
         ]
         certain += [one for one in before if one.reason in unread and one.storage is None]
+        # A storage that is off does not show whether a missing volume is back.
+        inactive = tuple(f"{obstacle.storage}:" for obstacle in found if obstacle.storage)
+        certain += [obstacle for obstacle in before if obstacle.needed.startswith(inactive)]
         if certain:
             self._stuck[guest.vmid] = guest, [*{one.text: one for one in certain}.values()]
 
@@ -126,7 +129,24 @@ def _warnings(stuck: Mapping[VmId, tuple[ObservedGuest, list[Obstacle]]]) -> Ite
             detail=f"{names} would stay down after a reboot or a power cut.",
             hint=_remedy(obstacle, guests),
         )
-        yield replace(warning, storage=obstacle.storage or "")
+        warning = replace(warning, storage=obstacle.storage or "", cause=obstacle.cause)
+        parts = tuple(_of_guest(warning, guest, obstacle) for guest in guests)
+        yield replace(warning, parts=parts)
+
+
+def _of_guest(warning: Finding, guest: ObservedGuest, obstacle: Obstacle) -> Finding:
+    """Return a guest's own warning. Its message has no name, so that guests share a row."""
+    subject = f"{guest.name} ({guest.vmid})"
+    why = f"can't start again, because node {guest.node} {obstacle.text}"
+    detail = "It would stay down after a reboot or a power cut."
+    return replace(
+        warning,
+        subject=subject,
+        vmid=guest.vmid,
+        title=f"Guest {subject} {why}",
+        message=f"The guest {why}. {detail}",
+        detail=detail,
+    )
 
 
 def _remedy(obstacle: Obstacle, guests: list[ObservedGuest]) -> str:

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 from qlop.controller.lease import fence
 from qlop.model.desired.state import Desired
-from qlop.model.messages.finding import Finding, titled_warning
+from qlop.model.messages.finding import TOKEN_EXPIRES, Finding, titled_warning
 from qlop.model.messages.remedy import Command, Remedy, command
 from qlop.model.messages.text import names_text
 from qlop.model.observed.datacenter import TokenPolicy, VmidPolicy
@@ -66,7 +66,8 @@ def _expiries(
         limits = policy if is_token else TokenPolicy()
         if end and end - now_s < min(NOTICE_S, limits.lifetime_max_s // 3 or NOTICE_S):
             yield titled_warning(
-                "token-expires",
+                TOKEN_EXPIRES,
+                subject=name,
                 title=f"The {'API token' if is_token else 'PVE user'} {name} expires",
                 detail=f"from {utc_text(datetime.fromtimestamp(max(end, 0), UTC))}, qlop can't"
                 " read or change the cluster with it.",

@@ -18,9 +18,9 @@ from qlop.model.orders.orders import BreakGlass, approval_id
 from qlop.model.plan import change_text
 from qlop.model.status.event import Event, EventKind
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus, event_in
-from qlop.model.status.waits import key_of, need_in, newly_late
+from qlop.model.status.waits import OneHold, holds_of, key_of, need_in, newly_late
 from qlop.model.subject import Subject, SubjectKind
-from qlop.model.verdict import Act, Converged, Held, Hold, Verdict, held_in
+from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.render.commit import commit_text
 from qlop.render.order import order_text, subject_of
 from qlop.text.duration import age_text
@@ -169,24 +169,40 @@ def _subjects(before: Status | None, after: Status) -> Iterator[Event]:
         then = old.get(subject.name)
         is_changed = then is None or then.verdict != subject.verdict
         events = [*_subject(after, then, subject)] if is_changed else []
-        yield from events or (_late(after, subject) if key_of(subject) in late else ())
+        yield from events
+        if late and not events:
+            yield from _late(after, subject, late)
         warnings = _warnings(subject)
         if warnings and (then is None or _warnings(then) != warnings):
             text = "; ".join(warnings)
             yield event_in(after, EventKind.DRIFT_SEEN, subject.name, text)
 
 
-def _late(after: Status, subject: SubjectStatus | ObjectStatus) -> Iterator[Event]:
+def _late(after: Status, subject: SubjectStatus | ObjectStatus, late: set[str]) -> Iterator[Event]:
     """Yield that a wait now needs a person. An unreadable cluster has one event for all guests."""
-    held = held_in(subject.verdict)
-    if held is not None and after.reconciled_at == after.at:
-        age = age_text(after.at - after.waits[key_of(subject)].since)
-        yield _held(after, subject, f"{held.reason.value}, for {age}: {held.message}")
+    if after.reconciled_at != after.at:
+        return
+    for hold in holds_of(subject):
+        if key_of(hold) in late:
+            age = age_text(after.at - after.waits[key_of(hold)].since)
+            yield _held(after, hold, f"{hold.state.reason.value}, for {age}: {hold.state.message}")
 
 
-def _held(after: Status, subject: SubjectStatus | ObjectStatus, text: str) -> Event:
-    event = event_in(after, EventKind.SUBJECT_HELD, subject.name, text)
-    return replace(event, need=need_in(after, subject))
+def _new_holds(
+    after: Status, then: SubjectStatus | ObjectStatus | None, now: SubjectStatus | ObjectStatus
+) -> Iterator[Event]:
+    known = set()
+    if then is not None and isinstance(then.verdict, Held):
+        known = {hold.cause for hold in holds_of(then)}
+    silent = _DURING_ACTIONS | _OF_CLUSTER | {Hold.HEALING}
+    for hold in holds_of(now):
+        if hold.state.reason not in silent and hold.cause not in known:
+            yield _held(after, hold, f"{hold.state.reason.value}: {hold.state.message}")
+
+
+def _held(after: Status, hold: OneHold, text: str) -> Event:
+    event = event_in(after, EventKind.SUBJECT_HELD, hold.subject.name, text)
+    return replace(event, need=need_in(after, hold))
 
 
 def _warnings(subject: SubjectStatus | ObjectStatus) -> tuple[str, ...]:
@@ -214,10 +230,8 @@ def _subject(
                 yield event_in(
                     after, EventKind.SUBJECT_CONVERGED, now.name, "matches its manifest"
                 )
-        case Held(reason=reason, message=message):
-            silent = _DURING_ACTIONS | _OF_CLUSTER | {Hold.HEALING}
-            if reason not in silent and reason is not held_by:
-                yield _held(after, now, f"{reason.value}: {message}")
+        case Held():
+            yield from _new_holds(after, then, now)
 
 
 def _is_planned_move(status: Status, name: str, verdict: Act) -> bool:

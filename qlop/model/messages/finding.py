@@ -5,13 +5,18 @@ from enum import Enum
 
 from typing_extensions import override
 
-from qlop.model.ids import ActionId
+from qlop.model.ids import ActionId, VmId
 
 BACKUPS_LEFT_BEHIND = "backups-left-behind"
 """The code of the finding for a guest that is not backed up under its new VMID."""
 OLD_DISKS, NEVER_OFF, REPLICATION_OFF = "old-disks", "node-was-not-off", "replication-left-off"
 MOVE_BACK, OVERWRITES = "move-back", "old-disks-at-risk"
 """The codes of the findings after the return of a dead node."""
+CANNOT_START = "cannot-start-again"
+BACKUPS_PILE_UP = "backups-pile-up"
+TOKEN_EXPIRES = "token-expires"  # noqa: S105 - not a secret
+ENDPOINT_REFUSED = "endpoint-refused"
+CERTIFICATE_EXPIRES = "certificate-expires"
 
 
 class Severity(Enum):
@@ -58,6 +63,14 @@ class Finding:
     """Both parts of the message of a ``titled_warning``, empty for other findings."""
     storage: str = ""
     """The storage that is the cause, because it is not active."""
+    subject: str = ""
+    """The guest, service, node, job, token or endpoint. Empty for the cluster and for qlop."""
+    cause: str = ""
+    """As in ``Problem``."""
+    vmid: VmId | None = None
+    """The guest, if it may be unmanaged. Its adoption changes its name as a subject."""
+    parts: "tuple[Finding, ...]" = ()
+    """A warning for each guest, if this one names several. Each is a problem of its own."""
 
     @staticmethod
     def error(
@@ -88,8 +101,10 @@ class Finding:
         return f"{self.service}: {self.message}" if self.service else self.message
 
 
-def titled_warning(code: str, *, title: str, detail: str, hint: str = "") -> Finding:
-    """Return a warning with a title for notifications. Only the detail may change over time."""
+def titled_warning(
+    code: str, *, title: str, detail: str, hint: str = "", subject: str = "", cause: str = ""
+) -> Finding:
+    """Return a warning of the daemon. Code, subject and cause identify it, and no text does."""
     return Finding(
         severity=Severity.WARNING,
         code=code,
@@ -97,4 +112,6 @@ def titled_warning(code: str, *, title: str, detail: str, hint: str = "") -> Fin
         hint=hint,
         title=title,
         detail=detail,
+        subject=subject,
+        cause=cause,
     )

@@ -443,6 +443,8 @@ class Accept(_Order):
     risk: str
     other_names: tuple[str, ...] = ()
     """What a person may type for the subject, to end the order."""
+    cause: str = ""
+    """The cause of the problem. Empty if the risk has only one, and in orders up to 1.3."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -17,7 +17,7 @@ from qlop.model.features.risks import RiskKind
 from qlop.model.features.survive import SurviveState
 from qlop.model.guest.health import Condition
 from qlop.model.messages.finding import Severity
-from qlop.model.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold, parts_of
 
 
 class Need(Enum):
@@ -145,10 +145,18 @@ TABLE: Final[Mapping[State, Rule]] = {
 }
 
 
+def rank(need: Need) -> int:
+    """Return the place of a need. The most urgent one has 0."""
+    return [*Need].index(need)
+
+
 def rule_of(found: Held | State) -> Rule:
     """Return the row of the table. A hold may know more about its end than its reason says."""
     if not isinstance(found, Held):
         return TABLE[found]
+    parts = parts_of(found)
+    if len(parts) > 1:
+        return min(map(rule_of, parts), key=lambda rule: rank(rule.need))
     if found.is_refused:
         return _INTENDED
     if found.is_stuck or found.is_outage:

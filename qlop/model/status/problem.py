@@ -20,6 +20,8 @@ from qlop.model.verdict import Hold
 
 DOWN: Final = "down/"
 """The beginning of the key of an outage. All other problems are under "needs you" in the status."""
+HELD: Final = "held/"
+"""The beginning of the key of a hold. The subject and the cause follow."""
 NOTE: Final = "note/"
 """The beginning of the key of news that is about a limit or a failure, and not about finished work."""
 
@@ -44,7 +46,7 @@ class Proof(Enum):
     WORKING = "working"
     """The record of the guest says that it works."""
     ROUTE = "route"
-    """The route is converged, or was removed."""
+    """The route is converged."""
     VERDICT = "verdict"
     COPY = "copy"
     """As ``VERDICT``, for a temporary guest. If qlop gives that up, nothing was resolved."""
@@ -71,6 +73,26 @@ class Proof(Enum):
     """The node is online, and its services answer."""
     UNLOCKED = "unlocked"
     """The guest was read, and has no lock."""
+    NEXT_START = "next-start"
+    """The guest whose VMID follows the code in the key runs, and was read."""
+    SAVED = "saved"
+    """The managed guest runs, and was seen with a recent backup."""
+    JOBS = "jobs"
+    """The backup jobs were read."""
+    TESTED = "tested"
+    """The guest or service is still in the manifests, and its last result is no failure."""
+    NODE_BACK = "node-back"
+    """The node that ends the key is online."""
+    NODE_AWAY = "node-away"
+    """The node that ends the key is still offline, so its return has done no harm."""
+    MANIFESTS = "manifests"
+    """The manifests have no error, which would hide their warnings."""
+    DRAIN = "drain"
+    """The drain has ended, or its state is known."""
+    HA_RULE = "ha-rule"
+    """The guest whose VMID ends the key exists, and the rules of PVE HA were read."""
+    NEVER = "never"
+    """An earlier release has stored it under its title, so its subject is unknown."""
 
 
 class Doubt(Enum):
@@ -160,7 +182,14 @@ class Problem:
     @property
     def names(self) -> tuple[str, ...]:
         """Return the names by which another problem can be a part of this one."""
-        return self.key, self.code, *([hold_name(self.hold)] if self.hold else [])
+        if self.hold is None:
+            return self.key, self.code
+        return self.key, self.code, hold_name(self.hold), f"{HELD}{self.subject}"
+
+    @property
+    def risk_cause(self) -> str:
+        """Return the cause to which an acceptance is limited. That of an outage is its stop."""
+        return "" if self.key.startswith(DOWN) else self.cause
 
     @property
     def needs_person(self) -> bool:

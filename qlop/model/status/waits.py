@@ -8,9 +8,10 @@ from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.risks import RiskKind
 from qlop.model.features.survive import SurviveStatus
 from qlop.model.guest.health import Condition
-from qlop.model.status.needs import Need, Rule, State, need_of, rule_of
+from qlop.model.status.needs import Need, Rule, State, need_of, rank, rule_of
+from qlop.model.status.problem import HELD
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus, Wait
-from qlop.model.verdict import Converged, Held, Hold, held_in
+from qlop.model.verdict import Converged, Held, Hold, by_cause, held_in
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,13 +30,32 @@ class UnreadBackups:
 
 
 Subject = SubjectStatus | ObjectStatus
-Watched = Subject | BackupStatus | SurviveStatus | Unseen | UnreadBackups
+
+
+@dataclass(frozen=True, slots=True)
+class OneHold:
+    """One of the holds of a subject. Each has its own need, beginning and end."""
+
+    subject: Subject
+    cause: str
+    state: Held
+
+
+Watched = Subject | OneHold | BackupStatus | SurviveStatus | Unseen | UnreadBackups
+
+
+def holds_of(subject: Subject) -> list[OneHold]:
+    """Return each hold of a guest or an object."""
+    causes = by_cause(held_in(subject.verdict))
+    return [OneHold(subject, cause, held) for cause, held in causes.items()]
 
 
 def key_of(one: Watched) -> str:
     """Return the key in ``Status.waits``. Notifications have stored it as the key of the problem."""
     if isinstance(one, Subject):
-        return f"held/{one.name}"
+        return f"{HELD}{one.name}"
+    if isinstance(one, OneHold):
+        return f"{key_of(one.subject)}/{one.cause}"
     if isinstance(one, Unseen):
         return f"unseen/{one.guest}"
     if isinstance(one, UnreadBackups):
@@ -51,17 +71,19 @@ def backup_keys(guest: str) -> tuple[str, ...]:
 
 def need_in(status: Status, one: Watched) -> Need:
     """Return what the hold of a subject needs now, or the backups or the failover of a guest."""
-    found = _state_of(one)
-    if found is None:
-        return Need.INFO
+    if isinstance(one, Subject):
+        needs = [need_in(status, hold) for hold in holds_of(one)]
+        return min(needs, key=rank, default=Need.INFO)
     if isinstance(one, BackupStatus) and one.is_expected:
         return Need.INTENDED
     wait = status.waits.get(key_of(one))
-    return need_of(found, is_late=wait is not None and wait.is_late)
+    return need_of(one.state, is_late=wait is not None and wait.is_late)
 
 
 def since_in(status: Status, one: Watched) -> datetime | None:
     """Return when a hold or a problem began, None if that was before qlop started."""
+    if isinstance(one, Subject) and (holds := holds_of(one)):
+        one = holds[0]
     wait = status.waits.get(key_of(one))
     return wait.since if wait is not None and wait.is_start_known else None
 
@@ -73,8 +95,10 @@ def newly_late(before: Status | None, after: Status) -> set[str]:
     return {key for key in late if key not in old or not old[key].is_late}
 
 
-def _state_of(one: Watched) -> Held | State | None:
-    return held_in(one.verdict) if isinstance(one, Subject) else one.state
+def _states_of(watched: Watched) -> dict[str, Held | State]:
+    if isinstance(watched, Subject):
+        return {key_of(hold): hold.state for hold in holds_of(watched)}
+    return {key_of(watched): watched.state}
 
 
 @dataclass(slots=True)
@@ -97,27 +121,29 @@ class WaitClock:
         is_busy = any(one.inflight is not None for one in unsettled.values())
         found = {}
         for one in (*unsettled.values(), *_problems(status), *map(Unseen, status.unseen)):
-            key, state = key_of(one), _state_of(one)
-            known, rule = before.get(key, {}), rule_of(state or Hold.IN_FLIGHT)
-            begun = self._begun[key] = {
+            states = _states_of(one)
+            known = before.get(key_of(one), {})
+            # Without a hold, an action is planned. It may be the next attempt after a failure.
+            is_trying = not states or Need.WAITS in map(need_of, states.values())
+            begun = self._begun[key_of(one)] = {
                 what: at
                 for what, at in known.items()
-                if not is_read or (what[1].is_failure and rule.need is Need.WAITS)
+                if not is_read or (what[1].is_failure and is_trying)
             }
-            if state is None:
-                continue
-            what = (_identity(one, state), rule)
-            since = known.get(what, status.at)
-            is_late = rule.patience is not None and status.at - since >= rule.patience
-            if isinstance(state, Held):
-                # Any action may be progress for a queue. It does not end a problem, though.
-                is_moving = is_busy and not (key in self._last and self._last[key].is_late)
-                if rule.follows and (is_moving or _is_explained(state, unsettled, status)):
-                    since, is_late = status.at, False
-                is_late = is_late and (state.until is None or state.until <= status.at)
-            begun[what] = since
-            is_known = since > self._first and (is_late or not rule.follows)
-            found[key] = Wait(since=since, is_late=is_late, is_start_known=is_known)
+            for key, state in states.items():
+                rule = rule_of(state)
+                what = ((key, _identity(one, state)), rule)
+                since = known.get(what, status.at)
+                is_late = rule.patience is not None and status.at - since >= rule.patience
+                if isinstance(state, Held):
+                    # Any action may be progress for a queue. It does not end a problem, though.
+                    is_moving = is_busy and not (key in self._last and self._last[key].is_late)
+                    if rule.follows and (is_moving or _is_explained(state, unsettled, status)):
+                        since, is_late = status.at, False
+                    is_late = is_late and (state.until is None or state.until <= status.at)
+                begun[what] = since
+                is_known = since > self._first and (is_late or not rule.follows)
+                found[key] = Wait(since=since, is_late=is_late, is_start_known=is_known)
         self._last = found
         return found
 

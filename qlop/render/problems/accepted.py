@@ -1,15 +1,15 @@
 """Silence the risks that a person has accepted, and say how to accept one."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from qlop.model.features.risks import RiskKind
 from qlop.model.messages.remedy import Remedy, command
-from qlop.model.orders.orders import Accept, Order
+from qlop.model.orders.orders import Accept, Head, Order
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import CLUSTER
 from qlop.model.status.problem import Problem
-from qlop.render.problems import space
+from qlop.render.problems import space, warnings
 from qlop.text.json_value import Document, json_value
 
 WHY = "WHY"
@@ -25,22 +25,46 @@ def marked(found: Sequence[Problem], orders: Iterable[Order]) -> Sequence[Proble
 
     Of a guest that was shut down from inside, only this stop is accepted, and no later crash.
     """
-    given = {
-        (order.subject, risk): order
-        for order in orders
-        if isinstance(order, Accept)
-        for risk in (order.risk, *_INCLUDED.get(order.risk, ()))
-    }
+    given: dict[tuple[str, str, str], Accept] = {}
+    for order in orders:
+        if isinstance(order, Accept):
+            for risk in (order.risk, *_INCLUDED.get(order.risk, ())):
+                given[order.subject, risk, order.cause] = order
+    if not given:
+        return found
 
     def judged(problem: Problem) -> Problem:
-        for name in (problem.subject or CLUSTER, problem.accepted_as):
-            order = given.get((name, problem.risk))
+        for name, cause in _covering(problem):
+            order = given.get((name, problem.risk, cause))
             if order and not (problem.outage and problem.since and order.at < problem.since):
                 calm = replace(problem, need=Need.INFO, outage=None, fails_probe=False)
                 return replace(calm, accepted=order, part_of=())
         return problem
 
-    return [judged(one) if one.risk else one for one in found] if given else found
+    return [judged(problem) if problem.risk else problem for problem in found]
+
+
+def _covering(problem: Problem) -> Iterator[tuple[str, str]]:
+    """Yield the subject and the cause of each order that would accept a problem."""
+    subject = problem.subject or CLUSTER
+    if problem.cause:
+        yield subject, problem.cause
+        yield problem.accepted_as, problem.cause
+    yield subject, ""
+    yield problem.accepted_as, ""
+    if problem.code in warnings.WITH_SUBJECT:
+        yield CLUSTER, ""  # An order of an earlier release, until the daemon has replaced it.
+
+
+def order_for(problem: Problem, head: Head) -> Accept:
+    """Return the order that accepts exactly this problem."""
+    return Accept(
+        **head,
+        subject=problem.subject or CLUSTER,
+        risk=problem.risk,
+        cause=problem.risk_cause,
+        other_names=problem.other_names,
+    )
 
 
 def advice(risk: str, subjects: Sequence[str]) -> Remedy:
@@ -56,6 +80,7 @@ def problem_document(problem: Problem) -> Document:
         "key": problem.key,
         "code": problem.code,
         "subjects": [*problem.subjects],
+        "cause": problem.risk_cause or None,
         "need": problem.need.value,
         "title": problem.title,
         "message": problem.message,

@@ -11,10 +11,10 @@ from qlop.model.status.needs import Need, need_of
 from qlop.model.status.outage import Cause
 from qlop.model.status.problem import DOWN, Problem, Problems, Proof
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
-from qlop.model.status.waits import backup_keys, key_of, need_in, since_in
+from qlop.model.status.waits import OneHold, backup_keys, holds_of, key_of, need_in, since_in
 from qlop.model.subject import SubjectKind
 from qlop.model.times.local_time import utc_text
-from qlop.model.verdict import Act, Held, Hold, held_in
+from qlop.model.verdict import Act, Held, Hold, held_in, parts_of
 from qlop.text.duration import age_text
 
 _ONE_ROW: Final[Mapping[Hold, tuple[str, ...]]] = {
@@ -46,13 +46,16 @@ def problems(status: Status, now: datetime, are_down: Collection[str]) -> Proble
         yield _deletion(subject, held, now)
     for subject, held in holds:
         if held.reason is not Hold.TOMBSTONED:
-            yield _hold(status, subject, held, is_down=subject.name in are_down)
+            for hold in holds_of(subject):
+                yield _hold(status, hold, is_down=subject.name in are_down)
 
 
-def _hold(
-    status: Status, subject: SubjectStatus | ObjectStatus, held: Held, *, is_down: bool
-) -> Problem:
-    need, since, message = need_in(status, subject), since_in(status, subject), held.message
+def _hold(status: Status, hold: OneHold, *, is_down: bool) -> Problem:
+    subject = hold.subject
+    held = hold.state
+    need = need_in(status, hold)
+    since = since_in(status, hold)
+    message = held.message
     if since and need is Need.PERSON and need_of(held.reason) is Need.WAITS:
         message = f"{message} (since {utc_text(since)})"
     part_of = _ONE_MESSAGE.get(Hold.APPROVAL if held.repeats_request else held.reason, ())
@@ -61,9 +64,14 @@ def _hold(
         part_of += backup_keys(original)
     if subject.name.startswith(f"{SubjectKind.SURVIVE.value}/"):
         part_of += (Cause.NODE_OFFLINE.value,)
+    # A backup or a dead node may hide the hold that an earlier release has sent.
+    may_have_been_sent = need is Need.PERSON and held.reason not in _ONE_ROW
     return Problem(
-        key=key_of(subject),
+        key=key_of(hold),
         code="held",
+        cause=hold.cause,
+        former_keys=(key_of(subject),) if may_have_been_sent else (),
+        level=len(parts_of(held)) - 1,  # One more hold with this cause is sent too.
         subjects=(subject.name,),
         need=need,
         title=title_of(f"{subject.name}: {held.message}"),
@@ -87,6 +95,7 @@ def _deletion(subject: SubjectStatus | ObjectStatus, held: Held, now: datetime) 
         code="deletion",
         subjects=(subject.name,),
         need=Need.INTENDED,
+        proof=Proof.VERDICT,
         message=message,
         remedy=held.remedy,
     )
@@ -102,6 +111,7 @@ def planned_changes(status: Status, others: Iterable[Problem]) -> list[Problem]:
             code="changing",
             subjects=(name,),
             need=Need.WAITS,
+            proof=Proof.VERDICT,
             message="a change is planned",
             remedy=Remedy(command("qlop", "plan")),
         )

@@ -6,7 +6,7 @@ from typing import assert_never
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.orders.orders import Approve, BreakGlass, Freeze, ScopeKind, Suspend
 from qlop.model.status.needs import Need
-from qlop.model.status.problem import Delay, Problem
+from qlop.model.status.problem import Delay, Problem, Proof
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
 from qlop.model.times.local_time import utc_text
@@ -62,5 +62,6 @@ def _problem(order: _Lasting, status: Status) -> Problem:
         remedy=remedy,
         topic=Topic.APPROVALS,
         delay=Delay.NONE,
+        proof=Proof.CLUSTER,
         order=order.id,
     )

@@ -40,6 +40,7 @@ def fuses(status: Status) -> Problems:
         yield Problem(
             key=f"fuse/{fuse.fingerprint}",
             code="fuse",
+            proof=Proof.CLUSTER,
             title="qlop went back in time, and waits for your confirmation."
             if fuse.is_old_state
             else "Changes to many guests wait for an approval.",
@@ -78,6 +79,7 @@ def changes_by_hand(status: Status) -> Problems:
         yield Problem(
             key=f"undone/{event.guest.name}/{event.at.isoformat()}",
             code="undone",
+            proof=Proof.CLUSTER,
             subjects=(event.guest.name,),
             need=Need.INFO,
             title=f"qlop undid a change of {event.guest.name} that was made in PVE.",
@@ -96,6 +98,7 @@ def _left_out(status: Status) -> Problems:
             yield Problem(
                 key=f"{NOTE}not-kept/{name}/{change.field}/{change.noticed_at.isoformat()}",
                 code="not-kept",
+                proof=Proof.CLUSTER,
                 subjects=(name,),
                 need=Need.INTENDED,
                 title=f"A change of {name} in PVE is not in its manifest.",

@@ -55,6 +55,13 @@ class Obstacle(NamedTuple):
     """Whether the start fails for certain, if this does not follow from the weight."""
     storage: StorageId | None = None
     """The storage that is not active."""
+    needed: str = ""
+    """The bridge, volume, device or storage that the guest needs."""
+
+    @property
+    def cause(self) -> str:
+        """Return what tells this obstacle from the others of a guest, whatever its text is."""
+        return f"{self.reason.value}/{self.storage or self.needed}".rstrip("/")
 
 
 def is_fatal(found: Obstacle) -> bool:
@@ -92,7 +99,8 @@ def obstacles(
     yield from of_contents(needs, node, capacity)
     yield from _of_bridges(needs, node, capacity)
     for volume in needs.volumes:
-        yield from _of_volume(volume, node, capacity, is_new=needs.home is None)
+        for lack in _of_volume(volume, node, capacity, is_new=needs.home is None):
+            yield lack._replace(needed=volume)
     if needs.home not in {None, node}:
         yield from _of_settings(needs, node, capacity)
 
@@ -101,7 +109,7 @@ def of_contents(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterat
     """Yield the storages that no longer allow the guest's disks. A running guest notices nothing."""
     for storage in needs.storages:
         if found := _of_content(storage, needs.contents.get(storage, ""), node, capacity):
-            yield found
+            yield found._replace(needed=storage)
 
 
 def of_config(guest: ObservedGuest) -> Iterator[Obstacle]:
@@ -233,12 +241,19 @@ def _of_devices(
             weight = Weight.LASTING if isinstance(found, Known) else weight
             is_absent = node == needs.home and isinstance(found, Absent)
             is_gone = is_absent and _may("Mapping.Use", device.path, capacity)
-            yield Obstacle(Hold.NO_DEVICE, text, device_check.REMEDY, weight, is_gone or None)
+            yield Obstacle(
+                Hold.NO_DEVICE,
+                text,
+                device_check.REMEDY,
+                weight,
+                is_gone or None,
+                needed=device.path,
+            )
         elif (fault := device_check.fault(device, node, capacity)) is None:
             yield Obstacle(Hold.NO_DEVICE, f"has not checked the {device}", _READ, Weight.UNKNOWN)
         elif fault and needs.runs:
             remedy = f"Add the device or directory to {node}, or correct the mapping."
-            yield Obstacle(Hold.NO_DEVICE, fault, remedy)
+            yield Obstacle(Hold.NO_DEVICE, fault, remedy, needed=device.path)
     arrives = needs.runs and node != needs.home and (needs.mappings or needs.home is None)
     if arrives and (text := device_check.taken(needs.options, node, capacity, rivals)):
         yield Obstacle(Hold.NO_DEVICE, text, device_check.REMEDY, Weight.IN_USE)
@@ -342,7 +357,9 @@ def _of_bridges(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterat
             # PVE does not list the bridges of /etc/network/interfaces.d, but a start finds them.
             fails &= is_seen or nic["bridge"] not in needs.bridges_in_use
             weight = Weight.LASTING if is_seen else Weight.PASSING
-            yield Obstacle(Hold.NO_BRIDGE, fatal or text, remedy, weight, fails)
+            yield Obstacle(
+                Hold.NO_BRIDGE, fatal or text, remedy, weight, fails, needed=nic["bridge"]
+            )
         elif why := _sdn_fault(nic, node, site):
             text, remedy = f"may lack VNet {nic['bridge']} ({why})", _SDN.format(node=node)
             yield Obstacle(Hold.NO_BRIDGE, text, remedy, Weight.UNKNOWN)

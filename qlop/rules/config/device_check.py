@@ -70,7 +70,8 @@ def hold_back(
     for key in sorted(diff.set.keys() & want.options.keys()):
         if text := _problem({key: want.options[key]}, want, guest, observed, capacity):
             message = f"{key} not changed: node {guest.node} {text}."
-            diff.hold_back({key}, Held(reason=Hold.NO_DEVICE, message=message, remedy=REMEDY))
+            held = Held(reason=Hold.NO_DEVICE, message=message, remedy=REMEDY, setting=key)
+            diff.hold_back({key}, held)
 
 
 def start_hold(

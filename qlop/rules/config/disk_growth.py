@@ -11,6 +11,7 @@ PVE/API2/Qemu.pm, since 7.2). So qlop writes the disk again without changes. For
 this would need a reboot, so a person has to run ``pct rescan``.
 """
 
+from dataclasses import replace
 from datetime import timedelta
 
 from qlop.model.action import expect
@@ -57,7 +58,7 @@ def hold_back(
         slot, size_bytes, change = growth
         if held := _space_hold(builder, guest, config_of(guest).disks.get(slot), size_bytes):
             diff.grow.remove(growth)
-            diff.holds.append(held)
+            diff.holds.append(replace(held, setting=slot))
             continue
         action = resize(want, guest.vmid, guest.node, slot, size_bytes)
         failure = builder.source.history.failures.get(action_id(action))
@@ -80,6 +81,7 @@ def hold_back(
                 remedy=f"Run `pct rescan --vmid {guest.vmid}` on {guest.node}. PVE then"
                 " reads the actual size of the volume.",
                 until=retry_at,
+                setting=slot,
             )
         )
 

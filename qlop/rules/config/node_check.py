@@ -94,7 +94,10 @@ def hold_back(
     def hold_back_keys(keys: set[str], found: can_start.Obstacle | None) -> None:
         if found is not None:
             message = f"{', '.join(sorted(keys))} not changed: node {node} {found.text}."
-            diff.hold_back(keys, Held(reason=found.reason, message=message, remedy=found.remedy))
+            held = Held(reason=found.reason, message=message, remedy=found.remedy)
+            if keys <= {nic.slot for nic in want.nics}:
+                held = replace(held, setting=min(keys))
+            diff.hold_back(keys, held)
 
     for group in _CHECKED:
         if keys := group & diff.set.keys():
@@ -144,7 +147,7 @@ def hold_back_disks(
                 remedy=f"Make storage {disk.storage} available on {guest.node}, or choose"
                 " another one.",
             )
-            diff.hold_back({disk.slot}, held)
+            diff.hold_back({disk.slot}, replace(held, setting=disk.slot))
 
 
 def pool_hold(want: DesiredGuest, capacity: Capacity, present: str | None = None) -> Held | None:

@@ -123,6 +123,8 @@ def _at_risk(builder: PlanBuilder) -> Iterator[Finding]:
             disable = _listed(map(_defuse, one.harmful_jobs))
             yield titled_warning(
                 OVERWRITES,
+                subject=one.order.name,
+                cause=one.order.node,
                 title=f"The return of {one.order.node} would destroy data of {one.order.name}",
                 detail="its replication job is enabled or being removed, and only that node has its last data.",
                 hint=Remedy("Before the node boots, run on another one: ", disable, "."),
@@ -144,6 +146,8 @@ def _without_disks(back: list[Relocation]) -> Iterator[Finding]:
         names = ", ".join(one.order.name for one in waiting if one.order.node == node)
         yield titled_warning(
             MOVE_BACK,
+            subject=node,
+            cause=node,
             title=f"Node {node} is back, but some of its guests wait for you",
             detail=f"{names}.",
             hint="`qlop status --all` has the command for each of them.",
@@ -155,6 +159,8 @@ def _never_off(twins: list[Relocation]) -> Iterator[Finding]:
         own = [one for one in twins if one.order.node == node]
         yield titled_warning(
             NEVER_OFF,
+            subject=node,
+            cause=node,
             title=f"Guests of {node} may run twice",
             detail="the node was not off when its guests were moved. It"
             f" may still run {', '.join(one.order.name for one in own)}.",
@@ -169,6 +175,8 @@ def _finding(builder: PlanBuilder, found: Relocation) -> Finding | None:
     if enable and is_in_use and (found.has_lost_disks or not found.is_moved):
         return titled_warning(
             REPLICATION_OFF,
+            subject=order.name,
+            cause=order.node,
             title=f"The replication of {order.name} is still disabled",
             detail=f"{order.node} is back, and the job would overwrite no newer data.",
             hint=Remedy("Run on a node: ", enable, "."),
@@ -194,6 +202,8 @@ def _finding(builder: PlanBuilder, found: Relocation) -> Finding | None:
         disks = guest.config.value.disk_volumes if isinstance(guest.config, Known) else disks
     return titled_warning(
         OLD_DISKS,
+        subject=order.name,
+        cause=f"{order.vmid}/{order.node}",
         title=f"Node {order.node} has the old disks of {order.name} ({order.vmid})",
         detail=f"{', '.join(disks)}, with the last data from before the node failed.{_only_copy(found)}",
         hint=Remedy(f"To rescue this data, see {_RESCUE}. ", hint),

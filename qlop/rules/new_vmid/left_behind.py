@@ -20,6 +20,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import relocations
 from qlop.model.reading import Known, Unknown
+from qlop.model.subject import Subject, SubjectKind
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.rules.data.backup_jobs import known_jobs
@@ -67,6 +68,7 @@ def _of_dead_nodes(builder: PlanBuilder) -> Iterator[Finding]:
             exclude = command(*shlex.split(job_edits.excluding(job, ",".join(vmids))))
             yield titled_warning(
                 BACKUPS_LEFT_BEHIND,
+                subject=str(Subject(SubjectKind.BACKUP_JOB, job.id)),
                 title=f"Backup job {job.id} still has old guests of a dead node",
                 detail=f"it fails at {', '.join(vmids)}, or saves outdated replicas and deletes"
                 " their good backups",
@@ -160,6 +162,8 @@ def _finding(
         return None
     return titled_warning(
         BACKUPS_LEFT_BEHIND,
+        subject=want.name,
+        cause=str(guest.vmid),
         title=f"The backups of {want.name} have not followed it to VMID {guest.vmid}",
         detail="; ".join(detail for detail, _ in parts),
         hint=" ".join(hint for _, hint in parts),

@@ -11,7 +11,7 @@ from qlop.model.archives import retention
 from qlop.model.archives.archives import Archive, guest_name_in, is_made_by_qlop
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.lineage import TURNS_MAX
-from qlop.model.messages.finding import Finding, titled_warning
+from qlop.model.messages.finding import BACKUPS_PILE_UP, Finding, titled_warning
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -28,7 +28,9 @@ def findings(builder: PlanBuilder) -> Iterator[Finding]:
         found = surplus(builder, want)
         if (guests := len({one.vmid for one in found})) >= VMIDS_MIN:
             yield titled_warning(
-                "backups-pile-up",
+                BACKUPS_PILE_UP,
+                subject=want.name,
+                cause=found[0].storage,
                 title=f"Old backups of {want.name} pile up on {found[0].storage}",
                 detail=f"{guests} destroyed guests have left {len(found)} backups more than"
                 " backup.keep needs, and no retention deletes them",

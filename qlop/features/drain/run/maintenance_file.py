@@ -129,7 +129,7 @@ class MaintenanceFile:
     def findings(self, source: PlanInput) -> Iterator[Finding]:
         """Yield a warning for a run without a process. A standby has only its drain orders."""
         hints = {
-            f" of node {one.node}": f"When the node works: `qlop revoke {one.node}`."
+            str(one.node): f"When the node works: `qlop revoke {one.node}`."
             for one in source.orders.drains
             if one.is_for_maintenance
         }
@@ -141,9 +141,12 @@ class MaintenanceFile:
         try:
             if found := self.read():
                 hint = found.remedy(can_continue=abs(source.now - found.at) < AGE_MAX)
-                hints[f" of node {found.steps[0].node}"] = hint
+                hints[found.steps[0].node] = hint
         except CommandError as error:
             hints[""] = f"{error} {error.remedy}"
-        for whose, hint in hints.items():
+        for node, hint in hints.items():
+            whose = f" of node {node}" if node else ""
             title, detail = f"The maintenance{whose} was interrupted", "its command has ended."
-            yield titled_warning(MAINTENANCE_INTERRUPTED, title=title, detail=detail, hint=hint)
+            yield titled_warning(
+                MAINTENANCE_INTERRUPTED, subject=node, title=title, detail=detail, hint=hint
+            )

@@ -39,6 +39,7 @@ def _forgotten(status: Status) -> Problems:
             code="drain",
             subjects=(drain.node,),
             need=Need.PERSON,
+            proof=Proof.DRAIN,
             title=f"Node {drain.node} is still in maintenance.",
             message=f"{order.by} drained it over a day ago, and it gets no guests.",
             remedy=Remedy(
@@ -60,6 +61,7 @@ def _of_drain(drain: NodeDrain, told: set[str]) -> Problems:
         code="drain",
         subjects=(drain.node,),
         need=need,
+        proof=Proof.DRAIN,
         title=f"The drain of node {drain.node} is blocked." if need is Need.PERSON else "",
         message=summary_text(drain, is_beside_name=True) + cause,
         remedy=remedy,
@@ -85,11 +87,13 @@ def node_failures(status: Status) -> Problems:
                 key=f"ha-rule/{guest.vmid}",
                 code="spare",
                 subjects=(failure.node,),
+                cause=str(guest.vmid),
+                other_names=(guest.name, str(guest.vmid)),
                 title=f"{guest.name} needs a rule of PVE HA.",
                 message=guest.message,
                 remedy=guest.remedy,
                 topic=Topic.BACKUPS,
-                proof=Proof.NODES,
+                proof=Proof.HA_RULE,
                 risk="no-ha-rule",
             )
 

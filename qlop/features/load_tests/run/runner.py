@@ -104,6 +104,7 @@ def failed_tests(source: PlanInput) -> Iterator[Finding]:
         if verdict is not None and verdict.result is not TestResult.PASSED:
             yield titled_warning(
                 LOAD_TEST_FAILED,
+                subject=name,
                 title=f"The load test of {name} {verdict.failure_kind}",
                 detail=verdict.message,
                 hint=f"see `qlop load-test {name} --last`",

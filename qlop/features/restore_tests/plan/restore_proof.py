@@ -152,6 +152,7 @@ def failed_restore_tests(source: PlanInput) -> Iterator[Finding]:
         if results and results[-1].result is TestResult.FAILED:
             yield titled_warning(
                 RESTORE_TEST_FAILED,
+                subject=name,
                 title=f"The last restore test of {name} has failed",
                 detail=f"{results[-1].message}. Check"
                 f" its backups, then run `qlop restore-test {name}`",

@@ -1,0 +1,111 @@
+"""Make a problem of each warning, with its own subject, cause and proof."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Final
+
+from qlop.model.features.drain import MAINTENANCE_INTERRUPTED
+from qlop.model.features.load_tests import LOAD_TEST_FAILED
+from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
+from qlop.model.messages import finding as codes
+from qlop.model.messages.finding import Finding
+from qlop.model.messages.text import sentence, title_of
+from qlop.model.status.guest_record import GuestRecords
+from qlop.model.status.problem import Delay, Problem, Problems, Proof
+from qlop.model.status.topic import Topic
+from qlop.model.subject import SubjectKind
+
+
+@dataclass(frozen=True, slots=True)
+class Kind:
+    """What the warnings with one code share. Only those of the topic ``DAEMON`` can be accepted."""
+
+    proof: Proof
+    topic: Topic = Topic.DAEMON
+    delay: Delay = Delay.SLOW
+
+
+WITH_SUBJECT: Final[Mapping[str, Kind]] = {
+    codes.CANNOT_START: Kind(Proof.NEXT_START),
+    codes.BACKUPS_PILE_UP: Kind(Proof.SAVED),
+    # These three stay in the status until a check has seen their end.
+    codes.TOKEN_EXPIRES: Kind(Proof.CLUSTER),
+    codes.ENDPOINT_REFUSED: Kind(Proof.CLUSTER),
+    codes.CERTIFICATE_EXPIRES: Kind(Proof.CLUSTER),
+    codes.BACKUPS_LEFT_BEHIND: Kind(Proof.SAVED, Topic.BACKUPS),
+    codes.MOVE_BACK: Kind(Proof.NODE_BACK, Topic.OUTAGES, Delay.SHORT),
+    codes.NEVER_OFF: Kind(Proof.NODE_BACK, Topic.OUTAGES, Delay.SHORT),
+    codes.OLD_DISKS: Kind(Proof.NODE_BACK, Topic.HOLDS),
+    codes.REPLICATION_OFF: Kind(Proof.NODE_BACK, Topic.BACKUPS),
+    codes.OVERWRITES: Kind(Proof.NODE_AWAY, Topic.BACKUPS, Delay.SHORT),
+    RESTORE_TEST_FAILED: Kind(Proof.TESTED, Topic.BACKUPS),
+    LOAD_TEST_FAILED: Kind(Proof.TESTED, Topic.HOLDS),
+    MAINTENANCE_INTERRUPTED: Kind(Proof.CLUSTER, Topic.HOLDS),
+}
+
+
+def problems(warning: Finding, records: GuestRecords) -> Problems:
+    """Yield a problem for each subject of a warning."""
+    for part in warning.parts or (warning,):
+        problem = _problem(part)
+        if warning.title:  # Releases up to 1.3 have stored it as the key.
+            problem = replace(problem, former_keys=(warning.title,))
+        guest = records.with_vmid(part.vmid) if part.vmid else None
+        if guest is not None and guest.in_pve is not None:
+            problem = replace(
+                problem,
+                subjects=(guest.name,),
+                node=guest.node,
+                accepted_as=part.subject,
+                other_names=(guest.in_pve.name, str(guest.vmid)),
+            )
+        yield problem
+
+
+def _problem(warning: Finding) -> Problem:
+    kind = _kind(warning)
+    subject = warning.subject or warning.service
+    return Problem(
+        key=_key(warning),
+        code=warning.code,
+        subjects=(subject,) if subject else (),
+        cause=_cause(warning),
+        title=sentence(warning.title or title_of(warning.text)),
+        message=f"{warning.origin}: {warning.message}" if warning.origin else warning.message,
+        remedy=warning.hint,
+        topic=kind.topic,
+        delay=kind.delay,
+        proof=kind.proof,
+        risk=warning.code if kind.topic is Topic.DAEMON else "",
+        finding=warning,
+    )
+
+
+def _kind(warning: Finding) -> Kind:
+    if warning.subject.startswith(f"{SubjectKind.BACKUP_JOB.value}/"):
+        return Kind(Proof.JOBS, Topic.BACKUPS)
+    if warning.code in WITH_SUBJECT:
+        return WITH_SUBJECT[warning.code]
+    if warning.origin or warning.service:
+        return Kind(Proof.MANIFESTS)
+    return Kind(Proof.NODES)
+
+
+def _key(warning: Finding) -> str:
+    if not warning.subject:
+        # A renamed file or a moved line resolves nothing, so the place is not in the key.
+        return f"warning/{warning.code}/{warning.service}"
+    key = f"{warning.code}/{warning.vmid or warning.subject}"
+    # A bad certificate hides a refused token, and the endpoint is unusable with both.
+    if warning.cause and warning.code != codes.ENDPOINT_REFUSED:
+        key += f"/{warning.cause}"
+    return key
+
+
+def _cause(warning: Finding) -> str:
+    """Return the cause. It is empty only for a warning that the cluster can have once."""
+    if warning.subject or warning.service:
+        return warning.cause or warning.field or warning.code
+    if warning.origin:
+        return f"{warning.origin.file}:{warning.field}"
+    return warning.cause
