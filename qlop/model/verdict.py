@@ -1,10 +1,13 @@
 """Describe the verdict on each subject, with the reason if it is held."""
 
+import re
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import Enum
 
 from qlop.model.ids import ActionId, SubjectId, VmId
+
+_NO_ACTION = re.compile(r"^No action needed[.:] ?")
 
 
 class Hold(Enum):
@@ -200,7 +203,7 @@ def merged(*holds: Held | None) -> Held | None:
     return Held(
         reason=found[0].reason,
         message=" ".join(held.message for held in found),
-        remedy=" ".join(dict.fromkeys(held.remedy for held in found if held.remedy)),
+        remedy=_joined([held.remedy for held in found if held.remedy]),
         is_refused=all(held.is_refused for held in found),
         is_stuck=any(held.is_stuck for held in found),
         has_task=found[0].has_task,
@@ -211,6 +214,13 @@ def merged(*holds: Held | None) -> Held | None:
         parts=tuple(found),
         is_complete=any(held.is_complete for held in found),
     )
+
+
+def _joined(advice: list[str]) -> str:
+    """Return several remedies as one. It says that no action is needed only if each one does."""
+    if not all(map(_NO_ACTION.match, advice)):
+        advice = [_NO_ACTION.sub("", part) for part in advice]
+    return " ".join(dict.fromkeys(filter(None, advice)))
 
 
 def parts_of(held: Held) -> list[Held]:

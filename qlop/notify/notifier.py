@@ -86,7 +86,7 @@ class Notifier:
         if problems is None:
             problems = problems_of(status)
         former_keys.follow(self._outbox, problems, self._read_for_s(status, now_s))
-        notices = self._tracker.note(status, self._outbox, now_s, source)
+        notices = self._tracker.note(status, self._outbox, now_s, source, problems)
         after = self._outbox.reported, self._outbox.has_first_risks
         if notices or before != after or self._save_error:
             self._save()

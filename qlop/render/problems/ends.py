@@ -179,8 +179,8 @@ class Evidence:
                 )
             case Proof.TESTED:
                 # A test that could not run ends the warning, and says nothing about the backup.
-                has_failed = any(guest.has_failed_restore_test for guest in self._declared(name))
-                return not (has_failed and key.startswith(RESTORE_TEST_FAILED))
+                failed = {test.name for test in status.restore_tests if not test.backup_works}
+                return not (key.startswith(RESTORE_TEST_FAILED) and name in failed)
             case Proof.MANIFESTS:
                 return not self._has_errors
             case Proof.DRAIN:

@@ -82,9 +82,9 @@ class ConfigDiff:
         self.set[key] = value
         self.changes.append(change)
 
-    def hold(self, reason: Hold, message: str, remedy: str) -> None:
+    def hold(self, setting: str, reason: Hold, message: str, remedy: str) -> None:
         """Add a difference that stays, and why."""
-        self.holds.append(Held(reason=reason, message=message, remedy=remedy))
+        self.holds.append(Held(reason=reason, message=message, remedy=remedy, setting=setting))
 
     def hold_back(self, keys: Collection[str], held: Held) -> None:
         """Do not write these options, and add the reason."""
@@ -180,6 +180,7 @@ def compare_option(
     rule = rule_for(kind, key)
     if rule is not None and rule.create_only:
         diff.hold(
+            key,
             Hold.UNSUPPORTED_CHANGE,
             f"{'; '.join(change_text.mismatches(kind, [change]))}. PVE can't change it after creation.",
             "Create a new guest, or restore the old value in the manifest.",
@@ -234,6 +235,7 @@ def _add_disk(diff: ConfigDiff, kind: GuestKind, disk: DesiredDisk, have: GuestC
     if have.unused and disk.volume is None:
         volumes = ", ".join(sorted(have.unused.values()))
         diff.hold(
+            slot,
             Hold.DATA_LOSS,
             f"{slot} is missing, and {volumes} is detached. qlop does not create a new empty disk,"
             " because the detached one may have the data.",
@@ -241,6 +243,7 @@ def _add_disk(diff: ConfigDiff, kind: GuestKind, disk: DesiredDisk, have: GuestC
         )
     elif disk.missing_key:
         diff.hold(
+            slot,
             Hold.UNSUPPORTED_CHANGE,
             f"{slot} would be a new disk, and its entry in the manifest has no {disk.missing_key}.",
             f"Add the key {disk.missing_key} to the entry of {slot}.",
@@ -269,6 +272,7 @@ def _compare_size(
     old, new = format_size(old_bytes), format_size(new_bytes)
     if new_bytes == 0:
         diff.hold(
+            disk.slot,
             Hold.UNSUPPORTED_CHANGE,
             f"{disk.slot} is {old}, should have no limit. PVE can't remove the limit of a volume.",
             f"Write {old} or more in the manifest.",
@@ -276,6 +280,7 @@ def _compare_size(
         return old_bytes
     if new_bytes < old_bytes:
         diff.hold(
+            disk.slot,
             Hold.DATA_LOSS,
             f"{disk.slot} is {old}, should be {new}. qlop does not shrink disks: the data at the"
             " end would be lost.",
@@ -285,6 +290,7 @@ def _compare_size(
     owner = node_device.owner_of(current.volume)
     if have.mark is not None and owner not in {None, have.mark.vmid} and not disk.existing_volume:
         diff.hold(
+            disk.slot,
             Hold.UNSUPPORTED_CHANGE,
             f"{disk.slot} is {old}, should be {new}. qlop does not grow {current.volume}, because"
             f" its name says that it belongs to guest {owner}.",
@@ -293,6 +299,7 @@ def _compare_size(
         return old_bytes
     if disk.slot in have.pending:
         diff.hold(
+            disk.slot,
             Hold.UNSUPPORTED_CHANGE,
             f"{disk.slot} is {old}, should be {new}. Another change of this disk waits for a"
             f" reboot, which would reset the size to {old}.",

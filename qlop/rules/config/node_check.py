@@ -91,13 +91,11 @@ def hold_back(
         return
     node, after = guest.node, {**have.options, **want.options}  # Undeclared options stay.
 
-    def hold_back_keys(keys: set[str], found: can_start.Obstacle | None) -> None:
+    def hold_back_keys(keys: set[str], found: can_start.Obstacle | None, slot: str = "") -> None:
         if found is not None:
             message = f"{', '.join(sorted(keys))} not changed: node {node} {found.text}."
             held = Held(reason=found.reason, message=message, remedy=found.remedy)
-            if keys <= {nic.slot for nic in want.nics}:
-                held = replace(held, setting=min(keys))
-            diff.hold_back(keys, held)
+            diff.hold_back(keys, replace(held, setting=slot))
 
     for group in _CHECKED:
         if keys := group & diff.set.keys():
@@ -118,7 +116,9 @@ def hold_back(
             old = have.nics[nic.slot].properties if nic.slot in have.nics else {}
             needs = StartNeeds(nics=[merged(want.kind, nic.slot, nic.properties, old)])
             found = can_start.refusal(needs, node, capacity)
-            hold_back_keys({nic.slot}, found and found._replace(remedy=f"{_REMEDY} {VNET}"))
+            hold_back_keys(
+                {nic.slot}, found and found._replace(remedy=f"{_REMEDY} {VNET}"), nic.slot
+            )
 
 
 def hold_back_disks(
