@@ -8,8 +8,8 @@ from functools import partial
 from qlop.cli import read_cluster, status_line
 from qlop.cli.site_zone import SITE_ZONE
 from qlop.cli.terminal import CommandError
+from qlop.controller import survey
 from qlop.controller.cycle import CycleResult
-from qlop.controller.status import survey
 from qlop.features.oversight.run import snapshots
 from qlop.model.ids import VmId
 from qlop.model.plan.questions import NONE, Questions

@@ -116,7 +116,8 @@ def others_lines(status: Status, guests: Sequence[Unmanaged], now: datetime) -> 
     rows = []
     for guest in guests:
         record = records.with_vmid(guest.vmid)
-        state, backup = Span("template"), ""
+        is_template = guest.vmid in status.guests and status.guests[guest.vmid].template
+        state, backup = Span("template" if is_template else "unknown"), ""
         if record is not None:
             power = record.power or Power.UNKNOWN
             state = _state_span(record, power.value) if status.is_read else Span("unknown")
@@ -133,6 +134,17 @@ def _backup_age(guest: GuestRecord, now: datetime) -> str:
     if backup is None or backup.is_unread:
         return "unknown"
     return f"{age_text(now - backup.newest_at)} ago" if backup.newest_at else "none"
+
+
+def snapshots_lines(records: GuestRecords, now: datetime) -> list[Line]:
+    """Return the known snapshots that people have taken. Forgotten ones fill the storage."""
+    rows = []
+    for guest in records:
+        for snapshot in guest.snapshots or ():
+            if not snapshot.ours:
+                age = f"{age_text(now - snapshot.taken_at)} old" if snapshot.taken_at else ""
+                rows.append(line(guest.name, snapshot.name, age, ""))
+    return narrow_table(rows) if rows else []
 
 
 def objects_lines(status: Status) -> list[Line]:

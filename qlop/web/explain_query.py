@@ -42,8 +42,10 @@ def explanations(view: View, name: str, *, with_note: bool = True) -> Answer:
     if not found:
         hint = subject_names.hint(name, subject_names.known_names(view.source, plan))
         raise NoAnswerError(404, f"no guest, service or VMID {line.printable(name)}", remedy=hint)
-    # The explanation of an unmanaged guest says that itself, after its outage.
-    lines = subject_names.note_lines(named) if with_note and not named.unmanaged_vmid else []
+    # An outage comes first. The lines below it say that the guest is unmanaged.
+    record = found[0].record
+    is_said_below = record is not None and record.declared is None and record.outage is not None
+    lines = subject_names.note_lines(named) if with_note and not is_said_below else []
     for explanation in found:
         lines += [*explain.explanation_lines(explanation, now=view.now), line.line()]
     return [*map(explain.explanation_document, found)], lines[:-1]

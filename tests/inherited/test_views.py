@@ -69,6 +69,7 @@ def test_snapshots_follow_the_gui(site: InheritedSite) -> None:
     for name, snapshot in (("mail", "works"), ("wiki", "friday")):
         assert [*site.guest(name).snapshots] == [snapshot]
         assert [row["name"] for row in record_of(site, name)["snapshots"]] == [snapshot]
+    assert re.search(r"mail.* works +95d", site.type("qlop status --all"))
 
 
 def test_commands_have_backups_and_snapshots_also_without_a_daemon(site: InheritedSite) -> None:

@@ -15,6 +15,7 @@ from qlop.model.observed.migration import MigrationCheck
 from qlop.model.observed.usage import Load, Usage
 from qlop.model.orders.orders import Approve, Drain, Revoke
 from qlop.model.reading import Known
+from qlop.model.status.guest_record import GuestRecords
 from qlop.render.page.guests import Filter, orders_for
 from qlop.render.page.overview import overview
 from qlop.render.plan import plan_lines
@@ -121,4 +122,4 @@ def test_last_changes_of_a_guest_include_the_end_of_its_approval():
         )
     ]
 
-    assert orders_for(orders, guest) == orders[:2]
+    assert orders_for(orders, GuestRecords(QUIET).of(guest)) == orders[:2]

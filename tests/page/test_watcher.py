@@ -69,7 +69,7 @@ def test_watched_guest_has_a_row_and_a_page(browser: Browser, tmp_path: Path) ->
         expect(page.get_by_role("heading", level=1)).to_have_text("mail")
         expect(page.get_by_role("region", name="Snapshots")).to_contain_text("friday")
         expect(page.get_by_role("region", name="Uptime")).to_contain_text(
-            re.compile("Down [45] min")
+            re.compile(r"Down [45](\.\d)? min")
         )
         assert orders.count() == 0
         visit.check_accessibility()

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from qlop.controller.status.status import subjects
 from qlop.model.action import expect
 from qlop.model.action.action import AddObject, DestroyGuest
 from qlop.model.action.action_id import action_id
@@ -521,12 +522,17 @@ def test_explanation_of_an_unhealthy_guest_begins_with_the_failure() -> None:
     site = Site(rules={"web": (rule(mode=HealingMode.OBSERVE),)}, records=[due(UNIT.text(), 1)])
     source = b.plan_input(site.desired(), site.observed(), fold(site.records))
 
-    (found,) = explanation.explanations_of("web", given=source, plan=site.plan(), records=())
+    guests = subjects(source.desired, source.observed, source.history, site.plan())
+    seen = replace(worlds.STATUS, subjects=guests, unhealthy=frozenset({"web"}))
+
+    (found,) = explanation.explanations_of(
+        "web", given=source, plan=site.plan(), records=(), status=seen
+    )
     text = line.plain(explain.explanation_lines(found, now=b.NOW))
 
     note = "restart-unit nginx.service was due at 07:59:00 UTC, but heal.mode is report"
     assert text.splitlines()[1:4] == [
-        "  Unhealthy: tcp :80: no answer",
+        f"  Down: Guest web is unhealthy. tcp :80: no answer (since {found.health.since:%F %R} UTC)",
         "  Remedy: Restart it with `qlop restart web`.",
         f"  The guest matches its manifest ({note}).",
     ]

@@ -104,6 +104,7 @@ def _tables(situation: Situation) -> dict[str, list[Line]]:
         "Database dumps": narrow_table(summary_rows(status.dumps, now)),
         "VPN and WAF": narrow_table(gateways.summary_rows(status)),
         "Backups": [line(f"  {names}: {text}") for names, text in dependent_rows(status)],
+        "Snapshots by people": tables.snapshots_lines(situation.records, now),
         "Unknown whether managed": tables.others_lines(status, status.unknown, now),
         "Unmanaged": tables.others_lines(status, status.unmanaged, now),
         "Notes": [line("  ", *shown) for one in status.findings for shown in finding_lines(one)],

@@ -41,12 +41,12 @@ def backups(
 
 def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_json: bool) -> int:
     """Read and show all backups of a guest or service. The exit code is 1 if some may be missing."""
-    from qlop.cli.recovery import read_backups
+    from qlop.cli.commands.features.backups import read_list
     from qlop.controller.prediction.preview import problem_of
     from qlop.features.backups.show.backups import list_lines
     from qlop.text.json_value import json_value
 
-    seen, found = read_backups.read(options.settings_of(config, overrides), name)
+    seen, found = read_list.read(options.settings_of(config, overrides), name)
     if as_json:
         terminal.show_json(json_value(found))
     else:
