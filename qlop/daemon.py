@@ -15,6 +15,7 @@ import structlog
 
 from qlop.audit_trail.writer import Trail
 from qlop.controller import ended_acceptance, restore_orders
+from qlop.controller.accepted_causes import AcceptedCauses
 from qlop.controller.background import Tasks
 from qlop.controller.cycle import CycleResult
 from qlop.controller.early_warnings import own_disk
@@ -53,6 +54,7 @@ from qlop.model.status.view import OfferedRestore, View
 from qlop.notify.notifier import Notifier
 from qlop.ports import ErrorKind, PortError
 from qlop.render.event import is_warning
+from qlop.render.problems.find import problems_of
 from qlop.secrets.rotation import Rotation
 from qlop.settings.settings import Settings
 from qlop.sources import git_tree
@@ -100,6 +102,7 @@ class Daemon:
         self._secrets = Rotation(settings, self._on_new_secret)
         outbox = watcher.state_file(settings, "notifications.json", watches=watch)
         self._notifier = Notifier(settings.notify, outbox)
+        self._accepted = AcceptedCauses()
         self._trail = Trail(settings.log.audit_socket)
         self._standby = StandbySetup(settings, self._trail)
         self._metrics = Metrics(
@@ -445,8 +448,11 @@ class Daemon:
         self._uptime.note(result, gap_max=health.stale_after(self.view()))
         if self._act or self._watch:
             name = (result.source and result.source.desired.cluster.name) or "qlop"
-            self._notifier.note(status, name)
-            if ended := ended_acceptance.revocations(status):
+            problems = problems_of(status)
+            self._notifier.note(status, name, result.source, problems)
+            ended = self._accepted.orders(status, problems)
+            ended += ended_acceptance.revocations(status)
+            if ended:
                 with contextlib.suppress(PortError):  # The next cycle tries again.
                     self._book.extend(ended)
                     self._trail.write_orders(ended)

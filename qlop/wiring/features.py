@@ -27,6 +27,7 @@ from qlop.features.load_tests.run.runner import LoadTestRunner
 from qlop.features.load_tests.show import in_daemon as load_tests
 from qlop.features.oversight.run.memory import MemoryFile
 from qlop.features.oversight.run.site_watch import SiteWatch
+from qlop.features.oversight.run.snapshots import SnapshotLists
 from qlop.features.restore_tests.show import in_daemon as restore_tests
 from qlop.features.software.show import in_daemon as software
 from qlop.features.survive.show import in_daemon as survive
@@ -125,6 +126,9 @@ def _oversight(parts: Components) -> Iterator[Task]:
     site = SiteWatch(parts.api, parts.clock, file, parts.settings.api.token_id)
     parts.cycle_runner.features.add_watched = site.added_to
     yield site
+    snapshots = SnapshotLists(parts.api, parts.clock)
+    parts.additions.append(snapshots.added_to)
+    yield Silent(snapshots.run)
 
 
 _DUMP_ROUTES = {**dumps.ROUTES, "POST /dumps": requests.start}
