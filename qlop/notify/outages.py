@@ -58,11 +58,10 @@ class Outages:
     def _crashing(self) -> set[str]:
         return {problem.subject for problem in self._problems if problem.code == CRASHES_OFTEN}
 
-    def companions(self, outages: Sequence[Problem], waiting: Iterable[Problem]) -> list[Problem]:
-        """Return the waiting problems that are sent together with these outages."""
-        if not outages:
-            return []
-        heads = {self._head(outage) for outage in outages}
+    def companions(self, due: Sequence[Problem], waiting: Iterable[Problem]) -> list[Problem]:
+        """Return the waiting problems that are sent together with the outages or causes that are due."""
+        heads = {self._head(problem) for problem in due}
+        outages = [problem for problem in due if problem.outage]
         nodes = {outage.node for outage in outages if outage.node}
         subjects = {outage.subject for outage in outages}
         storages: set[str] = set()

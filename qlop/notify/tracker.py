@@ -162,8 +162,7 @@ class Tracker:
         ]
         if not waiting:
             return []
-        new_outages = [problem for problem in due if problem.outage]
-        keys = {problem.key for problem in outages.companions(new_outages, waiting)}
+        keys = {problem.key for problem in outages.companions(due, waiting)}
         # The figures of a storage may arrive after the outage that it has caused.
         for key, cause in outages.causes.items():
             if key in outbox.reported and cause.outage is None:

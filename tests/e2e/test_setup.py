@@ -175,7 +175,7 @@ def test_refused_secret_is_asked_again(
         terminal.type("\n")
         terminal.wait_for("Where should messages go?")
         terminal.type("\x04")  # A script has no more answers.
-        terminal.wait_for("FAILURES: 0")
+        assert "No outside monitor" in terminal.wait_for("FAILURES: 0")
         assert "Paste the output here" not in terminal.text
         assert "Does PVE show this fingerprint too" not in terminal.text
 

@@ -305,7 +305,7 @@ def _subject(
         has_checks=want is not None and bool(desired.services[service].checks),
         is_left_off=is_off,
         off_until=plan.left_off.get(name),
-        was_deleted=want is not None and guest is None and _was_deleted(want, observed, history),
+        was_deleted=want is not None and _was_deleted(want, guest, observed, history),
         is_interrupted=guest is not None
         and guest.power is not Power.RUNNING
         and (
@@ -331,9 +331,16 @@ def _has_backup_task(guest: ObservedGuest, observed: Observed) -> bool:
     )
 
 
-def _was_deleted(want: DesiredGuest, observed: Observed, history: History) -> bool:
+def _was_deleted(
+    want: DesiredGuest, guest: ObservedGuest | None, observed: Observed, history: History
+) -> bool:
     gone = history.vanished.get(want.replica)
     if gone is None or not gone.guest.has_run:
+        return False
+    running = history.inflight.get(want.name)
+    if running is not None and running.intended.verb is Verb.RESTORE:
+        return True  # PVE lists the guest during each attempt, also during one that fails.
+    if guest is not None:
         return False
     failed = history.interrupted_creations.get(gone.guest.vmid)  # It has left an incomplete guest.
     return gone.guest.vmid not in observed.guests or (
