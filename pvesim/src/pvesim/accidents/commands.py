@@ -21,6 +21,7 @@ from pvesim.accidents import (
     root_commands,
     upgrade,
 )
+from pvesim.accidents.colleague import ROOT, Step
 from pvesim.cluster import Cluster
 from pvesim.core import task_workers
 from pvesim.core.access import Token
@@ -43,6 +44,8 @@ _HELP = (
 volume VOLID[@NODE] remove                       delete a volume from its storage
 volume VOLID[@NODE] write SIZE                   write data to a volume (900M); a full storage halts its VM
 task TYPE ID kill                                kill the task's worker, without cleanup
+task TYPE ID stop                                press Stop in the web interface: the worker cleans up
+node NODE shutdown | reboot                      as in the web interface: its guests shut down first
 node NODE down | up                              cut the power of a node, or start it again
 node NODE remove                                 `pvecm delnode`, for a node without power
 node NODE forget                                 `rm -r /etc/pve/nodes/NODE`: its guests are gone
@@ -50,9 +53,11 @@ node NODE isolate | rejoin                       cut its links to other nodes, o
 node NODE upgrade [VERSION]                      install PVE 9.1.5, or this version, on a node
 node NODE daemon down | up                       stop or start the node's pvedaemon (status 595)
 node NODE proxy down | up                        stop or start the node's pveproxy (refused)
+node NODE statd down | up                        stop or start the node's pvestatd (status unknown)
 node NODE maintenance on | off                   HA maintenance: its guests migrate, or come back
 node NODE lrm down | up                          stop or start pve-ha-lrm: its guests are frozen
 zpool NODE POOL HEALTH                           set the health of a ZFS pool: DEGRADED, ONLINE, …
+zpool NODE POOL gone                             the node's list lacks the pool, until it gets a health
 zpool NODE POOL errors N                         damage N blocks of a ZFS pool; its health stays
 crm down | up                                    stop or start pve-ha-crm on all nodes
 qdevice down | up | remove                       stop, start or remove the QDevice of the cluster
@@ -122,6 +127,10 @@ def _node(cluster: Cluster, words: list[str]) -> str:
     if words[1] == "upgrade":
         upgrade.upgrade(world, name, *words[2:3])
         return f"node {name} has PVE {world.nodes[name].version}"
+    if words[1] in {"shutdown", "reboot"}:
+        step = Step(method="POST", path=f"/nodes/{name}/status", params={"command": words[1]})
+        guest_commands.act(cluster, ROOT, [step])
+        return f"node {name} begins its {words[1]}"
     what, state = (words[1], words[2]) if len(words) > 2 else ("power", words[1])
     if what == "maintenance" and state in {"on", "off"}:
         requests.set_maintenance(world, name, is_on=state == "on")
@@ -129,20 +138,25 @@ def _node(cluster: Cluster, words: list[str]) -> str:
     if state in {"isolate", "rejoin"}:
         (isolation.isolate if state == "isolate" else isolation.rejoin)(world, name)
         return f"node {name} {'has no link to the others' if state == 'isolate' else 'is back'}"
-    if state not in {"up", "down"} or what not in {"power", "daemon", "proxy", "lrm"}:
+    if state not in {"up", "down"} or what not in {"power", "daemon", "proxy", "statd", "lrm"}:
         raise ScriptError(f"'node {' '.join(words)}' is unknown. See 'help'.")
-    is_up = state == "up"
+    _switch(world, name, what, is_up=state == "up")
+    return f"node {name}: {what} {state}"
+
+
+def _switch(world: World, name: str, what: str, *, is_up: bool) -> None:
     if what == "daemon":
         world.nodes[name].daemon_up = is_up
     elif what == "proxy":
         world.nodes[name].proxy_up = is_up
+    elif what == "statd":
+        world.nodes[name].statd_up = is_up
     elif what == "lrm":
         (world.ha.stopped_lrms.discard if is_up else world.ha.stopped_lrms.add)(name)
     elif is_up:
         failures.power_on(world, name)
     else:
         failures.power_off(world, name)
-    return f"node {name}: {what} {state}"
 
 
 def _zpool(cluster: Cluster, words: list[str]) -> str:
@@ -150,9 +164,14 @@ def _zpool(cluster: Cluster, words: list[str]) -> str:
         cluster.world.nodes[_node_of(cluster.world, words[0])].zfs_errors[words[1]] = int(words[3])
         return f"pool {words[1]} on {words[0]} has {words[3]} data errors"
     node, pool, health = words
+    host = cluster.world.nodes[_node_of(cluster.world, node)]
+    if health == "gone":
+        host.zfs_gone.add(pool)
+        return f"pool {pool} on {node} is gone"
     if health not in zfs.HEALTHS:
         raise ScriptError(f"unknown health '{health}'. Valid: {', '.join(zfs.HEALTHS)}")
-    cluster.world.nodes[_node_of(cluster.world, node)].zfs_health[pool] = health
+    host.zfs_gone.discard(pool)
+    host.zfs_health[pool] = health
     return f"pool {pool} on {node} is {health}"
 
 
@@ -252,8 +271,14 @@ def _task(cluster: Cluster, words: list[str]) -> str:
         for task in cluster.world.tasks.values()
         if (task.type, task.id) == (kind, subject) and task.end_at is None
     ]
-    if not running or verb != "kill":
-        raise ScriptError(f"no running task '{kind}' for '{subject}', or write: task TYPE ID kill")
+    if not running or verb not in {"kill", "stop"}:
+        raise ScriptError(
+            f"no running task '{kind}' for '{subject}', or write: task TYPE ID kill | stop"
+        )
+    if verb == "stop":
+        paths = [f"/nodes/{task.node}/tasks/{task.upid}" for task in running]
+        guest_commands.act(cluster, ROOT, [Step(method="DELETE", path=path) for path in paths])
+        return f"root stops {kind} {subject}"
     for task in running:
         task_workers.lose_one(cluster.world, task)
     return f"the worker of {kind} {subject} is dead"

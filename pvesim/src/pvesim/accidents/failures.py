@@ -14,7 +14,7 @@ def power_off(world: World, name: str) -> None:
     node = world.nodes[name]
     if not node.up:
         return
-    node.up = False
+    node.up = node.shuts_down = False
     node.down_at = world.now
     transfer.leave_incoming(world, name)
     task_workers.lose(world, name)
@@ -35,7 +35,7 @@ def power_on(world: World, name: str) -> None:
     node.up = True
     node.earlier_uptime_s = reports.listed_uptime(world, name)
     node.boot_at = world.now
-    node.proxy_up = node.daemon_up = True
+    node.proxy_up = node.daemon_up = node.statd_up = True
     for guest in world.guests.values():
         if guest.node == name:
             world.changed(guest)

@@ -230,11 +230,16 @@ def _in_web_interface(cluster: Cluster, guest: Guest, verb: str, words: list[str
             create = Step(method="POST", path=f"/nodes/{node}/qemu", params=params)
             steps = [*colleague.deleting(world, guest, purge=False), create]
             message = f"{user} deletes guest {guest.vmid} and creates {name} with its VMID"
-    _act(cluster, user, steps)
+    act(cluster, user, steps)
     return message
 
 
-def _act(cluster: Cluster, user: str, steps: list[Step]) -> None:
+def act(cluster: Cluster, user: str, steps: list[Step]) -> None:
+    """Make the calls of a person.
+
+    Raises:
+        ScriptError: PVE refuses the first call.
+    """
     try:
         colleague.act(cluster, user, steps)
     except ApiError as error:
@@ -254,5 +259,5 @@ def restore(cluster: Cluster, words: list[str]) -> str:
         steps = colleague.restoring(cluster.world, vmid, newid)
     except LookupError as error:
         raise ScriptError(str(error)) from error
-    _act(cluster, user, steps)
+    act(cluster, user, steps)
     return f"{user} restores the newest backup of {vmid} as guest {newid}"

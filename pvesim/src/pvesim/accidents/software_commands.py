@@ -5,7 +5,7 @@ from ipaddress import ip_address
 
 from pvesim.core.engine import World
 from pvesim.core.software import App, Unit, UnitState
-from pvesim.core.state import HALTS, Guest, Run
+from pvesim.core.state import HALTS, Guest, Kind, Run
 from pvesim.guests import files, power, units
 from pvesim.messages import ScriptError
 from pvesim.qemu import agent
@@ -13,6 +13,11 @@ from pvesim.shell import packages
 
 HELP = """\
 guest VMID hang                                  the kernel hangs until the guest is reset
+guest VMID hang-at-boot                          the kernel hangs in the guest's next boot
+guest VMID sleep                                 the VM suspends itself to RAM; a resume wakes it
+guest VMID pause | prelaunch                     QEMU waits in this state without a task, until a resume
+guest VMID monitor busy | free                   QEMU does not tell its state: PVE lists it as running
+guest VMID backup stall | flow                   backups of the guest make no progress, or go on
 guest VMID halt io-error | internal-error        QEMU halts the VM, and a resume does not help
 guest VMID hang-app [UNIT | http PORT]           a service hangs until it is started again
 guest VMID crash-app [UNIT | http PORT]          a service fails and stops listening
@@ -32,6 +37,12 @@ guest VMID address 127.A.B.C PORT…               a real address at which the g
 VERBS = frozenset(
     (
         "hang",
+        "hang-at-boot",
+        "sleep",
+        "pause",
+        "prelaunch",
+        "monitor",
+        "backup",
         "halt",
         "hang-app",
         "crash-app",
@@ -56,8 +67,8 @@ def command(world: World, guest: Guest, verb: str, words: list[str]) -> str:
         ValueError: the arguments are invalid.
     """
     match verb:
-        case "hang" | "halt":
-            return _stand_still(world, guest, words[0] if verb == "halt" else "")
+        case "hang" | "halt" | "sleep" | "pause" | "prelaunch":
+            return _stand_still(world, guest, verb, words)
         case "hang-app" | "crash-app":
             unit = _named(world, guest, words)
             state = UnitState.HUNG if verb == "hang-app" else UnitState.FAILED
@@ -84,6 +95,7 @@ def command(world: World, guest: Guest, verb: str, words: list[str]) -> str:
         case "app":
             return _set_app(world, guest, words)
         case _:
+            world.changed(guest)
             return _set_condition(guest, verb, words)
 
 
@@ -132,6 +144,7 @@ def _set_load(guest: Guest, resource: str, percent: float) -> str:
 
 def _recover(world: World, guest: Guest) -> str:
     guest.agent_hung = guest.ignores_shutdown = False
+    guest.hangs_at_boot = guest.is_monitor_busy = guest.is_backup_stalled = False
     guest.slow_shutdown_s = 0.0
     if power.root_volume(world, guest) is not None:
         _set_app(world, guest, [App.OK.value])
@@ -145,11 +158,14 @@ def _recover(world: World, guest: Guest) -> str:
     return f"guest {guest.vmid} works again"
 
 
-def _stand_still(world: World, guest: Guest, halt: str) -> str:
+def _stand_still(world: World, guest: Guest, verb: str, words: list[str]) -> str:
     run = _running(guest)
-    if not halt:
+    if verb == "hang":
         power.hang(world, guest)
         return f"guest {guest.vmid} hangs"
+    if verb != "halt":
+        return _pause(world, guest, verb)
+    halt = words[0]
     if halt not in HALTS:
         raise ValueError(f"write {' or '.join(sorted(HALTS))}")
     run.paused, run.work = halt, run.work.stopped(world.now)
@@ -157,7 +173,29 @@ def _stand_still(world: World, guest: Guest, halt: str) -> str:
     return f"guest {guest.vmid} is halted: {halt}"
 
 
+def _pause(world: World, guest: Guest, verb: str) -> str:
+    if guest.kind is not Kind.QEMU:
+        raise ScriptError(f"guest {guest.vmid} is a container. Only a VM has this state.")
+    run = _running(guest)
+    if verb == "prelaunch":  # A new process that has not booted yet.
+        power.kill(world, guest)
+        run = power.launch(world, guest)
+    run.paused = {"sleep": "suspended", "pause": "paused", "prelaunch": "prelaunch"}[verb]
+    run.work = run.work.stopped(world.now)
+    world.changed(guest)
+    return f"guest {guest.vmid} is in the state {run.paused}"
+
+
 def _set_condition(guest: Guest, verb: str, words: list[str]) -> str:
+    if verb == "hang-at-boot":
+        guest.hangs_at_boot = True
+        return f"guest {guest.vmid} will hang in its next boot"
+    if verb == "monitor":
+        guest.is_monitor_busy = {"busy": True, "free": False}[words[0]]
+        return f"guest {guest.vmid}: the monitor of QEMU is {words[0]}"
+    if verb == "backup":
+        guest.is_backup_stalled = {"stall": True, "flow": False}[words[0]]
+        return f"guest {guest.vmid}: its backups {words[0]}"
     if verb == "agent":
         guest.agent_hung = words[0] == "hang"
         return f"guest {guest.vmid}: the agent {'hangs' if guest.agent_hung else 'answers'}"

@@ -21,6 +21,7 @@ _LOCK_WAIT_MINUTES = 180
 _STOP_WAIT_MINUTES = 10
 
 _POLL_S = 0.25
+_STALLED_S = 5.0
 _RESTART_S = 1.5
 """Time from the end of a VM until QEMU starts again to read its disks."""
 
@@ -35,7 +36,7 @@ def vzdump(call: Call) -> Json:
     vmids = [vmid for vmid in chosen if _is_here(call, vmid)]
     if call.flag("stop"):
         call.demand(f"/nodes/{call.node}", "Sys.Modify")
-        _stop_running(call.world, call.node)
+        stop_running(call.world, call.node)
         if not vmids:
             return "OK"
     if not vmids and not _takes_all(call):
@@ -79,7 +80,7 @@ def _check(call: Call) -> None:
         raise ApiError(f"pool '{pool}' does not exist")
 
 
-def _stop_running(world: World, node: str) -> None:
+def stop_running(world: World, node: str) -> None:
     """Stop the node's running backup (``stop_running_backups``)."""
     for upid in list(world.locks.get(_turn(node), {})):
         task_workers.kill(world, world.tasks[upid], "interrupted by signal")
@@ -217,7 +218,7 @@ def _dump(call: Call, task: Task, guest: Guest, storage_name: str) -> Worker:
         size = archives.payload(world, guest)
         usual_s = world.spec.timing.backup_s_per_gib * size / 1024**3 + 1.0
         with pbs.reading(storage, archives.previous(world, guest, storage)):
-            yield bandwidth.at_least_s(usual_s, size, call.number("bwlimit"))
+            yield from _copy(guest, bandwidth.at_least_s(usual_s, size, call.number("bwlimit")))
         _write_archive(call, task, guest, storage, at)
     finally:
         if begun is not None and volumes.find(world, begun.volid, "") is begun:
@@ -234,6 +235,12 @@ def _dump(call: Call, task: Task, guest: Guest, storage_name: str) -> Worker:
         f"({seconds // 3600:02d}:{seconds % 3600 // 60:02d}:{seconds % 60:02d})"
     )
     task.say(f"INFO: Backup finished at {_clock(world)}")
+
+
+def _copy(guest: Guest, seconds: float) -> Worker:
+    yield seconds
+    while guest.is_backup_stalled:
+        yield _STALLED_S
 
 
 def _connect(task: Task, guest: Guest, storage: Storage, name: str) -> None:

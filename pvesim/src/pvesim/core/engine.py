@@ -362,7 +362,7 @@ class World:
 
     def publish(self, node: str, see: Callable[[Guest], Seen]) -> None:
         """Publish the status of the node's guests now."""
-        if not self.nodes[node].up:
+        if not self.nodes[node].up or not self.nodes[node].statd_up:
             return
         with self.seen_from(node):
             self.pushed_at[node] = self.now

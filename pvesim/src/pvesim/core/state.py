@@ -237,6 +237,11 @@ class Guest:
     """The encoded row of the resource list, while it is current."""
     row_key: tuple[object, ...] = ()
     agent_hung: bool = False
+    hangs_at_boot: bool = False
+    """Its next boot ends before the agent and the services start."""
+    is_monitor_busy: bool = False
+    """QEMU does not tell its state in time, so PVE lists each process as ``running``."""
+    is_backup_stalled: bool = False
     ignores_shutdown: bool = False
     slow_shutdown_s: float = 0.0
     """How long its system needs to shut down. 0: the usual time."""
@@ -409,6 +414,9 @@ class Node:
     """Whether ``pvedaemon`` runs: without it, protected calls answer 595."""
     proxy_up: bool = True
     """Whether ``pveproxy`` runs: without it the node refuses connections."""
+    statd_up: bool = True
+    """Whether ``pvestatd`` runs: without it, the node publishes no status."""
+    shuts_down: bool = False
     next_pid: int = 1000
     bridges: list[str] = field(default_factory=lambda: ["vmbr0"])
     vlan_aware: frozenset[str] = frozenset()
@@ -436,6 +444,8 @@ class Node:
     """The number of damaged blocks in each ZFS pool. They don't change its health."""
     zfs_health: dict[str, str] = field(default_factory=dict)
     """The health of ZFS pools, also of those without a storage. The default is ``ONLINE``."""
+    zfs_gone: set[str] = field(default_factory=set)
+    """The pools that are not imported, so that ``zpool list`` lacks them."""
     earlier_uptime_s: int = 0
     """The last uptime that it published before this boot. It is listed until the next push."""
 

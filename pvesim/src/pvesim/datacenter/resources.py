@@ -145,6 +145,9 @@ def node_row(world: World, name: str, *, full: bool) -> Row:
     if not online and world.now - world.pushed_at[name] > STALE_S:
         del row["level"]
         return row
+    if not node.statd_up and world.now - world.pushed_at[name] > STALE_S:
+        del row["level"]
+        return row | {"status": "unknown"}
     if not full:
         return row
     row["maxcpu"] = node.cores

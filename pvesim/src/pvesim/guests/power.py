@@ -91,8 +91,17 @@ def launch(world: World, guest: Guest, *, boot_s: float | None = None) -> Run:
     guest.cloudinit = {}
     if boot_s is None and guest.kind is Kind.QEMU:
         world.on_boot(world, guest)
+    if boot_s is None:
+        _hang_at_boot(world, guest)
     world.changed(guest)
     return guest.run
+
+
+def _hang_at_boot(world: World, guest: Guest) -> None:
+    # The process for the backup of a stopped VM boots nothing.
+    if guest.hangs_at_boot and guest.lock != "backup":
+        guest.hangs_at_boot = False
+        hang(world, guest)
 
 
 def _runs_elsewhere(world: World, guest: Guest) -> bool:
@@ -175,6 +184,7 @@ def restart_system(world: World, guest: Guest, *, boot_s: float) -> None:
     run.processes.clear()
     if guest.kind is Kind.QEMU:
         world.on_boot(world, guest)
+    _hang_at_boot(world, guest)
     go_on(world, run)
     world.changed(guest)
 

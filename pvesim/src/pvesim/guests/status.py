@@ -91,11 +91,8 @@ def cpu_count(world: World, guest: Guest) -> float:
 def see(world: World, guest: Guest) -> Seen:
     """Return a guest's status as the status daemon of its node sees it now."""
     run = guest.run
-    state = "stopped"
-    if run is not None:
-        state = run.paused or "running"
     return Seen(
-        status=state,
+        status=_state(guest),
         name=name_of(guest),
         template=guest.is_template,
         cpus=cpu_count(world, guest),
@@ -104,6 +101,14 @@ def see(world: World, guest: Guest) -> Seen:
         started_at=run.started_at if run is not None else 0.0,
         work=run.work if run is not None else _NO_WORK,
     )
+
+
+def _state(guest: Guest) -> str:
+    if guest.run is None:
+        return "stopped"
+    if guest.is_monitor_busy:  # The end of ``vmstatus`` in PVE/QemuServer.pm.
+        return "running"
+    return guest.run.paused or "running"
 
 
 _NO_WORK = Work(since=float("inf"))
@@ -198,7 +203,7 @@ def _vm_row(world: World, guest: Guest, *, full: bool) -> Row:
     if any(key.startswith("serial") for key in guest.config):
         row["serial"] = 1
     if full:
-        row["qmpstatus"] = (run.paused or "running") if run else "stopped"
+        row["qmpstatus"] = _state(guest)
     if run is not None:
         _add_running_vm(world, guest, run, row, full=full)
     return row

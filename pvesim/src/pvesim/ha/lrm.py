@@ -70,12 +70,26 @@ def _check_services(world: World, name: str) -> None:
         _check_watchdog(world, name)
         return
     world.ha.heard_at[name] = world.now
+    if world.nodes[name].shuts_down:
+        return
     for _, service in sorted(world.ha.services.items()):
         guest = world.guests.get(service.vmid)
         if service.node == name and service.state and guest is not None:
             world.ha.active_nodes.add(name)
             if not _is_busy(world, service) and guest.node == name:
                 _work(_Job(world=world, service=service, guest=guest))
+
+
+def shut_down_all(world: World, name: str) -> list[str]:
+    """Shut down the HA guests of a node that powers off, and return the UPIDs."""
+    upids = []
+    for _, service in sorted(world.ha.services.items()):
+        guest = world.guests.get(service.vmid)
+        if guest is not None and guest.node == name and guest.is_running:
+            job = _Job(world=world, service=service, guest=guest)
+            _fork(job, "shutdown", _asking(job))
+            upids.append(service.busy)
+    return upids
 
 
 def _is_busy(world: World, service: Service) -> bool:

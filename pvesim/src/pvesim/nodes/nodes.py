@@ -2,18 +2,15 @@
 
 import hashlib
 
-from pvesim.accidents import failures
 from pvesim.core.call import Call, Handlers, constant
 from pvesim.core.state import Task, Worker
 from pvesim.datacenter import resources
-from pvesim.guests import option_rules, power, processor
+from pvesim.guests import option_rules, processor
 from pvesim.messages import ApiError, Row, bad_parameters
-from pvesim.nodes import guests, startall, zfs
+from pvesim.nodes import guests, shutdown, startall, zfs
 from pvesim.outside import Json
 from pvesim.qemu.config import split_list
 from pvesim.storage import thin_pools, volumes
-
-_SHUTDOWN_S, _REBOOT_S = 5.0, 60.0
 
 
 def nodes(call: Call) -> Json:
@@ -213,21 +210,6 @@ def stop_all(call: Call) -> Json:
     return call.fork("stopall", "", lambda task: guests.stop_all(call, task))
 
 
-def shut_down(call: Call) -> None:
-    """Answer ``POST /nodes/{node}/status``. The node stops its guests, and may boot again."""
-    world = call.world
-
-    def power_off() -> None:
-        for guest in world.guests.values():
-            if guest.node == call.node and guest.is_running:
-                power.stopped(world, guest)
-        failures.power_off(world, call.node)
-
-    world.schedule(_SHUTDOWN_S, power_off)
-    if call.params["command"] == "reboot":
-        world.schedule(_REBOOT_S, lambda: failures.power_on(world, call.node))
-
-
 def disks(call: Call) -> Json:
     """Answer ``GET /nodes/{node}/disks/list``."""
     total = sum(
@@ -297,7 +279,7 @@ HANDLERS: Handlers = {
     "GET /nodes/{node}/subscription": subscription,
     "GET /nodes": nodes,
     "GET /nodes/{node}/status": node_status,
-    "POST /nodes/{node}/status": shut_down,
+    "POST /nodes/{node}/status": shutdown.shut_down,
     "GET /nodes/{node}/network": network,
     "POST /nodes/{node}/network": add_bridge,
     "PUT /nodes/{node}/network": apply_network,

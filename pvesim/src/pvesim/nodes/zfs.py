@@ -27,6 +27,7 @@ def pools(call: Call) -> Json:
             "health": node.zfs_health.get(name, "ONLINE"),
         }
         for name, (size, used) in sorted(sizes.items())
+        if name not in node.zfs_gone
     ]
 
 
@@ -35,7 +36,7 @@ def detail(call: Call) -> Json:
     name, node = call.params["name"], call.world.nodes[call.node]
     storage = call.world.storages.get(name)
     is_storage = storage and storage.type == "zfspool" and volumes.is_on_node(storage, call.node)
-    if not is_storage and name not in node.zfs_health:
+    if name in node.zfs_gone or (not is_storage and name not in node.zfs_health):
         raise ApiError(f"command '/sbin/zpool status -P {name}' failed: exit code 1")
     state, errors = node.zfs_health.get(name, "ONLINE"), node.zfs_errors.get(name, 0)
     counters: Row = {"state": state, "msg": "", "read": 0, "write": 0, "cksum": errors}
