@@ -23,7 +23,6 @@ from qlop.model.status.status import Status
 from qlop.model.times.local_time import utc_text
 from qlop.notify import texts
 from qlop.notify.outbox import Disks, Notice
-from qlop.rules.stops.power_tasks import has_succeeded
 
 _ROLLBACKS: Final = frozenset({"qmrollback", "vzrollback"})
 _LOST: Final = "Data written after that time is lost."
@@ -146,7 +145,7 @@ def _finished_tasks(
     source: PlanInput, guest: GuestRecord, since: datetime
 ) -> Iterator[ObservedTask]:
     for task in source.observed.tasks:
-        if task.vmid != guest.vmid or not has_succeeded(task):
+        if task.vmid != guest.vmid or not task.exit_status.startswith(("OK", "WARNINGS")):
             continue
         if (task.ended_at or task.started_at) >= since + source.cluster_ahead:
             yield task

@@ -1,7 +1,7 @@
 """Remember which problems were reported, and which notices each destination still has to get."""
 
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Final
@@ -93,7 +93,11 @@ class Outbox(BaseModel):
 
     def add(self, notice: Notice) -> None:
         """Add a notice for all destinations."""
-        if notice.ended_at is None:
+        if notice.ended_at is None and notice.is_update:
+            # People search for "Resolved" with the title of the first message.
+            told = replace(notice.problem, title=self.reported[notice.problem.key].problem.title)
+            self.reported[told.key] = replace(notice, problem=told)
+        elif notice.ended_at is None:
             self.reported[notice.problem.key] = notice
         else:
             del self.reported[notice.problem.key]

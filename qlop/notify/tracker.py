@@ -199,7 +199,7 @@ class Tracker:
                 pending[problem.key] = unsent, now_s
             if unsent and now_s - pending[problem.key][1] >= problem.delay * self._delay_s:
                 update = _filled(replace(sent, is_update=True), problem, outages)
-                if update.problem != sent.problem:
+                if update.problem.details != sent.problem.details:
                     updates.append(update)
         return updates
 

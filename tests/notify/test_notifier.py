@@ -47,7 +47,7 @@ def held(reason: Hold, message: str = "why") -> Status:
 
 
 def finding(code: str, severity: Severity = Severity.WARNING) -> Status:
-    found = titled_warning(code, title="Bad", detail="why")
+    found = titled_warning(code, title="Bad", detail="why", subject=DB)
     return replace(GOOD, findings=(replace(found, severity=severity),))
 
 
@@ -153,7 +153,9 @@ async def test_short_problems_and_short_recoveries_are_not_sent(people: People) 
     ],
 )
 async def test_other_problem_is_sent_with_its_reason(people: People, status: Status) -> None:
-    await people.run((status, 15), (GOOD, 3))
+    backup = replace(LATE, state=BackupState.GOOD, message="")
+
+    await people.run((status, 15), (replace(GOOD, backups=(backup,)), 3))
 
     assert [one.kind for one in people.messages[MAIL]] == ["warning", "success"]
     assert "why" in people.messages[MAIL][0].body

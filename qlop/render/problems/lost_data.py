@@ -4,7 +4,7 @@ from datetime import timedelta
 
 from qlop.model.history.deed import Deed
 from qlop.model.status.needs import Need
-from qlop.model.status.problem import NOTE, Delay, Problem, Problems
+from qlop.model.status.problem import NOTE, Delay, Problem, Problems, Proof
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
 
@@ -44,5 +44,6 @@ def _news(deed: Deed) -> Problem:
         remedy=remedy,
         topic=Topic.OUTAGES,
         delay=Delay.NONE,
+        proof=Proof.CLUSTER,
         is_news=True,
     )
