@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 from typing import TypeVar
@@ -14,6 +15,7 @@ from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.manifests.cached import CachedManifests
 from qlop.controller.prediction.comparison import compared
 from qlop.controller.prediction.preview import problem_of, with_future
+from qlop.features.oversight.run import snapshots
 from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
 from qlop.model.desired.commit import Commit
 from qlop.model.desired.manifest_files import SourceTree
@@ -53,7 +55,7 @@ def read(settings: Settings, more: Questions = NONE) -> tuple[CycleResult, Obser
     return asyncio.run(_read(settings, lambda parts, _: parts.observer.cache, more=more))
 
 
-def read_status(settings: Settings) -> CycleResult:
+def read_status(settings: Settings, *, with_snapshots: bool = False) -> CycleResult:
     """Return the state of the cluster, with the risks of all guests. It needs no manifests."""
 
     async def read_all() -> CycleResult:
@@ -64,7 +66,11 @@ def read_status(settings: Settings) -> CycleResult:
                 result = await observe(parts)
                 if features.risks and features.risks.awaits_backups:  # Wait once more.
                     result = await parts.cycle_runner.cycle(read_manifests=False, act=False)
+            # Each guest costs a call, so the status of a large cluster would take twice as long.
+            if not with_snapshots or len(result.status.guests) > snapshots.QUICK_LISTS:
                 return result
+            status = await snapshots.read_into(parts.api, result.status, result.status.guests)
+            return replace(result, status=status)
 
     return asyncio.run(read_all())
 

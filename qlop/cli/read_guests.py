@@ -15,8 +15,6 @@ from qlop.model.ids import VmId
 from qlop.model.plan.questions import NONE, Questions
 from qlop.model.reading import Known
 from qlop.model.status.guest_names import AmbiguousNameError, Named, resolve
-from qlop.model.status.status import Status
-from qlop.ports import PveApi
 from qlop.settings.settings import Settings
 from qlop.telemetry.machine import own_zone
 from qlop.wiring import for_commands
@@ -53,7 +51,7 @@ def read(
                 seen = await again()
 
             seen = await read_cluster.answered(seen, runner, again, check, ask)
-            status = await _with_snapshots(parts.api, seen.status, snapshots_of(seen))
+            status = await snapshots.read_into(parts.api, seen.status, snapshots_of(seen))
             return replace(seen, status=status)
 
     return asyncio.run(read_all())
@@ -93,18 +91,3 @@ async def _first_look(parts: Components) -> CycleResult:
             return seen
     SITE_ZONE.use(surveyed.status.zone)
     return surveyed
-
-
-async def _with_snapshots(api: PveApi, status: Status, vmids: Collection[VmId]) -> Status:
-    lists = {}
-    silent_nodes = set()
-    for vmid in vmids:
-        guest = status.guests.get(vmid)
-        if guest is None or not isinstance(guest.config, Known) or guest.node in silent_nodes:
-            continue
-        answer = await snapshots.read(api, guest)
-        if isinstance(answer, Known):
-            lists[vmid] = answer.value
-        else:  # Each further guest of this node could take a whole timeout.
-            silent_nodes.add(guest.node)
-    return replace(status, snapshots=lists)

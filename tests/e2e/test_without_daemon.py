@@ -85,6 +85,7 @@ def both(site):
     with served.run_daemon(site) as daemon:
         served.wait_until(daemon.is_converged)
         served.wait_until(lambda: '"good"' in daemon.get("/backups")[1])
+        served.wait_until(lambda: not re.search(r'"snapshots": ?null', daemon.get("/status")[1]))
         yield lambda words: (
             site.qlop(*words.split()),
             site.qlop(*words.split(), QLOP_SOCKET=str(site.home / "none")),

@@ -33,7 +33,7 @@ export function ReportParts({ done, safe, risks, losses, accepted }) {
         ${accepted.total > 0 && html`<details><summary>${t("Accepted risks")}</summary><ul class="rows">${rows(accepted)}</ul></details>`}
       </div></li>
     <//>
-    <${Part} title=${t("Done")} count=${done?.count ?? 0} none=${done && t("qlop has changed nothing.")} choice=${periods(since)}>
+    <${Part} title=${t("Done")} count=${done?.count ?? 0} none=${(done || state.site.only_watches) && t("qlop has changed nothing.")} choice=${periods(since)}>
       ${done && doneRows(done, `${SHOW_ALL}${since && ` --since ${since}`}`)}
     <//>
   </div>`;

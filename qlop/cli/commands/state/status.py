@@ -69,7 +69,7 @@ def status(
     if not fresh:
         reply = _ask(options.socket_of(config, overrides), since, is_whole=is_whole)
     if reply is None:
-        reply, code = _status_now(config, overrides, since, is_whole=is_whole)
+        reply, code = _status_now(config, overrides, since, is_whole=is_whole, as_json=as_json)
         if not (fresh or as_json):
             terminal.show_note("no daemon answers, so the cluster was read now")
     daemon_client.show(_unmanaged_part(reply) if unmanaged else reply, as_json=as_json)
@@ -92,7 +92,12 @@ def _ask(socket: Path, since: str | None, *, is_whole: bool) -> DaemonReply | Re
 
 
 def _status_now(
-    config: Path | None, overrides: list[str] | None, since: str | None, *, is_whole: bool
+    config: Path | None,
+    overrides: list[str] | None,
+    since: str | None,
+    *,
+    is_whole: bool,
+    as_json: bool,
 ) -> tuple[DaemonReply, int]:
     """Read the cluster, and return its status and the exit code."""
     from qlop.cli import read_cluster, without_daemon
@@ -100,7 +105,9 @@ def _status_now(
     from qlop.model.guest.health import Condition
     from qlop.web import status_query
 
-    result = read_cluster.read_status(options.settings_of(config, overrides))
+    result = read_cluster.read_status(
+        options.settings_of(config, overrides), with_snapshots=is_whole or as_json
+    )
     found = result.status
     if any(one.health and one.health.condition is Condition.UNKNOWN for one in found.subjects):
         terminal.show_note("this command does not wait for health checks; the daemon runs them")

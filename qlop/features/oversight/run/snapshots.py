@@ -1,7 +1,7 @@
 """Read the snapshots of all guests for people. No plan sees these lists."""
 
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from datetime import timedelta
 
@@ -27,6 +27,22 @@ async def read(api: PveApi, guest: ObservedGuest) -> Known[Snapshots] | Unknown:
     """Return the snapshots of a guest."""
     call = read_calls.guest_snapshots(guest.kind, guest.node, guest.vmid)
     return await api_reads.ask(api, call, parse_config.parse_snapshots)
+
+
+async def read_into(api: PveApi, status: Status, vmids: Collection[VmId]) -> Status:
+    """Return the status of a command with the snapshots of some guests."""
+    lists = {}
+    silent_nodes = set()
+    for vmid in vmids:
+        guest = status.guests.get(vmid)
+        if guest is None or not isinstance(guest.config, Known) or guest.node in silent_nodes:
+            continue
+        answer = await read(api, guest)
+        if isinstance(answer, Known):
+            lists[vmid] = answer.value
+        else:  # Each further guest of this node could take a whole timeout.
+            silent_nodes.add(guest.node)
+    return replace(status, snapshots=lists)
 
 
 class SnapshotLists:
