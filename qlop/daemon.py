@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -30,6 +30,7 @@ from qlop.controller.manifests.reader_process import ManifestProcess
 from qlop.controller.prediction import preview
 from qlop.controller.status.comparison import comparison
 from qlop.controller.uptime_file import UptimeFile
+from qlop.features.oversight.run.incident_log import IncidentLog
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.desired.manifest_files import SourceTree
@@ -68,7 +69,15 @@ from qlop.web import health, refresh_requests, secret_requests, server, standby_
 from qlop.web.listening import Listener, LocalSocket, Port, listening, warnings_of
 from qlop.web.tokens import Tokens
 from qlop.web.uptime_kuma import UptimeKuma
-from qlop.wiring import assembly, cluster_access, features, manifest_sources, reading, watcher
+from qlop.wiring import (
+    assembly,
+    cluster_access,
+    features,
+    incidents,
+    manifest_sources,
+    reading,
+    watcher,
+)
 from qlop.wiring.components import Components
 from qlop.wiring.keep_requests import requests_for
 from qlop.wiring.keeping import keeper_for
@@ -141,6 +150,8 @@ class Daemon:
         self._started_at = self._clock.now()
         self._waits_for = self._cycle_error = ""
         self._is_past_file_lease = False
+        self._incidents = IncidentLog((), caller="")
+        self._relieved_until: datetime | None = None
 
     async def run(self) -> None:
         """Run until SIGTERM or SIGINT. Raises ``PortError`` if the journal can't be opened."""
@@ -189,8 +200,14 @@ class Daemon:
             self._standby.running(lease, self._tasks) if self._act else contextlib.nullcontext(),
             lease.kept() if self._act else contextlib.nullcontext(),
         ):
-            while await self._wait_for(lease.awaited if self._act else str):
+            while await self._wait_for(partial(self._awaited, lease) if self._act else str):
                 await self._run_cycles(lease)
+
+    def _awaited(self, lease: ClusterLease) -> str:
+        awaited = lease.awaited()
+        if awaited and lease.is_standby:  # Another qlop works, so this time is no gap.
+            self._relieved_until = self._clock.now()
+        return awaited
 
     async def _run_cycles(self, lease: ClusterLease) -> None:
         """Run cycles until a signal stops the daemon, or until somebody sets the machine's clock.
@@ -230,6 +247,7 @@ class Daemon:
     async def _run_parts(self, parts: Components) -> None:
         self._parts = parts
         features.add_tasks(parts)
+        self._incidents = incidents.follow(parts, self._relieved_until)
         kept = watcher.state_file(self._settings, "warnings.json", watches=self._watch)
         parts.warn_early(kept if self._act or self._watch else None)
         damage = parts.cycle_runner.features.damage
@@ -327,6 +345,7 @@ class Daemon:
             events=tuple(self._events),
             journal_error=self._journal_error(),
             records=parts.records if parts is not None else self._stored_records,
+            incidents=lambda: self._incidents.incidents,
             orders=self._book.records,
             order_book=lambda: orderbook.identity(self._settings.orders_file),
             metrics=partial(self._metrics.render, now),

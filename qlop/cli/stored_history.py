@@ -4,12 +4,14 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
-from qlop.cli import options
+from qlop.cli import options, terminal
 from qlop.journal import sqlite
 from qlop.journal.orderbook import stored_renames
+from qlop.model.history.incident import Incident
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.selection import EVERYTHING, Selection, following_renames
 from qlop.model.orders.renames import Renamings
+from qlop.model.reading import Known
 
 
 def records(
@@ -22,6 +24,27 @@ def records(
     """
     read = partial(sqlite.read, options.journal_of(config, overrides))
     return following_renames(read, renames(config, overrides), wanted)
+
+
+def incidents(config: Path | None, overrides: list[str] | None) -> Sequence[Incident]:
+    """Return the incidents that a daemon has stored."""
+    from qlop.journal import incident_file  # It loads pydantic.
+
+    path = options.journal_of(config, overrides).with_name(incident_file.NAME)
+    stored = incident_file.read(path)
+    if isinstance(stored, Known):
+        return stored.value
+    terminal.show_note(f"Crashes and the tasks of people are not shown: {stored.reason}.")
+    return ()
+
+
+def has_only_watched(config: Path | None, overrides: list[str] | None) -> bool:
+    """Return whether only a watcher has run with these settings. It writes no journal."""
+    journal = options.journal_of(config, overrides)
+    try:
+        return journal.with_name("watcher-nodes.json").exists() and not journal.exists()
+    except OSError:  # The read of the journal explains the error.
+        return False
 
 
 def renames(config: Path | None, overrides: list[str] | None) -> Renamings:

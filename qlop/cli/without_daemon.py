@@ -47,6 +47,7 @@ def view_of_files(config: Path | None, overrides: list[str] | None) -> View:
         events=(),
         journal_error="",
         records=partial(stored_history.records, config, overrides),
+        incidents=partial(stored_history.incidents, config, overrides),
         orders=partial(_orders, config, overrides),
         order_book=lambda: orderbook.identity(options.orders_of(config, overrides)),
         metrics=bytes,

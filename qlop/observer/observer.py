@@ -33,6 +33,7 @@ from qlop.observer.cluster.guest_reader import GuestReader
 from qlop.observer.cluster.ha_modes import HaModeReader
 from qlop.observer.cluster.old_uptime import OldUptimes
 from qlop.observer.cluster.silence import SilenceWatch
+from qlop.observer.cluster.unreported_nodes import UnreportedNodes
 from qlop.observer.plan_questions.answer import AnswerReader
 from qlop.observer.usage_reader import UsageReader
 from qlop.ports import Clock, GuestLogins, Json, PveApi, RemoteShell
@@ -82,6 +83,7 @@ class Observer:
         self._answers = AnswerReader(api, clock, logins)
         self._ha_modes = HaModeReader(api)
         self._old_uptimes = OldUptimes()
+        self._unreported = UnreportedNodes(api)
         self._silence = SilenceWatch()
         self.usage = UsageReader(api, clock)
         self._missing_privilege = ""
@@ -153,6 +155,7 @@ class Observer:
         if rows is not None:
             self._reader.take_offline(frozenset(overview.nodes) - overview.online)
             self._take_events(listings, gaps)
+            overview = await self._unreported.added_to(overview, now)
             overview = await self._ha_modes.added_to(overview, now, wanted, rows, others or ())
             gaps += await self._reader.read_due(now, wanted)
             backups_of = wanted.backups_of | wanted.questions.missing

@@ -17,6 +17,7 @@ from qlop.model.features.load_tests import LoadTested
 from qlop.model.features.restore_tests import CopyChecked, RestoreTested
 from qlop.model.features.survive import Failover
 from qlop.model.history.commits import CommitActive, CommitDone
+from qlop.model.history.incident import Incident
 from qlop.model.history.records import (
     OURS,
     AnyIntended,
@@ -42,6 +43,7 @@ from qlop.model.times.local_time import utc_seconds_text
 from qlop.render import by_hand
 from qlop.render.by_hand import HandEvent
 from qlop.render.commit import commit_text
+from qlop.render.incident import incident_text
 from qlop.render.order import end_text, names_of, order_document, order_text
 from qlop.text.duration import age_text, duration_text
 from qlop.text.json_value import Document, json_value
@@ -129,7 +131,7 @@ class Attempt:
     """Counts from the last success. The journal also numbers an action that is needed again."""
 
 
-Entry = Attempt | Notice | CommitRecord | Order | LostGuest | Failover | HandEvent
+Entry = Attempt | Notice | CommitRecord | Order | LostGuest | Failover | HandEvent | Incident
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -250,6 +252,8 @@ def entry_lines(
         return [line(when, Span("order: ", Tone.STRONG), text)]
     if isinstance(entry, CommitRecord):
         return [line(when, Span("manifests: ", Tone.STRONG), commit_record_text(entry))]
+    if isinstance(entry, Incident):
+        return [line(when, Span(incident_text(entry), Tone.WARN if entry.upid else Tone.BAD))]
     if isinstance(entry, LostGuest):
         return [line(when, Span(entry.summary, Tone.BAD))]
     if isinstance(entry, Failover):
@@ -259,6 +263,10 @@ def entry_lines(
         return [line(when, Span(entry.beside_its_time, Tone.WARN)), *details]
     if not isinstance(entry, Attempt):
         return [line(when, notice_text(entry))]
+    return _attempt_lines(entry, when, now)
+
+
+def _attempt_lines(entry: Attempt, when: Span, now: datetime | None) -> list[Line]:
     intended, finished = entry.intended, entry.finished
     attempt = f", attempt {entry.number}" if entry.number > 1 else ""
     if finished is None:
@@ -342,11 +350,12 @@ def _subject_of(notice: Notice) -> str:
 
 
 def history_document(entries: Sequence[Entry]) -> list[Document]:
-    """Return the history for JSON."""
-    return [_entry_document(entry) for entry in entries]
+    """Return the history for JSON. Incidents have a list of their own."""
+    return [_entry_document(entry) for entry in entries if not isinstance(entry, Incident)]
 
 
 def _entry_document(entry: Entry) -> Document:
+    assert not isinstance(entry, Incident)
     if isinstance(entry, Order):
         return order_document(entry)
     if isinstance(entry, HandEvent):

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
+from qlop.model.history.incident import Incident
 from qlop.model.history.selection import about
 from qlop.model.orders.orders import Order
 from qlop.model.orders.renames import with_new_names
@@ -11,6 +12,7 @@ from qlop.model.status.view import View
 from qlop.model.times.local_time import parse_since, utc_text
 from qlop.ports import PortError
 from qlop.render import history, history_folding
+from qlop.render.incident import incident_document
 from qlop.text import line
 from qlop.text.route import Answer, NoAnswerError
 
@@ -23,21 +25,46 @@ def _orders(view: View) -> Sequence[Order]:
 
 
 def entries(view: View, name: str | None, since: datetime | None = None) -> list[history.Entry]:
-    """Return the entries of the journal and the orders, oldest first."""
+    """Return the entries of the journal, the orders and the incidents, oldest first."""
     actions = history.entries(view.records(about(name, since)), name)
-    found = history.with_orders(actions, _orders(view), name)
+    found = history.with_orders([*actions, *_incidents(view, name)], _orders(view), name)
     return [one for one in found if since is None or history.time_of(one) >= since]
+
+
+def _incidents(view: View, name: str | None) -> Sequence[Incident]:
+    stored = view.incidents()
+    if name is None or not stored:
+        return stored
+    named = view.named(name)
+    vmid = named.vmid or named.unmanaged_vmid
+    return [incident for incident in stored if incident.is_about(name, vmid)]
+
+
+def incidents(view: View, typed: str | None = None, since: str | None = None) -> Answer:
+    """Return only the crashes, outages, boots, gaps and tasks of people."""
+    begin = _begin(view, since)
+    name = None if typed is None else view.named(typed).name
+    chosen = [
+        incident for incident in _incidents(view, name) if begin is None or incident.at >= begin
+    ]
+    lines = history.history_lines(chosen, now=view.now) if chosen else [line.line("No incidents.")]
+    return {"incidents": [*map(incident_document, chosen)]}, lines
+
+
+def _begin(view: View, since: str | None) -> datetime | None:
+    if since is None:
+        return None
+    try:
+        return parse_since(since, ZoneInfo(view.zone or "UTC"), view.now)
+    except ValueError as error:
+        raise NoAnswerError(400, f"--since {line.printable(since)}: {error}\n") from None
 
 
 def changes(
     view: View, typed: str | None = None, since: str | None = None, *, is_whole: bool = False
 ) -> Answer:
     """Return who changed what. Only the text folds routine backups, unless it ``is_whole``."""
-    try:
-        zone = ZoneInfo(view.zone or "UTC")
-        begin = None if since is None else parse_since(since, zone, view.now)
-    except ValueError as error:
-        raise NoAnswerError(400, f"--since {line.printable(since or '')}: {error}\n") from None
+    begin = _begin(view, since)
     name, lines = None, []
     if typed is not None:
         from qlop.text.subject_names import note_lines  # noqa: PLC0415 - it loads plans
@@ -64,7 +91,7 @@ def _about_unknown_name(view: View, name: str) -> list[line.Line]:
     if view.source is None or view.plan is None:
         return []
     known = known_names(view.source, view.plan)
-    if name in known or name in view.source.observed.nodes:
+    if name in known or name in view.source.observed.nodes or view.named(name).unmanaged_vmid:
         return []
     warning = line.Span(
         f"qlop manages no guest or service {line.printable(name)}.", line.Tone.WARN

@@ -121,6 +121,11 @@ ROUTES: Routes = {
         for name in ("", "/{typed}")
         for since in ("", "/since/{since}")
     },
+    **{
+        f"GET /incidents{name}{since}": history_query.incidents
+        for name in ("", "/{typed}")
+        for since in ("", "/since/{since}")
+    },
     "GET /commits/{wanted}": _commit,
     "GET /fleet": _fleet,
 }

@@ -17,6 +17,8 @@ class ObservedNode:
     maintenance: bool = False
     uptime_s: int = 0
     """The uptime in the last report of the node, which may be about 10 s old."""
+    has_report: bool = True
+    """False if its pvestatd has not reported in the last five minutes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,32 +1,87 @@
 """Decide which nodes are down."""
 
 from dataclasses import replace
+from typing import Final
 
 from qlop.model.features.drain import DrainState
+from qlop.model.features.oversight import STAYS_OFF
 from qlop.model.ids import NodeName
-from qlop.model.messages.remedy import Remedy
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.orders.orders import Accept
 from qlop.model.status.outage import Cause, Outage, if_dead
-from qlop.model.status.status import Status
+from qlop.model.status.status import NodeStatus, Status
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.times.local_time import utc_text
+
+_OTHER_CAUSES: Final = {
+    "pvedaemon": "look for a full disk, or a storage that hangs",
+    "pveproxy": "check its certificate, and that the other nodes reach its port 8006",
+    "pvestatd": "look for a storage that hangs",
+}
+
+
+def node_subject(name: NodeName) -> str:
+    """Return the subject of a node's problems."""
+    return str(Subject(SubjectKind.NODE, name))
 
 
 def node_outages(status: Status) -> list[Outage]:
-    """Return the offline nodes. A drained node may be off."""
-    drained = {
-        one.node for one in status.drains if one.state is DrainState.DRAINED or one.has_left
+    """Return the offline nodes that nobody has accepted."""
+    accepted = {
+        order.subject
+        for order in status.orders
+        if isinstance(order, Accept) and order.risk == STAYS_OFF
     }
-    offline = [node.name for node in status.nodes if not node.online]
-    return [_of_node(name, status) for name in offline if name not in drained]
+    outages = [offline_outage(node, status) for node in offline_nodes(status)]
+    return [outage for outage in outages if outage.subject not in accepted]
 
 
-def _of_node(name: NodeName, status: Status) -> Outage:
-    found = Outage(
-        subject=str(Subject(SubjectKind.NODE, name)),
+def offline_nodes(status: Status) -> list[NodeStatus]:
+    """Return the nodes that are missed. A drained node may be off."""
+    drained = {
+        drain.node
+        for drain in status.drains
+        if drain.state is DrainState.DRAINED or drain.has_left
+    }
+    return [node for node in status.nodes if not node.online and node.name not in drained]
+
+
+def offline_outage(node: NodeStatus, status: Status) -> Outage:
+    """Return the outage of an offline node."""
+    name = node.name
+    outage = Outage(
+        subject=node_subject(name),
         cause=Cause.NODE_OFFLINE,
         message=f"Node {name} is offline.",
         remedy="Check the power and the network of the node.",
         node=name,
     )
-    if any(one.node == name and not (one.orphan or one.is_kept) for one in status.subjects):
-        return replace(found, remedy=Remedy(found.remedy, if_dead(name)))
-    return found
+    if node.shut_down_at is not None:
+        outage = replace(
+            outage,
+            detail=f"It was shut down at {utc_text(node.shut_down_at)}.",
+            remedy="If it is not rebooting, turn it on again.",
+        )
+    if any(
+        guest.node == name and not (guest.orphan or guest.is_kept) for guest in status.subjects
+    ):
+        return replace(outage, remedy=Remedy(outage.remedy, if_dead(name)))
+    return outage
+
+
+def service_outage(node: NodeStatus) -> Outage:
+    """Return the outage of the silent service of a node."""
+    service = node.silent_service
+    return Outage(
+        subject=node_subject(node.name),
+        cause=Cause.NODE_SERVICE,
+        message=f"The service {service} of node {node.name} does not work.",
+        detail="The node is online. Its guests may still run, but their state is unknown.",
+        remedy=Remedy(
+            "Run ",
+            command("systemctl", "restart", service),
+            f" on {node.name}, over SSH or at its console. This stops no guest."
+            f" If it does not help, {_OTHER_CAUSES[service]}.",
+        ),
+        node=node.name,
+    )

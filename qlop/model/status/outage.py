@@ -24,6 +24,7 @@ class Cause(Enum):
     UNHEALTHY = "unhealthy"
     ROUTE_DOWN = "route-down"
     HUNG = "hung"
+    NODE_SERVICE = "node-service"
 
 
 HIDES_OTHERS = frozenset({Cause.CLUSTER_UNREADABLE, Cause.NO_QUORUM, Cause.NO_GUEST_ANSWERS})

@@ -21,6 +21,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.by_hand import Watched
 from qlop.model.history.deed import Deed
+from qlop.model.history.incident import Incident
 from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import CycleId, GuestName, NodeName, ObjectId, Revision, ServiceName, VmId
 from qlop.model.messages.finding import Finding
@@ -150,6 +151,10 @@ class NodeStatus:
     has_just_booted: bool = False
     hides_guests: bool = False
     """The node is online, and a dead service of PVE keeps qlop from asking its guests."""
+    silent_service: str = ""
+    """The service of PVE that has not answered. Without ``hides_guests``, it may be restarting."""
+    shut_down_at: datetime | None = None
+    """When an offline node was shut down, None if nothing shows a shutdown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -247,6 +252,8 @@ class Status:
         default_factory=dict, compare=False, repr=False
     )
     """The lists that were read only for people. Views read ``GuestRecords`` instead."""
+    incidents: tuple[Incident, ...] = field(default=(), compare=False, repr=False)
+    """The unclean boots and the gaps that qlop has noticed in the last day."""
     only_watches: bool = False
     """The daemon runs with ``--watch``. Its ``revision`` is empty, and all guests are unmanaged."""
 

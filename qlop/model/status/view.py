@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from qlop.model.desired.manifest_files import SourceTree
     from qlop.model.desired.offer import Edits
     from qlop.model.features.dumps import DumpStatus, DumpWork
+    from qlop.model.history.incident import Incident
     from qlop.model.history.selection import Records
     from qlop.model.ids import GuestName, VmId
     from qlop.model.observed.state import ObservedGuest
@@ -71,6 +72,8 @@ class View:
     """Returns the identity of the order book (``journal.orderbook.identity``)."""
     metrics: Callable[[], bytes]
     """Returns the metrics in the text format 0.0.4 of Prometheus."""
+    incidents: Callable[[], Sequence[Incident]] = tuple
+    """Reads what has happened without qlop, oldest first."""
     fleet: FleetStatus | None = None
     """The reports of all clusters, None if this daemon is not part of a fleet."""
     dump_work: DumpWork | None = None

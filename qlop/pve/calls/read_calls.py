@@ -221,6 +221,16 @@ def thin_pools(node: NodeName) -> PveCall:
     return _read("/nodes/{node}/disks/lvmthin", {"node": node})
 
 
+def node_status(node: NodeName) -> PveCall:
+    """Read the memory, the cores and the uptime of a node."""
+    return _read("/nodes/{node}/status", {"node": node})
+
+
+def node_storages(node: NodeName) -> PveCall:
+    """Read which storages a node can use now."""
+    return _read("/nodes/{node}/storage", {"node": node})
+
+
 def node_time(node: NodeName) -> PveCall:
     """Read the time and the time zone of a node."""
     return _read("/nodes/{node}/time", {"node": node})

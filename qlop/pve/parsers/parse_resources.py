@@ -206,6 +206,7 @@ def _node(row: Row, name: NodeName) -> ObservedNode:
     return ObservedNode(
         name=name,
         online=text(row, "status") != "offline",
+        has_report=text(row, "status") != "unknown",
         cores=integer(row, "maxcpu"),
         memory_bytes=integer(row, "maxmem"),
         memory_used_bytes=integer(row, "mem"),

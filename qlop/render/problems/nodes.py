@@ -1,23 +1,118 @@
 """Find the problems of nodes, and decide when they have ended."""
 
-from qlop.model.status.node_outage import node_outages
-from qlop.model.status.problem import DOWN, Problems, Proof, problem_of
-from qlop.model.status.status import Status
-from qlop.model.subject import Subject, SubjectKind
+from collections.abc import Sequence
+from dataclasses import replace
+
+from qlop.model.features.oversight import STAYS_OFF
+from qlop.model.status.needs import Need, need_of
+from qlop.model.status.node_outage import (
+    node_subject,
+    offline_nodes,
+    offline_outage,
+    service_outage,
+)
+from qlop.model.status.outage import Cause
+from qlop.model.status.problem import DOWN, Problem, Problems, Proof, problem_of
+from qlop.model.status.status import NodeStatus, Status
+from qlop.model.verdict import Hold
 
 
 def down(status: Status) -> Problems:
-    """Yield the nodes that are down."""
-    for outage in node_outages(status):
-        yield problem_of(outage, f"{DOWN}{outage.subject}", Proof.NODE)
+    """Yield the offline nodes, and the dead services of the others."""
+    for node in offline_nodes(status):
+        outage = offline_outage(node, status)
+        problem = problem_of(outage, f"{DOWN}{outage.subject}", Proof.NODE)
+        yield replace(problem, risk=STAYS_OFF, other_names=(node.name,))
+    for node in status.nodes:
+        if node.hides_guests:
+            problem = problem_of(service_outage(node), _service_key(node), Proof.NODE)
+            yield replace(problem, cause=node.silent_service)
 
 
-def has_recovered(status: Status, _key: str, subject: str) -> bool | None:
+def _service_key(node: NodeStatus) -> str:
+    return f"{DOWN}{node_subject(node.name)}/service"
+
+
+def explained(problems: Sequence[Problem], status: Status) -> Sequence[Problem]:
+    """Return the problems, so that a dead service or an accepted node causes no other message."""
+    for node in status.nodes:
+        if not status.is_read:
+            if node.seen and node.silent_service == "pvedaemon":
+                problems = [_with_service(problem, node) for problem in problems]
+        elif node.hides_guests:
+            problems = _behind_service(problems, node, status)
+        elif not node.online and _is_accepted(node, problems):
+            problems = _behind_accepted(problems, node, status)
+    return problems
+
+
+def _with_service(problem: Problem, node: NodeStatus) -> Problem:
+    """Name the cause of an unreadable cluster: only pvedaemon answers the question for the quorum."""
+    if problem.outage is None or problem.outage.cause is not Cause.CLUSTER_UNREADABLE:
+        return problem
+    service = service_outage(node)
+    outage = replace(problem.outage, detail=service.message, remedy=service.remedy)
+    return replace(
+        problem,
+        outage=outage,
+        message=outage.detail,
+        remedy=outage.remedy,
+        cause=node.silent_service,
+    )
+
+
+def _behind_service(
+    problems: Sequence[Problem], node: NodeStatus, status: Status
+) -> list[Problem]:
+    guests = {guest.name for guest in status.subjects if guest.node == node.name}
+    has_storages = any(storage.node == node.name for storage in status.usage.storages)
+    fail_elsewhere = {name for name, place in status.usage.inactive_storages if place != node.name}
+
+    def is_caused(problem: Problem) -> bool:
+        if problem.proof is Proof.STORAGE:
+            return not has_storages and problem.subject not in fail_elsewhere
+        waits = problem.hold is not None and need_of(problem.hold) is Need.WAITS
+        if problem.subject in guests or problem.node == node.name:
+            return waits or problem.is_unknown
+        return problem.code == "unreadable"
+
+    judged = []
+    for problem in problems:
+        if problem.outage is None and is_caused(problem):
+            part_of = (*problem.part_of, _service_key(node))
+            judged.append(replace(problem, part_of=part_of, has_own_row=False))
+        else:
+            judged.append(problem)
+    return judged
+
+
+def _is_accepted(node: NodeStatus, problems: Sequence[Problem]) -> bool:
+    key = f"{DOWN}{node_subject(node.name)}"
+    return any(problem.key == key and problem.accepted for problem in problems)
+
+
+def _behind_accepted(
+    problems: Sequence[Problem], node: NodeStatus, status: Status
+) -> list[Problem]:
+    """Let the holds of the node's guests need nobody. A guest that is down keeps its outage."""
+    guests = {guest.name for guest in status.subjects if guest.node == node.name}
+    judged = []
+    for problem in problems:
+        if problem.hold is Hold.NODE_OFFLINE and problem.subject in guests:
+            judged.append(replace(problem, need=Need.INTENDED))
+        else:
+            judged.append(problem)
+    return judged
+
+
+def has_recovered(status: Status, key: str, subject: str) -> bool | None:
     """Return whether the node of a problem works again, None if that is still open.
 
     False ends the problem without a word.
     """
     for node in status.nodes:
-        if str(Subject(SubjectKind.NODE, node.name)) == subject:
+        if node_subject(node.name) == subject:
+            if key == _service_key(node) and node.silent_service:
+                return None
             return node.online or None
     return False

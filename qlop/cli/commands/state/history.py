@@ -1,5 +1,6 @@
 """``qlop history [NAME]``: past actions and their results."""
 
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Annotated
 from zoneinfo import ZoneInfo
@@ -23,6 +24,9 @@ Since = Annotated[
     ),
 ]
 Whole = Annotated[bool, typer.Option("--all", help="Show each routine backup.")]
+OnlyIncidents = Annotated[
+    bool, typer.Option("--incidents", help="Show only outages, boots, gaps and people's tasks.")
+]
 
 
 def history(
@@ -30,6 +34,7 @@ def history(
     *,
     since: Since = None,
     is_whole: Whole = False,
+    only_incidents: OnlyIncidents = False,
     config: options.Config = None,
     overrides: options.Overrides = None,
     as_json: options.Json = False,
@@ -39,20 +44,29 @@ def history(
     An order is what a person has told qlop with a command, such as `qlop approve` or `qlop drain`.
     qlop keeps its history for 180 days.
 
+    It also shows incidents: crashes and other outages, unclean boots, gaps in qlop's work, and people's
+    snapshots, rollbacks, restores and migrations. `--json` has them only with `--incidents`.
+
     Scheduled backups that went well are summed up in one line. `--all` and `--json` show each of them.
     """
     socket = options.socket_of(config, overrides)
     begin = None if since is None else _begin(since).isoformat()
-    path = ["full-history" if is_whole else "history", *([name] if name else [])]
+    route = "full-history" if is_whole else "history"
+    path = ["incidents" if only_incidents else route, *([name] if name else [])]
     path += ["since", begin] if begin else []
     reply = daemon_client.ask(socket, *path, timeout_s=HISTORY_S)
     if reply is None:
-        from qlop.cli import without_daemon
+        from qlop.cli import stored_history, without_daemon
         from qlop.web import history_query
 
         name = arguments.if_possible(name, config, overrides) if name else None
         view = without_daemon.view_of_files(config, overrides)
-        reply = without_daemon.ask(history_query.changes, view, name, begin, is_whole=is_whole)
+        if stored_history.has_only_watched(config, overrides):
+            view = replace(view, records=lambda *_, **__: ())
+        if only_incidents:
+            reply = without_daemon.ask(history_query.incidents, view, name, begin)
+        else:
+            reply = without_daemon.ask(history_query.changes, view, name, begin, is_whole=is_whole)
     return daemon_client.show(reply, as_json=as_json)
 
 
