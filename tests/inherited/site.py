@@ -15,6 +15,7 @@ import contextlib
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -60,16 +61,18 @@ _Dumper.add_implicit_resolver("tag:yaml.org,2002:int", re.compile(r"^\d+:\d+$"),
 class InheritedSite(Office):
     """``messages`` has the text of each notification since the adoption, or the watcher's start.
 
-    ``sent`` has the same notifications with their titles.
+    ``sent`` has the same notifications with their titles, and ``sent_at`` their times.
     """
 
     def __init__(self, cluster: Cluster, root: Path) -> None:
         super().__init__(cluster, root)
         self.sent: list[Message] = []
+        self.sent_at: list[datetime] = []
         self.is_watched = False
 
     async def receive(self, destination: Destination, message: Message) -> str:
         self.sent.append(message)
+        self.sent_at.append(self.now())
         return await super().receive(destination, message)
 
     def titles(self, text: str = "") -> list[str]:
@@ -83,6 +86,11 @@ class InheritedSite(Office):
     def forget_messages(self) -> None:
         self.messages.clear()
         self.sent.clear()
+        self.sent_at.clear()
+
+    def sleep_through(self, seconds: float) -> None:
+        self._turns = 0  # A long play is no command that spins.
+        super().sleep_through(seconds)
 
     def start_daemon(self) -> None:
         settings = options.settings_of(self.root / "qlop.yaml", None)

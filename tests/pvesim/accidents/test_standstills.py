@@ -11,7 +11,7 @@ ERP = "/nodes/pve2/qemu/104"
 
 @pytest.fixture
 def lab() -> Lab:
-    names = ("erp-app", "old-his", "wiki", "erp-db")
+    names = ("erp-app", "old-his", "wiki", "pacs", "dns")
     lab = Lab(cluster_spec.only(cluster_spec.site("inherited"), *names))
     lab.later(30)
     return lab
@@ -103,14 +103,14 @@ def test_pool_vanishes_and_returns(lab):
 
 @pytest.mark.parametrize(("command", "stays"), [("reboot", True), ("shutdown", False)])
 def test_node_shuts_its_guests_down_and_ha_waits_only_for_a_reboot(lab, command, stays):
-    lab.by_hand(f"node pve3 {command}")
+    lab.by_hand(f"node pve1 {command}")
 
-    assert listed(lab, "node/pve3", 40)["status"] == "offline"
+    assert listed(lab, "node/pve1", 40)["status"] == "offline"
     tasks = {(task.type, task.id, task.exit) for task in lab.cluster.world.tasks.values()}
     assert tasks == {
         ("stopall", "", "OK"),
-        ("vzshutdown", "121", "OK"),
-        ("qmshutdown", "103", "OK"),
+        ("vzshutdown", "120", "OK"),
+        ("qmshutdown", "107", "OK"),
     }
-    row = listed(lab, "qemu/103", 400)
-    assert (row["status"], row["node"] == "pve3") == ("running", stays)
+    row = listed(lab, "qemu/107", 400)
+    assert (row["status"], row["node"] == "pve1") == ("running", stays)
