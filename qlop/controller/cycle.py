@@ -192,7 +192,8 @@ class CycleRunner:
             plan = self._plan(source)
         found = proven(self._status(source, plan, cycle, active), now)
         found = self.features.with_risks(found, source)
-        found = replace(found, unseen=self._unseen.overdue(source, found.subjects))
+        unseen = self._unseen.overdue(source, found.subjects, found.seen.interrupted)
+        found = replace(found, unseen=unseen)
         found = replace(found, waits=self._waits.waits(found))
         result = CycleResult(status=found, plan=plan, source=source)
         if executor is not None:

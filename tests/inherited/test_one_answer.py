@@ -123,3 +123,88 @@ def test_guest_waits_for_its_turn_after_the_boot_of_its_node(enter):
 
         assert site.guest("erp-app").is_running
         assert (site.told("is not running"), crashes(site)) == ([], [])
+
+
+@pytest.mark.parametrize("name", ["erp-app", "wiki"])
+def test_restore_in_the_gui_is_no_finding(enter, name):
+    with enter(name) as site:
+        vmid = site.guest(name).vmid
+        site.do(f"backup {vmid} nas")
+        site.as_root("pvesh set /storage/local-lvm --bwlimit restore=3000")
+        site.in_gui(name, "POST", "/status/shutdown")
+        site.sleep_through(20)
+
+        site.do(f"restore {vmid} by budi@pve", wait_s=180)
+        assert "net0" not in site.cluster.world.guests[vmid].config
+        while "net0" not in site.cluster.world.guests[vmid].config:
+            assert probe(site) == []
+            site.sleep_through(20)
+        site.sleep_through(15)
+        assert not site.guest(name).is_running
+        site.in_gui(name, "POST", "/status/start")
+        site.sleep_through(200)
+
+        assert (site.messages, down_s(site, name)) == ([], 0)
+
+
+def test_backup_of_a_stopped_vm_is_no_crash(enter):
+    with enter("old-his") as site:
+        site.do("guest 116 backup stall")
+        site.as_root("pvesh create /nodes/pve2/vzdump --vmid 116 --storage nas")
+        site.do("guest 116 monitor busy", wait_s=100)
+        site.do("guest 116 backup flow", wait_s=600)
+
+        assert "lock" not in site.guest("old-his").config
+        assert (site.messages, probe(site)) == ([], [])
+
+
+@pytest.mark.parametrize("accident", ["sleep", "pause", "prelaunch"])
+def test_vm_that_stands_still_without_a_task_is_told(enter, accident):
+    with enter("erp-app") as site:
+        site.do(f"guest 104 {accident}", wait_s=240)
+        assert len(site.told("erp-app")) == 1
+
+        if site.guest("erp-app").run.paused:
+            assert site.told("qm resume 104")
+            site.as_root("qm resume 104", wait_s=200)
+        assert not site.guest("erp-app").run.paused
+        assert probe(site) == []
+        assert down_s(site, "erp-app") > 0
+
+
+def test_crashed_vm_that_hangs_at_its_boot_is_never_resolved(enter):
+    with enter("erp-app") as site:
+        site.do("guest 104 hang-at-boot")
+        site.do("guest 104 crash", wait_s=180)
+        if not site.guest("erp-app").is_running:
+            site.in_gui("erp-app", "POST", "/status/start")
+        site.sleep_through(720)
+
+        assert site.told("Resolved") == site.told("works again") == []
+        assert site.told("qm reset 104")
+        assert down_s(site, "erp-app") > 850
+
+
+def test_restored_vm_that_never_boots_is_not_back(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        site.do("backup 104 nas", wait_s=120)
+        site.type("qlop restore erp-app --swap --yes --no-wait")
+        guests = site.cluster.world.guests
+        while not (new := [vmid for vmid in guests.keys() - {104} if guests[vmid].is_running]):
+            site.wait(1)
+        site.do(f"guest {new[0]} hang", wait_s=720)
+
+        assert site.told(f"qm reset {new[0]}")
+
+
+def test_damaged_pool_that_vanishes_is_not_resolved(enter):
+    with enter("wiki") as site:
+        site.do("zpool pve2 tank DEGRADED", wait_s=450)
+        site.do("zpool pve2 tank gone", wait_s=450)
+        assert site.told("tank on pve2 is missing")
+
+        site.type("qlop accept tank@pve2 -r destroyed")
+        site.sleep_through(450)
+
+        assert site.told("Resolved") == []
+        assert site.view().status.seen.pools == ()

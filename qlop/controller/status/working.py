@@ -23,11 +23,17 @@ class UnseenWatch:
         self._due: dict[GuestName, datetime] | None = None
         """When each guest must have been seen working. None before the first observation."""
 
-    def overdue(self, source: PlanInput, found: Guests) -> frozenset[GuestName]:
-        """Return the guests that should work, and were not seen working in time."""
+    def overdue(
+        self, source: PlanInput, found: Guests, interrupted: frozenset[VmId] = frozenset()
+    ) -> frozenset[GuestName]:
+        """Return the guests that should work, and were not seen working in time.
+
+        A task of PVE has stopped the ``interrupted`` ones.
+        """
         if not source.observed.complete:
             return frozenset()
         unseen = tuple(one for one in found if one.is_in_service and not _is_seen(source, one))
+        unseen = tuple(guest for guest in unseen if guest.vmid not in interrupted)
         due = self._due
         if due is None:  # Nobody knows for how long these have been silent.
             new = starting(source, unseen)

@@ -19,10 +19,12 @@ from qlop.model.status.problem import Problem, Problems
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
 from qlop.render.problems import (
     accepted,
+    boots_and_gaps,
     crashes,
     guests,
     holds,
     lost_data,
+    nodes,
     orders,
     own_work,
     requests,
@@ -39,7 +41,7 @@ def problems_of(status: Status, now: datetime | None = None) -> tuple[Problem, .
     found += drain.problems(status, found)
     if status.is_read:
         found += holds.planned_changes(status, found)
-    return _with_parts(accepted.marked(found, status.orders))
+    return _with_parts(nodes.explained(accepted.marked(found, status.orders), status))
 
 
 def _of_facts(status: Status, now: datetime) -> Problems:
@@ -73,6 +75,7 @@ def _of_facts(status: Status, now: datetime) -> Problems:
     yield from own_work.gaps(status)
     yield from requests.approvals(status)
     yield from requests.changes_by_hand(status)
+    yield from boots_and_gaps.news(status)
     yield from lost_data.rollbacks(status)
     yield from risks.problems(status)
 

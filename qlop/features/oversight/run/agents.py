@@ -55,15 +55,16 @@ class AgentWatch:
         self._agents = {}
         for vmid, guest in guests.items():
             known = self.memory.guests[vmid]
+            if not known.is_running:
+                continue  # During a restore, the configuration of a VM has no agent.
             is_read = isinstance(guest.config, Known)
-            if vmid in checked or (
-                isinstance(guest.config, Known) and not guest.config.value.has_agent
-            ):
+            lacks_agent = isinstance(guest.config, Known) and not guest.config.value.has_agent
+            if vmid in checked or lacks_agent:
                 known.has_answered = False
                 self._end_hang(guest, now)
-            elif known.is_running and vmid in before:
+            elif vmid in before:
                 self._agents[vmid] = before[vmid]
-            elif known.is_running and (is_read or known.has_answered):
+            elif is_read or known.has_answered:
                 self._agents[vmid] = _Agent(due=now)
                 if known.is_awaited:
                     self.silent[vmid] = now

@@ -28,6 +28,8 @@ class PoolWatch:
     api: PveApi
     memory: Memory
     accepted: Sequence[Accept] = ()
+    silent_nodes: Collection[NodeName] = ()
+    """A dead service explains why these nodes list no pools."""
     _due: dict[NodeName, datetime] = field(default_factory=dict)
     _failures: dict[NodeName, int] = field(default_factory=dict)
 
@@ -41,6 +43,8 @@ class PoolWatch:
         self._due[node] = now + EVERY
         found = await ask(self.api, zfs_pools(node), parse_pools, TIMEOUT_S)
         if isinstance(found, Unknown) and NO_ZFS not in found.reason:
+            if node in self.silent_nodes:
+                return True
             self._failures[node] = self._failures.get(node, 0) + 1
             if self._failures[node] >= FAILURES_MAX:
                 memory.unseen.add(Unseen.POOLS)

@@ -75,6 +75,7 @@ class SiteWatch:
 
     def _note(self, source: PlanInput, status: Status) -> None:
         observed = source.observed
+        self._pools.silent_nodes = [node.name for node in status.nodes if node.silent_service]
         ended = self._note_tasks(source)
         noted = observed.guests, observed.own_rights, status.subjects, len(observed.storages)
         if noted != self._noted or self._stops.in_backup:
@@ -163,6 +164,8 @@ class SiteWatch:
             return
         servers = {one.storage for one in observed.storages.values() if one.plugin == "pbs"}
         read = [(one, one.config.value) for one in guests if isinstance(one.config, Known)]
+        # During a restore, a configuration is nearly empty.
+        read = [(guest, config) for guest, config in read if config.disks]
         found = {
             Unseen.VERIFICATIONS: not all(
                 rights.sees_backups(one.vmid, name) for name in servers for one in guests
