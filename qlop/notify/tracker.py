@@ -230,6 +230,8 @@ class Tracker:
             elif evidence.has_ended(key, told.subject, told.proof, known[key].since):
                 self._begun.pop(key, None)
                 ended.append(key)
+            elif told.is_request and _is_interrupted(status, told.subject):
+                self._begun.pop(key, None)  # After a long restore, its person gets new time.
         self._ended = {
             key: self._ended.get(key, (status.at, now_s))
             for key in ended
@@ -244,6 +246,11 @@ class Tracker:
     def _with_outcome(self, end: Notice, outages: Outages) -> Notice:
         guest = outages.guest_of(end.problem)
         return end if guest is None else self._losses.at_end(end, guest, outages.status)
+
+
+def _is_interrupted(status: Status, name: str) -> bool:
+    guest = status.guest_named(name)
+    return guest is not None and guest.vmid in status.seen.interrupted
 
 
 def _without_told_news(

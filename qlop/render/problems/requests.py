@@ -178,14 +178,17 @@ def _request(status: Status, planned: Planned, message: str, typed: str) -> Prob
     )
     if _is_by_hand(planned):
         others = _others(status, name)
+        title = f"{name} was changed in PVE. Keep it, or undo it?"
+        if isinstance(planned.action, StartGuest | ResumeGuest):
+            title = f"{name} was stopped in PVE. Leave it off, or start it?"
+            # People shut a guest down for some minutes to change its hardware, or to restore it.
+            found = replace(found, delay=Delay.SLOW)
         return replace(
             found,
             key=f"approval/{name}/{checksum(others)}"
             if others
             else f"{found.key}/{checksum(planned.reason)}",
-            title=f"{name} was stopped in PVE. Leave it off, or start it?"
-            if isinstance(planned.action, StartGuest | ResumeGuest)
-            else f"{name} was changed in PVE. Keep it, or undo it?",
+            title=title,
             remedy="\n".join(hints),
             part_of=(_RESTLESS + name,) if others == "" else (),
         )
