@@ -65,6 +65,15 @@ def test_series_is_one_problem_and_hides_no_long_outage(tmp_path):
         assert not site.told("crashed, and works again")
 
 
+def test_more_crashes_than_qlop_keeps_send_three_messages(tmp_path):
+    with watched(tmp_path, "wiki") as site:
+        for _ in range(60):
+            site.do("guest 121 crash", wait_s=30)
+            site.do("guest 121 start", wait_s=30)
+
+        assert len(site.told("Guest wiki")) == 3
+
+
 def test_accepted_series_is_silent(tmp_path):
     with adopted(tmp_path, "wiki") as site:
         for _ in range(3):

@@ -30,7 +30,7 @@ from qlop.notify.outbox import Told
 from qlop.settings.reporting import NotifySettings
 from tests.model.status.test_needs import timed
 from tests.model.status.test_outage import RUNNING, STOPPED
-from tests.render.worlds import DB, NOW, REBOOT
+from tests.render.worlds import DB, NOW, REBOOT, stored_dump
 
 MAIL, CHAT = "mailto://a", "tgram://b"
 DOWN, BACK = f"[rs] Guest {DB} is not running.", f"[rs] Resolved: Guest {DB} is not running."
@@ -154,8 +154,9 @@ async def test_short_problems_and_short_recoveries_are_not_sent(people: People) 
 )
 async def test_other_problem_is_sent_with_its_reason(people: People, status: Status) -> None:
     backup = replace(LATE, state=BackupState.GOOD, message="")
+    dump = replace(DUMP, dumps=(replace(stored_dump(0), began_at=NOW + timedelta(minutes=5)),))
 
-    await people.run((status, 15), (replace(GOOD, backups=(backup,)), 3))
+    await people.run((status, 15), (replace(GOOD, backups=(backup,), dumps=(dump,)), 3))
 
     assert [one.kind for one in people.messages[MAIL]] == ["warning", "success"]
     assert "why" in people.messages[MAIL][0].body

@@ -31,7 +31,7 @@ _CAUSES = frozenset(cause.value for cause in Cause)
 
 def four_parts(situation: Situation, briefing: Briefing) -> Fields:
     """Return the parts. Each request for approval is a row of its own, because it has buttons."""
-    status, guests = situation.status, {one.name for one in situation.status.subjects}
+    status, guests = situation.status, {guest.name for guest in situation.records}
     waiting = status.awaiting_approval
     needed = _with_notes(briefing.needs_you)
     asked = {one.action.subject for one in waiting}.difference(*(row.names for row in needed))

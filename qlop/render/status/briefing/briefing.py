@@ -91,7 +91,11 @@ def _headline(situation: Situation, doubt: str) -> tuple[str, Tone]:
     if (cluster := situation.outages.get(CLUSTER)) is not None:
         return f"{doubt}\n{cluster.message}".strip(), Tone.BAD
     if situation.outages:
-        nouns = {Cause.NODE_OFFLINE: "node", Cause.ROUTE_DOWN: "route"}
+        nouns = {
+            Cause.NODE_OFFLINE: "node",
+            Cause.NODE_SERVICE: "PVE service",
+            Cause.ROUTE_DOWN: "route",
+        }
         down = Counter(nouns.get(one.cause, "guest") for one in situation.outages.values())
         parts = ", ".join(counted(number, noun) for noun, number in down.items())
         return f"{doubt}\nDOWN: {parts}.".strip(), Tone.BAD
