@@ -98,6 +98,8 @@ class Desk(Machine):
         self.clone, self._limit_s = root / "desired", seconds + 86400
         self._daemon: Daemon | None = None
         self.has_webhook = True
+        self.may_fail: set[str] = set()
+        """The verbs of the actions whose failure is no error of the test."""
         self._thread = ThreadPoolExecutor(1)
         """The daemon has its own thread, because a command may ask it from another event loop."""
 
@@ -173,7 +175,9 @@ class Desk(Machine):
                 patch.chdir(self.clone)
                 self.type("git config user.name Ani; git config user.email ani@example.org")
                 yield
-        assert [one for one in log if one["log_level"] == "error"] == []
+        errors = [line for line in log if line["log_level"] == "error"]
+        errors = [line for line in errors if line.get("verb") not in self.may_fail]
+        assert not errors, errors
 
     @contextlib.contextmanager
     def with_daemon(self, *, writes: bool = False) -> Iterator[None]:

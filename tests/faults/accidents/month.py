@@ -4,7 +4,7 @@
 
 In the variant ``person``, somebody also runs ``qlop restore --node`` for each dead node.
 It prints the availability of each service, the causes of outages, the lost data, and what
-happened to the backups.
+happened to the backups. ``tests/laws/incidents/month.py`` describes ``--site inherited``.
 """
 
 import argparse
@@ -36,6 +36,7 @@ from tests.faults.accidents.month_person import RunWithPerson
 from tests.faults.accidents.month_record import MonthRecord
 from tests.faults.accidents.month_report import HA_SERVICE, Month, Variant, report
 from tests.faults.accidents.soak import DAY, HOUR, Incident, steps_at
+from tests.laws.incidents import month as inherited_month
 from tests.scenarios import setup_token, stage, story
 from tests.scenarios.converged_start import BEGIN, converged_cluster
 from tests.scenarios.invariants import mark_of
@@ -368,12 +369,22 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--days", type=float, default=MONTH_DAYS)
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--site", choices=hospital.SITES, default=hospital.DEFAULT.name)
+    parser.add_argument(
+        "--site", choices=[*hospital.SITES, "inherited"], default=hospital.DEFAULT.name
+    )
     parser.add_argument("--transcript", action="store_true")
     parser.add_argument("--messages", action="store_true", help="list faults and notifications")
     names = [one.name.lower() for one in Variant]
-    parser.add_argument("--variants", nargs="+", choices=names, default=names)
+    parser.add_argument("--variants", nargs="+", choices=[*names, *inherited_month.MODES])
+    parser.add_argument("--awake", action="store_true", help="inherited: skip no calm hours")
     options = parser.parse_args()
+    if options.site == "inherited":
+        names = [*inherited_month.MODES]
+    options.variants = options.variants or names
+    if not {*options.variants} <= {*names}:
+        parser.error(f"the variants of this site are: {', '.join(names)}")
+    if options.site == "inherited":
+        return inherited_month.main(options)
     run = partial(
         simulate, days=options.days, seed=options.seed, site=hospital.SITES[options.site]
     )

@@ -1,0 +1,128 @@
+"""Simulate a month on the whole inherited site, and judge it by the law of incidents.
+
+    python -m tests.faults.accidents.month --site inherited [--days 30] [--seed 1] [--variants watched]
+
+Each day has a job in the web interface and an accident. pvesim runs all the time. The daemon is
+stopped in the calm hours between the days, unless it is ``awake``, and must tell each such gap.
+"""
+
+import argparse
+import random
+import tempfile
+import time
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from concurrent.futures import ProcessPoolExecutor
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+from tests.laws.incidents import work
+from tests.laws.incidents.accidents import ACCIDENTS
+from tests.laws.incidents.stage import Stage, staged
+from tests.laws.incidents.truth import Fault
+
+MODES = ("watched", "adopted")
+_HOUR_S = 3600
+_DAY_S = 24 * _HOUR_S
+_BEFORE_BACKUPS_S = 25 * 60
+_WORKED_ON = ("erp-app", "pacs", "intranet", "pbx", "dns", "wiki", "print")
+"""PVE can do each job on these guests. Others have a snapshot, a replica or a disk that prevents one."""
+_NEVER_SAVED = "unifi"
+_ROWS = (
+    "accidents", "jobs", "remedies", "outages", "outages told", "invisible outages",
+    "other faults", "other faults told", "gaps", "gaps told", "messages", "resolved", "false",
+    "not understood", "true downtime", "counted downtime", "invisible downtime",
+    "hours with daemon", "CPU seconds",
+)  # fmt: skip
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Month:
+    mode: str
+    counts: Counter[str]
+    mistakes: list[str]
+    transcript: list[str]
+
+
+def main(options: argparse.Namespace) -> int:
+    """Print the table. Return 1 if qlop made a mistake."""
+    run = partial(simulate, days=round(options.days), seed=options.seed, awake=options.awake)
+    with ProcessPoolExecutor(len(options.variants)) as pool:
+        months = [*pool.map(run, options.variants)]
+    if options.transcript or options.messages:
+        for month in months:
+            print(month.mode, *month.transcript, "", sep="\n")  # noqa: T201
+    print(report(months))  # noqa: T201
+    return int(any(month.mistakes for month in months))
+
+
+def simulate(mode: str, *, days: int, seed: int, awake: bool = False) -> Month:
+    """Play the days. A seed has the same accidents in each mode."""
+    began_s = time.process_time()
+    draw = random.Random(seed)
+    accidents = _shuffled(ACCIDENTS, draw)
+    jobs = _shuffled(work.JOBS, draw)
+    with tempfile.TemporaryDirectory() as root, staged(Path(root), mode, is_whole=True) as stage:
+        began_at = stage.now
+        midnight = began_at - began_at % _DAY_S
+        guests = sorted(stage.truth.vmids.keys() - stage.truth.off_on_purpose - {_NEVER_SAVED})
+        for day in range(1, days + 1):
+            # Every fifth day, the daemon also sees the nightly backups.
+            time_s = _BEFORE_BACKUPS_S if day % 5 == 0 else draw.uniform(5, 18) * _HOUR_S
+            _rest(stage, midnight + day * _DAY_S + time_s, awake=awake)
+            _work(stage, next(jobs), draw.choice(_WORKED_ON))
+            _suffer(stage, next(accidents), draw.sample(guests, 3))
+        gaps = stage.truth.during((Fault.GAP, "qlop"), began_at, stage.now)
+        watched_s = stage.now - began_at - sum(gap.seconds() for gap in gaps)
+    counts = stage.oracle.counts
+    counts["hours with daemon"] = round(watched_s / _HOUR_S)
+    counts["CPU seconds"] = round(time.process_time() - began_s)
+    return Month(
+        mode=mode, counts=counts, mistakes=stage.oracle.mistakes, transcript=stage.transcript
+    )
+
+
+def _shuffled(names: Iterable[str], draw: random.Random) -> Iterator[str]:
+    """Yield each name before any comes again."""
+    deck = [*names]
+    while True:
+        yield from draw.sample(deck, len(deck))
+
+
+def _rest(stage: Stage, until: float, *, awake: bool) -> None:
+    if awake:
+        stage.wait(until - stage.now)
+    else:
+        with stage.without_qlop():
+            stage.skip(until - stage.now)
+    if until % _DAY_S == _BEFORE_BACKUPS_S:
+        stage.wait(420)
+        stage.await_tasks()
+    stage.close()
+
+
+def _work(stage: Stage, job: str, name: str) -> None:
+    """Nothing is wrong meanwhile, so the oracle calls each alarm false."""
+    work.play(stage, job, name)
+    stage.close()
+
+
+def _suffer(stage: Stage, accident: str, names: Sequence[str]) -> None:
+    if accident.startswith("node-"):
+        names = names[:1]
+    stage.note(f"accident: {accident} of {', '.join(names)}")
+    stage.oracle.counts["accidents"] += 1
+    ACCIDENTS[accident](stage, names)
+    stage.close()
+
+
+def report(months: Sequence[Month]) -> str:
+    """Return the counts as a table, and then the mistakes."""
+    lines = [" " * 24 + "".join(f"{month.mode:>10}" for month in months)]
+    for row in _ROWS:
+        label = f"{row} (s)" if row.endswith("downtime") else row
+        lines.append(f"{label:24}" + "".join(f"{month.counts[row]:10}" for month in months))
+    for month in months:
+        lines += [f"{month.mode}: {mistake}" for mistake in month.mistakes]
+    return "\n".join(lines)

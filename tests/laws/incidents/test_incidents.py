@@ -1,0 +1,41 @@
+"""Each outage is told and counted, whoever manages its guest, and no message is false."""
+
+import pytest
+
+from tests.laws.incidents import accidents, work
+from tests.laws.incidents.stage import GUESTS, MODES, staged
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each test runs a daemon.
+
+
+@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("accident", accidents.ACCIDENTS)
+def test_accident_is_told_and_counted(tmp_path, accident, mode):
+    with staged(tmp_path, mode) as stage:
+        before = len(stage.truth.spans)
+        accidents.ACCIDENTS[accident](stage, GUESTS)
+        stage.close()
+
+    assert stage.truth.spans[before:], "nothing has happened"
+    assert not stage.oracle.mistakes, stage.report()
+
+
+@pytest.mark.parametrize("mode", ["adopted", "built"])
+def test_hold_is_resolved_only_when_its_cause_has_ended(tmp_path, mode):
+    with staged(tmp_path, mode) as stage:
+        accidents.missing_pool(stage, GUESTS)
+        stage.close()
+
+    assert not stage.oracle.mistakes, stage.report()
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_ordinary_work_sends_nothing(tmp_path, mode):
+    with staged(tmp_path, mode) as stage:
+        for job in work.JOBS:
+            for name in GUESTS:
+                work.play(stage, job, name)
+            stage.close()
+        stage.wait(660)  # Some problems are sent after ten minutes.
+
+    assert (stage.oracle.counts["messages"], stage.oracle.mistakes) == (0, []), stage.report()

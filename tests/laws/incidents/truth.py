@@ -1,0 +1,172 @@
+"""Record what really happens in pvesim. Nothing here reads qlop."""
+
+import math
+from collections.abc import Iterator
+from dataclasses import dataclass
+from enum import Enum
+
+from pvesim.backup import archives
+from pvesim.core.engine import World
+from pvesim.core.state import Guest, Node
+from pvesim.storage import volumes
+
+SAMPLE_S = 5.0
+_FULL = 0.9
+
+
+class Fault(Enum):
+    """Something that is wrong with a guest, a node, a storage or qlop."""
+
+    OUTAGE = "does not work, and nobody wants that"
+    OFF = "does not run"
+    CRASH = "has stopped by itself"
+    LEFT_OFF = "is off after the start order of its node"
+    STRANDED = "is on a node without power"
+    HIDDEN = "is on a node that can't tell its state"
+    LOCK = "has a lock without a task"
+    FULL_GUEST = "has a full file system"
+    NO_BACKUP = "has no backup"
+    MISSING_POOL = "should be in a pool that does not exist"
+    OFFLINE = "has no power"
+    POWER_CUT = "has lost its power without a shutdown"
+    SHUT_DOWN = "was shut down"
+    DEAD_SERVICE = "is dead"
+    FULL_STORAGE = "is nearly full"
+    BAD_POOL = "is damaged or missing"
+    GAP = "does not watch"
+
+
+Fact = tuple[Fault, str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Cause:
+    """The accident behind an outage. ``within_s`` is None if neither the API nor a check shows it."""
+
+    name: str
+    within_s: float | None
+    node: str = ""
+    """The node that has taken the guest with it."""
+
+
+@dataclass(slots=True, kw_only=True)
+class Span:
+    """A time in which a fact was true."""
+
+    fault: Fault
+    subject: str
+    begin: float
+    end: float = math.inf
+    cause: Cause | None = None
+
+    def seconds(self, since: float = 0, until: float = math.inf) -> float:
+        return max(0, min(self.end, until) - max(self.begin, since))
+
+
+def name_of(guest: Guest) -> str:
+    return guest.config.get("name") or guest.config["hostname"]
+
+
+class Truth:
+    """Samples the cluster. The play adds what no state shows: intentions and causes."""
+
+    def __init__(self, world: World) -> None:
+        self.world = world
+        guests = [guest for guest in world.guests.values() if not guest.is_template]
+        self.vmids = {name_of(guest): guest.vmid for guest in guests}
+        self.off_on_purpose = {name_of(guest) for guest in guests if not guest.is_running}
+        self.causes: dict[str, Cause] = {}
+        self.stated: set[Fact] = set()
+        self.spans: list[Span] = []
+        self.is_sampling = True
+        self._open: dict[Fact, Span] = {}
+        self._unsaved: set[str] = set()
+        self._volumes = -1
+        self._tick()
+
+    def guest(self, name: str) -> Guest:
+        return self.world.guests[self.vmids[name]]
+
+    def works(self, name: str) -> bool:
+        run = self.guest(name).run
+        if run is None or run.paused or run.hung or run.units:
+            return False
+        return run.booted_at <= self.world.now
+
+    def during(self, fact: Fact, since: float, until: float) -> list[Span]:
+        """Return the spans of a fact that touch a time."""
+        own = [span for span in self.spans if (span.fault, span.subject) == fact]
+        return [span for span in own if span.begin <= until and span.end >= since]
+
+    def note_crash(self, name: str) -> None:
+        """Note that the present outage of a guest has begun with a sudden stop."""
+        self.stated.add((Fault.CRASH, name))
+        self.sample()
+
+    def sample(self) -> None:
+        now = self.world.now
+        for fault, name in [*self.stated]:
+            if fault is Fault.CRASH and self.works(name):
+                self.stated.remove((fault, name))
+        facts = {*self.stated, *self._of_nodes(), *self._of_backups()}
+        for name in self.vmids:
+            facts.update((fault, name) for fault in self._of_guest(name))
+        for fact in self._open.keys() - facts:
+            self._open.pop(fact).end = now
+        for fault, subject in sorted(facts - self._open.keys(), key=str):
+            span = Span(fault=fault, subject=subject, begin=now, cause=self.causes.get(subject))
+            self._open[fault, subject] = span
+            self.spans.append(span)
+
+    def _tick(self) -> None:
+        self.world.schedule(SAMPLE_S, self._tick)
+        if self.is_sampling:
+            self.sample()
+
+    def _of_guest(self, name: str) -> Iterator[Fault]:
+        guest = self.guest(name)
+        node = self.world.nodes[guest.node]
+        if not self.works(name) and name not in self.off_on_purpose:
+            yield Fault.OUTAGE
+        if guest.run is None or guest.run.paused:
+            yield Fault.OFF
+            if node.up and not self._starts_guests(node):
+                yield Fault.LEFT_OFF
+        elif guest.run.load.get("disk", 0) >= _FULL:
+            yield Fault.FULL_GUEST
+        if not node.up:
+            yield Fault.STRANDED
+        if not (node.up and node.daemon_up and node.statd_up):
+            yield Fault.HIDDEN
+        if guest.lock and not any(guest.vmid in loaded for loaded in self.world.loaded.values()):
+            yield Fault.LOCK
+
+    def _starts_guests(self, node: Node) -> bool:
+        running = [self.world.tasks[upid] for upid in self.world.loaded]
+        has_task = any((task.type, task.node) == ("startall", node.name) for task in running)
+        return has_task or self.world.now - node.boot_at < SAMPLE_S
+
+    def _of_backups(self) -> list[Fact]:
+        if self._volumes != len(self.world.volumes):  # The search is slow.
+            self._volumes = len(self.world.volumes)
+            self._unsaved = {
+                name for name, vmid in self.vmids.items() if not archives.newest(self.world, vmid)
+            }
+        return [(Fault.NO_BACKUP, name) for name in self._unsaved]
+
+    def _of_nodes(self) -> Iterator[Fact]:
+        for name, node in self.world.nodes.items():
+            if not node.up:
+                yield Fault.OFFLINE, name
+            if not node.daemon_up:
+                yield Fault.DEAD_SERVICE, f"pvedaemon on {name}"
+            if not node.statd_up:
+                yield Fault.DEAD_SERVICE, f"pvestatd on {name}"
+            if "tank" in node.zfs_gone or node.zfs_health.get("tank", "ONLINE") != "ONLINE":
+                yield Fault.BAD_POOL, f"tank on {name}"
+            yield from self._of_storages(name)
+
+    def _of_storages(self, node: str) -> Iterator[Fact]:
+        for name, storage in self.world.storages.items():
+            if volumes.used_bytes(storage, node) >= _FULL * storage.total_bytes:
+                yield Fault.FULL_STORAGE, name if storage.shared else f"{name} on {node}"
