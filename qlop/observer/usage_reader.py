@@ -184,9 +184,11 @@ class UsageReader:
             reads.failures = 0
             return VmDetails(file_systems=found.value, agent_answers=True)
         reads.failures += 1
+        before = before or VmDetails()
+        since = before.silent_since or reads.at
         if reads.failures >= FAILURES_MAX:
-            return VmDetails(agent_answers=False)
-        return before or VmDetails()
+            return VmDetails(agent_answers=False, silent_since=since)
+        return replace(before, silent_since=since)
 
     async def _read_storages(self) -> None:
         stores = active_storages(self._last[1]) if self._last is not None else {}

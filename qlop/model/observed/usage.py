@@ -5,6 +5,7 @@ These figures change in every cycle. A plan depends on them only if it lowers a 
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from statistics import median
 
 from qlop.model.ids import NodeName, StorageId, VmId
@@ -45,6 +46,8 @@ class VmDetails:
     """How often the VM reads memory pages back from its disks. None if this was not measured."""
     has_just_answered: bool = field(default=False, compare=False)
     """The agent is asked in each round, and has answered in the last one."""
+    silent_since: datetime | None = field(default=None, compare=False)
+    """When the agent first failed to answer, None after an answer."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

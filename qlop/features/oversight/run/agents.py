@@ -129,7 +129,7 @@ class AgentWatch:
         self, guest: ObservedGuest, agent: _Agent, observed: Observed, now: datetime
     ) -> None:
         known = self.memory.guests[guest.vmid]
-        since = self.silent.setdefault(guest.vmid, now)
+        since = self.silent.setdefault(guest.vmid, _first_silence(guest, observed, now))
         if known.is_awaited and now - since < agent_limits.BOOT:
             agent.due = now + BOOTING_EVERY
         task = excuses.running_task(guest, observed.tasks)
@@ -169,3 +169,12 @@ class AgentWatch:
         self.silent.pop(guest.vmid, None)
         if self.memory.trouble_of(guest.vmid) is Trouble.HUNG:
             self.memory.note(guest, None, now)
+
+
+def _first_silence(guest: ObservedGuest, observed: Observed, now: datetime) -> datetime:
+    """Return when a silence began. The question for the file systems may have met it first."""
+    details = observed.usage.details.get(guest.vmid)
+    since = details.silent_since if details is not None else None
+    if since is None or now - since > 2 * EVERY:  # An agent may block only that command.
+        return now
+    return since

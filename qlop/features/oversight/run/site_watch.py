@@ -78,7 +78,7 @@ class SiteWatch:
         self._pools.silent_nodes = [node.name for node in status.nodes if node.silent_service]
         ended = self._note_tasks(source)
         noted = observed.guests, observed.own_rights, status.subjects, len(observed.storages)
-        if noted != self._noted or self._stops.in_backup:
+        if noted != self._noted or any(self._stops.in_backup.values()):
             self._note_guests(source, status)
         for task in ended:
             self._stops.note_ended(task, source)

@@ -22,6 +22,7 @@ from qlop.rules.stops.trouble import HALTS, after, trouble_of
 
 SETTLES = timedelta(seconds=5)
 """A reboot from inside stops a guest for a moment, without a task."""
+_LIST_LAGS = timedelta(seconds=20)
 RETRY = timedelta(seconds=30)
 PATIENCE = timedelta(minutes=5)
 """After this time, a guest that has run is down even if the cause is unknown."""
@@ -42,8 +43,8 @@ class StopWatch:
     api: PveApi
     memory: Memory
     crashes: CrashLog
-    in_backup: dict[VmId, datetime] = field(default_factory=dict)
-    """When a stopped VM was last listed as running during its backup."""
+    in_backup: dict[VmId, datetime | None] = field(default_factory=dict)
+    """The stopped VMs that may be listed as running for their backups, each with the end of its lock."""
     _open: dict[VmId, _Question] = field(default_factory=dict)
     _off: dict[VmId, tuple[object, ...]] = field(default_factory=dict)
     """The guests that do not run, each with the state for which it was examined."""
@@ -61,6 +62,8 @@ class StopWatch:
                     self._note_start(guest, source.now)
                 continue
             self.in_backup.pop(vmid, None)
+            if guest.lock == "backup" and not known.is_running:
+                self.in_backup[vmid] = None
             if known.is_running:
                 known.is_running = False
                 known.ran_at = self.memory.at
@@ -85,13 +88,20 @@ class StopWatch:
         if was_interrupted and self.memory.guests[guest.vmid].ran_at is not None:
             return False
         if guest.lock == "backup":
-            self.in_backup[guest.vmid] = source.now
-        listed_at = self.in_backup.get(guest.vmid)
-        if listed_at is None or source.now - listed_at >= RETRY:
+            self.in_backup[guest.vmid] = None
+        elif guest.vmid not in self.in_backup:
             return False
+        else:
+            # The lock goes at once, and the listed power follows some seconds later.
+            unlocked_at = self.in_backup[guest.vmid] or source.now
+            self.in_backup[guest.vmid] = unlocked_at
+            if source.now - unlocked_at >= _LIST_LAGS:
+                return False
         own = [task for task in source.observed.tasks if task.vmid == guest.vmid]
-        last = power_tasks.newest(own, power_tasks.STARTS)
-        return last is None or source.cluster_now - last.started_at > 2 * power_tasks.LAG
+        last = power_tasks.newest(own, power_tasks.SWITCHES)
+        if last is None or last.verb not in power_tasks.STARTS:
+            return True
+        return source.cluster_now - last.started_at > 2 * power_tasks.LAG
 
     def _note_start(self, guest: ObservedGuest, now: datetime) -> None:
         known = self.memory.guests[guest.vmid]
