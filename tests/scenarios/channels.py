@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 from qlop.model.guest.health import Condition
 from qlop.model.status.problem import DOWN
+from qlop.notify import former_keys
 from qlop.notify.outbox import Outbox
 from qlop.notify.tracker import Tracker
 from qlop.render.page import overview, parts
@@ -19,6 +20,7 @@ from qlop.settings.reporting import NotifySettings
 from qlop.telemetry.gauges.operation import GAUGES
 from qlop.text.line import Tone
 from qlop.web.health import cluster_problems
+from tests.scenarios import resolved
 
 (GAUGE,) = (one for one in GAUGES if one.name == "problem")
 AT_ONCE = NotifySettings.model_construct(delay=timedelta())
@@ -97,6 +99,8 @@ class Channels:
         self._world, self._tracker, self._outbox = world, Tracker(AFTER_LAG), Outbox()
         self._checked = set()
         self._ran_at = {}
+        self._seen_over = set()
+        """The reported problems that pvesim has been without. It may have them again by now."""
 
     def faults(self, result):
         status = result.status
@@ -115,12 +119,35 @@ class Channels:
         self._ran_at |= {
             vmid: status.at for vmid, one in self._world.guests.items() if one.is_running
         }
-        for notice in self._tracker.note(status, self._outbox, status.at.timestamp()):
+        problems = problems_of(status)
+        former_keys.follow(self._outbox, problems, 0)
+        self._note_ends(result, {problem.key for problem in problems if problem.needs_person})
+        for notice in self._tracker.note(
+            status, self._outbox, status.at.timestamp(), problems=problems
+        ):
             if notice.ended_at and not self._is_resolved(notice, result):
                 yield f"false Resolved: {notice.problem.title}"
 
+    def _note_ends(self, result, present):
+        absent = self._outbox.reported.keys() - present
+        self._seen_over &= absent
+        wanted = result.source.desired.guests if result.source else {}
+        for key in absent:
+            name = self._outbox.reported[key].problem.subject
+            subject = result.status.guest_named(name)
+            guest = self._world.guests.get(subject.vmid) if subject else None
+            if not resolved.is_still_there(key, self._world, guest, wanted.get(name)):
+                self._seen_over.add(key)
+
     def _is_resolved(self, notice, result):
         guest = result.status.guest_named(notice.problem.subject)
+        if notice.problem.is_news:  # Its end is never sent.
+            return True
+        if notice.problem.key.startswith(f"{DOWN}vmid/"):
+            ran_at = self._ran_at.get(int(notice.problem.key.rpartition("/")[2]))
+            return ran_at is not None and ran_at >= notice.since
+        if notice.problem.key not in self._seen_over:
+            return False
         if not (
             notice.problem.key.startswith((DOWN, "unseen/")) and guest and guest.is_in_service
         ):

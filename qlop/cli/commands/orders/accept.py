@@ -31,7 +31,8 @@ def accept(
     For example: `qlop accept payroll --reason "Veeam saves this guest"`. The risk stays visible in
     `qlop status`, with your reason. It no longer needs you, and causes no notification.
 
-    This lasts until `qlop revoke NAME`, unless you give an end.
+    This lasts until `qlop revoke NAME`, unless you give an end. An accepted warning or fault ends
+    with its cause.
     """
     if not given.reason.strip():
         raise typer.BadParameter('a reason is required, such as --reason "Veeam saves this guest"')
