@@ -1,13 +1,10 @@
 """Describe the verdict on each subject, with the reason if it is held."""
 
-import re
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import Enum
 
 from qlop.model.ids import ActionId, SubjectId, VmId
-
-_NO_ACTION = re.compile(r"^No action needed[.:] ?")
 
 
 class Hold(Enum):
@@ -200,10 +197,12 @@ def merged(*holds: Held | None) -> Held | None:
     found = [*dict.fromkeys(held for held in holds if held is not None)]
     if len(found) < 2:
         return found[0] if found else None
+    # A person who reads "No action needed" of a window would not read on.
+    urgent_first = sorted(found, key=lambda held: held.reason is Hold.WINDOW)
     return Held(
         reason=found[0].reason,
         message=" ".join(held.message for held in found),
-        remedy=_joined([held.remedy for held in found if held.remedy]),
+        remedy=" ".join(dict.fromkeys(held.remedy for held in urgent_first if held.remedy)),
         is_refused=all(held.is_refused for held in found),
         is_stuck=any(held.is_stuck for held in found),
         has_task=found[0].has_task,
@@ -216,13 +215,6 @@ def merged(*holds: Held | None) -> Held | None:
     )
 
 
-def _joined(advice: list[str]) -> str:
-    """Return several remedies as one. It says that no action is needed only if each one does."""
-    if not all(map(_NO_ACTION.match, advice)):
-        advice = [_NO_ACTION.sub("", part) for part in advice]
-    return " ".join(dict.fromkeys(filter(None, advice)))
-
-
 def parts_of(held: Held) -> list[Held]:
     """Return the single holds of which a hold consists."""
     original = merged(*held.parts)
@@ -232,9 +224,9 @@ def parts_of(held: Held) -> list[Held]:
     # A later rule may have added advice to the whole. It has judged by the first reason.
     first, *others = held.parts
     if held.message != original.message:
-        first = replace(first, message=held.message.replace(original.message, first.message))
+        first = replace(first, message=held.message)
     if held.remedy != original.remedy:
-        first = replace(first, remedy=held.remedy.replace(original.remedy, first.remedy))
+        first = replace(first, remedy=held.remedy)
 
     singles = []
     for part in (first, *others):

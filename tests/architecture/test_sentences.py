@@ -56,8 +56,12 @@ FOREIGN = {
     "web/listening.py": 2,
 }
 """How often each module looks for the words of another program, such as an error of PVE."""
-STORED = {"journal/record_json.py": 2, "render/history_folding.py": 1}
-"""The sentences in the journals of older versions never change."""
+STORED = {
+    "controller/early_warnings/access_watch.py": 1,
+    "journal/record_json.py": 2,
+    "render/history_folding.py": 1,
+}
+"""The sentences in the files of older versions never change."""
 ONLY_SHOWN = {
     "cli/commands/features/drain/drain.py": 1,
     "cli/demo/demo_story.py": 2,

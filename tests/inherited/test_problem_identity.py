@@ -88,9 +88,7 @@ def test_deleted_guest_resolves_no_warning(tmp_path: Path):
 
 def test_wait_for_a_window_does_not_resolve_a_missing_pool(tmp_path: Path):
     with adopted(tmp_path, "erp-app", settings=QUICK) as site:
-        site.add(
-            "cluster", "policy: {windows: {night: {days: [sat], from: '22:00', to: '23:00'}}}"
-        )
+        site.add("erp-app", "windows: [{name: night, cron: '0 22 * * *', duration: 1h}]")
         impact = "{disconnect: window, downtime: window}"
         site.add("erp-app", f"{{pool: lab, changes: {{impact: {impact}}}}}")
         site.sleep_through(TOLD_S)
@@ -99,7 +97,8 @@ def test_wait_for_a_window_does_not_resolve_a_missing_pool(tmp_path: Path):
         write(site, "erp-app", "vlan: 20", "vlan: 30")
         assert site.titles() == []
         assert needing_a_person(site, "held") == ["held/erp-app/no-pool"]
-        assert "No action needed" not in site.type("qlop explain erp-app")
+        explained = " ".join(site.type("qlop explain erp-app").split())
+        assert explained.index("pvesh create /pools") < explained.index("No action needed")
 
         write(site, "erp-app", "pool: lab", "")
         assert "tag=20" in site.guest("erp-app").config["net0"]
@@ -139,7 +138,8 @@ def test_disabled_storage_does_not_resolve_backups_that_have_not_followed(tmp_pa
         assert site.titles("have not followed") == []
 
         switch(site, "nas", is_on=True)
-        site.as_root(f"vzdump {vmid} --storage nas", site.cluster.world.guests[vmid].node, 1200)
+        site.type("qlop backup erp-app --storage nas")
+        site.sleep_through(600)
         (title,) = site.titles("have not followed")
         assert "resolved" in title.lower()
 

@@ -33,9 +33,11 @@ def cause(site: InheritedSite) -> None:
 
 
 def upgrade(site: InheritedSite, case: str, meanwhile: str = "") -> None:
+    site.sleep_through(1000)  # The stored times are in the past then.
     site.stop_daemon()
     cause(site)
-    site.as_root(meanwhile, wait_s=1200)
+    if meanwhile:
+        site.as_root(meanwhile)
     state = site.root / "state"
     for file in (STORED / case).glob("*.json"):
         shutil.copy(file, state)
@@ -61,12 +63,14 @@ def test_open_problems_stay_silent_until_each_one_ends(tmp_path: Path):
 
 def test_accepted_kind_covers_only_what_is_open(tmp_path: Path):
     with adopted(tmp_path, *GUESTS, settings=QUICK) as site:
+        site.cluster.world.nodes["pve2"].bridges[:] = ["vmbr1"]  # qlop reads bridges rarely.
         upgrade(site, "accepted")
 
         switch(site, "tank", is_on=False)
 
         assert site.titles("lis (106) can't start again")
         assert site.titles("local-lvm") == []
+        assert site.titles("vmbr0") == []
         assert "Known" in site.type("qlop status --all")
 
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 from qlop.model.guest.guest import Power
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import NodeName, VmId
-from qlop.model.messages.finding import CANNOT_START, Finding, titled_warning
+from qlop.model.messages.finding import CANNOT_START, Finding, WarnedGuest, titled_warning
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import names_text
 from qlop.model.observed.state import Observed, ObservedGuest
@@ -129,21 +129,18 @@ def _warnings(stuck: Mapping[VmId, tuple[ObservedGuest, list[Obstacle]]]) -> Ite
             detail=f"{names} would stay down after a reboot or a power cut.",
             hint=_remedy(obstacle, guests),
         )
-        warning = replace(warning, storage=obstacle.storage or "", cause=obstacle.cause)
-        parts = tuple(_of_guest(warning, guest, obstacle) for guest in guests)
-        yield replace(warning, parts=parts)
+        warned = tuple(_warned(guest, obstacle) for guest in guests)
+        yield replace(warning, storage=obstacle.storage or "", cause=obstacle.cause, guests=warned)
 
 
-def _of_guest(warning: Finding, guest: ObservedGuest, obstacle: Obstacle) -> Finding:
-    """Return a guest's own warning. Its message has no name, so that guests share a row."""
-    subject = f"{guest.name} ({guest.vmid})"
+def _warned(guest: ObservedGuest, obstacle: Obstacle) -> WarnedGuest:
+    """Return the texts for one guest. The message has no name, so that guests share a row."""
     why = f"can't start again, because node {guest.node} {obstacle.text}"
     detail = "It would stay down after a reboot or a power cut."
-    return replace(
-        warning,
-        subject=subject,
+    return WarnedGuest(
+        name=guest.name,
         vmid=guest.vmid,
-        title=f"Guest {subject} {why}",
+        title=f"Guest {guest.name} ({guest.vmid}) {why}",
         message=f"The guest {why}. {detail}",
         detail=detail,
     )

@@ -41,6 +41,17 @@ class Origin:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class WarnedGuest:
+    """One of the guests of a warning, with the texts that are only about this guest."""
+
+    vmid: VmId
+    name: str
+    title: str
+    message: str
+    detail: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Finding:
     """A problem with an input or a plan.
 
@@ -67,10 +78,8 @@ class Finding:
     """The guest, service, node, job, token or endpoint. Empty for the cluster and for qlop."""
     cause: str = ""
     """As in ``Problem``."""
-    vmid: VmId | None = None
-    """The guest, if it may be unmanaged. Its adoption changes its name as a subject."""
-    parts: "tuple[Finding, ...]" = ()
-    """A warning for each guest, if this one names several. Each is a problem of its own."""
+    guests: tuple[WarnedGuest, ...] = ()
+    """The guests that share this warning. Each has a problem of its own."""
 
     @staticmethod
     def error(

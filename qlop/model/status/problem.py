@@ -134,7 +134,7 @@ class Problem:
 
     topic: Topic = Topic.HOLDS
     delay: Delay = Delay.SLOW
-    proof: Proof = Proof.CLUSTER
+    proof: Proof
     """It has no default, because a problem that is only out of sight must not be resolved."""
     is_request: bool = False
     """It asks for an approval, so its notification is useless after the decision."""

@@ -8,7 +8,7 @@ from qlop.model.features.drain import MAINTENANCE_INTERRUPTED
 from qlop.model.features.load_tests import LOAD_TEST_FAILED
 from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
 from qlop.model.messages import finding as codes
-from qlop.model.messages.finding import Finding
+from qlop.model.messages.finding import Finding, WarnedGuest
 from qlop.model.messages.text import sentence, title_of
 from qlop.model.status.guest_record import GuestRecords
 from qlop.model.status.problem import Delay, Problem, Problems, Proof
@@ -46,20 +46,30 @@ WITH_SUBJECT: Final[Mapping[str, Kind]] = {
 
 def problems(warning: Finding, records: GuestRecords) -> Problems:
     """Yield a problem for each subject of a warning."""
-    for part in warning.parts or (warning,):
-        problem = _problem(part)
-        if warning.title:  # Releases up to 1.3 have stored it as the key.
-            problem = replace(problem, former_keys=(warning.title,))
-        guest = records.with_vmid(part.vmid) if part.vmid else None
-        if guest is not None and guest.in_pve is not None:
-            problem = replace(
-                problem,
-                subjects=(guest.name,),
-                node=guest.node,
-                accepted_as=part.subject,
-                other_names=(guest.in_pve.name, str(guest.vmid)),
-            )
+    problem = _problem(warning)
+    if not warning.guests:
         yield problem
+    for guest in warning.guests:
+        yield _of_guest(problem, warning, guest, records)
+
+
+def _of_guest(
+    shared: Problem, warning: Finding, guest: WarnedGuest, records: GuestRecords
+) -> Problem:
+    """Return the problem of one guest. Its key has the VMID, which an adoption does not change."""
+    record = records.with_vmid(guest.vmid)
+    unmanaged = f"{guest.name} ({guest.vmid})"
+    return replace(
+        shared,
+        key=f"{warning.code}/{guest.vmid}/{warning.cause}",
+        subjects=(record.name if record else unmanaged,),
+        node=record.node if record else None,
+        title=sentence(guest.title),
+        message=guest.message,
+        accepted_as=unmanaged,
+        other_names=(guest.name, str(guest.vmid)),
+        finding=replace(warning, detail=guest.detail),
+    )
 
 
 def _problem(warning: Finding) -> Problem:
@@ -67,6 +77,7 @@ def _problem(warning: Finding) -> Problem:
     subject = warning.subject or warning.service
     return Problem(
         key=_key(warning),
+        former_keys=(warning.title,) if warning.title else (),  # The key up to release 1.3.
         code=warning.code,
         subjects=(subject,) if subject else (),
         cause=_cause(warning),
@@ -95,7 +106,7 @@ def _key(warning: Finding) -> str:
     if not warning.subject:
         # A renamed file or a moved line resolves nothing, so the place is not in the key.
         return f"warning/{warning.code}/{warning.service}"
-    key = f"{warning.code}/{warning.vmid or warning.subject}"
+    key = f"{warning.code}/{warning.subject}"
     # A bad certificate hides a refused token, and the endpoint is unusable with both.
     if warning.cause and warning.code != codes.ENDPOINT_REFUSED:
         key += f"/{warning.cause}"
