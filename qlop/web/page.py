@@ -325,8 +325,11 @@ def _guest(view: View, situation: Situation, query: Mapping[str, str]) -> Fields
     guest = _record_in(view, query)
     if guest is None:
         return {}
-    last_event = max((one.at for one in view.events if one.subject == guest.name), default=None)
-    return {**guests.guest_view(view, situation, guest), "last_event": last_event}
+    times = [event.at for event in view.events if event.subject == guest.name]
+    times += [
+        incident.at for incident in view.incidents() if incident.is_about(guest.name, guest.vmid)
+    ]
+    return {**guests.guest_view(view, situation, guest), "last_event": max(times, default=None)}
 
 
 def _plan(view: View, situation: Situation, _: Mapping[str, str]) -> Fields:

@@ -90,7 +90,7 @@ def day(guests, *, offline="", **status):
         for vmid, one in view.source.observed.guests.items()
     }
     source = replace(view.source, observed=replace(view.source.observed, guests=seen))
-    return replace(view, status=found, source=source)
+    return replace(view, status=replace(found, guests=seen), source=source)
 
 
 def waiting_for(name):

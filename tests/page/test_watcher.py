@@ -41,6 +41,13 @@ def test_page_of_a_watcher_shows_unmanaged_guests_and_pools(
             expect(visit.page.get_by_text(text)).to_be_visible()
 
 
+def operator_token(root: Path) -> Path:
+    tokens = root / "page-tokens"
+    tokens.mkdir()
+    (tokens / "ani").write_text(line_of("act", Right.OPERATE))
+    return tokens
+
+
 def crashed_mail(root: Path, *names: str) -> View:
     with watched(root, *names) as site:
         site.in_gui("mail", "POST", "/snapshot", snapname="friday")
@@ -52,9 +59,7 @@ def crashed_mail(root: Path, *names: str) -> View:
 def test_watched_guest_has_a_row_and_a_page(browser: Browser, tmp_path: Path) -> None:
     with ThreadPoolExecutor(1) as thread:
         view = thread.submit(crashed_mail, tmp_path, "mail", "wiki", "old-his").result()
-    tokens = tmp_path / "page-tokens"
-    tokens.mkdir()
-    (tokens / "ani").write_text(line_of("act", Right.OPERATE))
+    tokens = operator_token(tmp_path)
     with serving(Obedient(seen=view), tokens) as url, visiting(browser, url) as visit:
         page = visit.page
         orders = page.locator("main button[aria-label*=': ']")
@@ -71,5 +76,36 @@ def test_watched_guest_has_a_row_and_a_page(browser: Browser, tmp_path: Path) ->
         expect(page.get_by_role("region", name="Uptime")).to_contain_text(
             re.compile(r"Down [45](\.\d)? min")
         )
+        changes = page.get_by_role("region", name="Last changes").get_by_role("listitem")
+        expect(changes).to_contain_text(["crashed", "snapshot"])
         assert orders.count() == 0
         visit.check_accessibility()
+
+
+def after(root: Path, accident: str) -> View:
+    with watched(root, "dns", "mail") as site:
+        site.do(accident, wait_s=300)
+        return replace(site.view(), orders=tuple)
+
+
+def test_node_that_was_shut_down_can_be_accepted(browser: Browser, tmp_path: Path) -> None:
+    with ThreadPoolExecutor(1) as thread:
+        daemon = Obedient(seen=thread.submit(after, tmp_path, "node pve3 shutdown").result())
+    with serving(daemon, operator_token(tmp_path)) as url, visiting(browser, url) as visit:
+        visit.sign_in("act")
+        visit.page.locator(".summary").get_by_role("button", name="Accept risk").click()
+        visit.page.get_by_role("dialog").get_by_label("Reason").fill("spare")
+        visit.page.keyboard.press("Enter")
+        expect(visit.page.get_by_role("dialog")).to_be_hidden()
+
+    assert [(order.subject, order.risk) for order in daemon.given] == [("node/pve3", "stays-off")]
+
+
+def test_dead_service_of_a_node_is_no_guest_that_is_down(browser: Browser, tmp_path: Path) -> None:
+    with ThreadPoolExecutor(1) as thread:
+        view = thread.submit(after, tmp_path, "node pve2 statd down").result()
+    with serving(Obedient(seen=view)) as url, visiting(browser, url) as visit:
+        expect(visit.page.get_by_role("heading", level=1)).to_have_text(
+            "1 service of PVE does not work"
+        )
+        expect(visit.page.locator("td.state")).to_have_text(["Unknown", "Running"])

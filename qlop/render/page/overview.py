@@ -33,6 +33,7 @@ def headline(situation: Situation) -> Fields:
     """Return what each view shows about the status."""
     status, outages = situation.status, situation.outages
     nodes_down = sum(outage.cause is Cause.NODE_OFFLINE for outage in outages.values())
+    services_down = sum(outage.cause is Cause.NODE_SERVICE for outage in outages.values())
     return {
         "now": situation.now,
         "zone": status.zone,
@@ -51,7 +52,8 @@ def headline(situation: Situation) -> Fields:
         "only_watches": status.only_watches,
         "foreign_orders": _foreign_orders(status),
         "nodes_down": nodes_down,
-        "guests_down": len(outages) - nodes_down - (CLUSTER in outages),
+        "services_down": services_down,
+        "guests_down": len(outages) - nodes_down - services_down - (CLUSTER in outages),
     }
 
 

@@ -48,7 +48,7 @@ export function Guest({ guest, outage, verdict, health, backup, snapshots, lock,
         ${disks.map(([path, used, whole]) => html`<${Meter} label=${path} share=${used / whole} text="${size(used)} / ${size(whole)}" />`)}
       </div>
     <//>`}
-    <${Changes} name=${name} version=${[lastEvent, guest.verdict, guest.state, node, snapshots?.length, ...orders.rows.map(({ id }) => id)].join()} />
+    <${Changes} name=${name} version=${[lastEvent, guest.verdict, guest.state, ...orders.rows.map(({ id }) => id)].join()} />
   `;
 }
 

@@ -49,6 +49,8 @@ export default {
   "The state of {name} is unknown|The state of {count} guests is unknown": "Kondisi {name} tidak diketahui|Kondisi {count} guest tidak diketahui",
   "The cluster has no quorum": "Klaster tidak memiliki kuorum",
   "No guest answers its health checks": "Tidak ada guest yang merespons pemeriksaan kesehatan",
+  "A service of PVE on {node} does not work": "Sebuah layanan PVE di {node} tidak berfungsi",
+  "{count} service of PVE does not work|{count} services of PVE do not work": "{count} layanan PVE tidak berfungsi",
   "Node {node} is offline": "Node {node} sedang offline",
   "{name} is missing": "{name} hilang",
   "No request works through {name}": "Tidak ada permintaan yang berhasil melalui {name}",

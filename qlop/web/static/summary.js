@@ -18,6 +18,7 @@ export function headline() {
   if (site.cluster_cause) return bad(outageTitle({ cause: site.cluster_cause }));
   const down = [
     site.nodes_down && t("{count} node is offline|{count} nodes are offline", { count: site.nodes_down }),
+    site.services_down && t("{count} service of PVE does not work|{count} services of PVE do not work", { count: site.services_down }),
     site.guests_down && t("{count} guest is down|{count} guests are down", { count: site.guests_down }),
   ].filter(Boolean);
   if (down.length) return bad(down.join(", "));
@@ -35,6 +36,7 @@ export function outageTitle({ cause, subject: name, node }) {
     "no-quorum": t("The cluster has no quorum"),
     "no-guest-answers": t("No guest answers its health checks"),
     "node-offline": t("Node {node} is offline", { node }),
+    "node-service": t("A service of PVE on {node} does not work", { node }),
     "on-offline-node": t("Node {node} is offline", { node }),
     missing: t("{name} is missing", { name }),
     "not-running": t("{name} is not running", { name }),
