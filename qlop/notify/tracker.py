@@ -85,7 +85,8 @@ class Tracker:
         ends = self._recoveries(outages, outbox, now_s)
         untold = _without_told_news(wanted, status, outbox)
         due = [problem for problem in untold if self._is_due(problem, outages, now_s)]
-        due += self._taken_along(untold, due, ends, outages, outbox)
+        settled = [problem for problem in untold if self._has_settled(problem, now_s)]
+        due += self._taken_along(settled, due, ends, outages, outbox)
         begun = [_filled(self._begun.pop(problem.key)[0], problem, outages) for problem in due]
         for notice in (*updates, *begun, *ends):
             outbox.add(notice)
@@ -144,6 +145,11 @@ class Tracker:
             lasted_s = max(lasted_s, (status.at - wait.since).total_seconds())
         self._begun[problem.key] = first, seen_s
         return lasted_s >= delay * self._delay_s
+
+    def _has_settled(self, problem: Problem, now_s: float) -> bool:
+        """Return whether a problem may come early. A booting node has not mounted its storages yet."""
+        _, seen_s = self._begun[problem.key]
+        return problem.proof is not Proof.STORAGE or now_s - seen_s >= self._delay_s
 
     def _taken_along(
         self,

@@ -208,3 +208,13 @@ def test_damaged_pool_that_vanishes_is_not_resolved(enter):
 
         assert site.told("Resolved") == []
         assert site.view().status.seen.pools == ()
+
+
+def test_failover_that_does_not_come_is_sent_again(enter):
+    with enter("erp-db") as site:
+        site.do("node pve3 down", wait_s=100)
+        site.do("crm down", wait_s=900)
+
+        assert not site.guest("erp-db").is_running
+        assert "PVE HA" in site.messages[0]
+        assert "Bring node pve3 back" in site.told("Still down")[-1]

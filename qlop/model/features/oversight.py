@@ -92,6 +92,8 @@ class WatchReport:
     """The guests that have run, and are off while a task works on them."""
     awaiting_turn: frozenset[VmId] = frozenset()
     """The guests that their node is about to start after its boot."""
+    ha_recovers: frozenset[VmId] = frozenset()
+    """The guests of offline nodes that PVE HA is about to start on another node."""
     silent: Mapping[VmId, datetime] = field(default_factory=dict)
     """Since when qlop waits for the agent of a running VM, which has answered before."""
     stuck: Mapping[VmId, datetime] = field(default_factory=dict)

@@ -10,7 +10,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import NodeName
 from qlop.model.status import trouble_text
-from qlop.model.status.outage import Cause, Outage
+from qlop.model.status.outage import HA_RECOVERS, Cause, Outage
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.verdict import Act, Held, Hold, held_in
 
@@ -112,6 +112,8 @@ def is_missing(guest: SubjectStatus) -> bool:
 
 def _with_trouble(outage: Outage, guest: TroubledGuest, status: Status) -> Outage:
     if outage.cause is Cause.ON_OFFLINE_NODE:
+        if guest.vmid in status.seen.ha_recovers:
+            return replace(outage, remedy=HA_RECOVERS, since=guest.since)
         remedy = trouble_text.offline_remedy(guest.node, only_watches=status.only_watches)
         return replace(outage, remedy=remedy, since=guest.since)
     return replace(

@@ -9,6 +9,11 @@ from qlop.model.ids import NodeName
 from qlop.model.messages.remedy import Command, Remedy, command
 
 CLUSTER = "cluster"
+HA_RECOVERS = (
+    "No action needed: PVE HA fences the node and starts this guest on"
+    " another one, which takes two to four minutes. To follow the recovery:"
+    " `ha-manager status`."
+)
 
 
 class Cause(Enum):

@@ -55,6 +55,8 @@ def _guest_down(status: Status, guest: GuestRecord, outage: Outage) -> Problem:
         problem = replace(problem, other_names=(troubled.name, str(guest.vmid)))
         if outage.cause is not Cause.ON_OFFLINE_NODE:
             problem = replace(problem, cause=f"{troubled.trouble.value} {troubled.task}".strip())
+        elif guest.vmid not in status.seen.ha_recovers:
+            problem = replace(problem, cause="without-ha")  # A failed failover is sent again.
     if outage.cause is Cause.HUNG:
         problem = replace(problem, risk=SILENT_AGENT)
     if outage.cause is Cause.NOT_RUNNING and guest.vmid in status.seen.awaiting_turn:

@@ -14,7 +14,7 @@ from qlop.model.ids import GuestName, NodeName
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
-from qlop.model.status.outage import offline_remedy
+from qlop.model.status.outage import HA_RECOVERS, offline_remedy
 from qlop.model.units import GIB
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import thin_disks
@@ -174,15 +174,20 @@ def ha_remedy(guest: ObservedGuest, observed: Observed) -> str:
     return promise if found else f"{promise} If it takes longer, it has failed."
 
 
+def is_recovering(guest: ObservedGuest, observed: Observed) -> bool:
+    """Return whether PVE HA can start a guest of an offline node, and still has time for that."""
+    if not isinstance(observed.ha_services, Known) or guest.ha_state not in _RECOVERED_HA_STATES:
+        return False
+    services = observed.ha_services.value
+    is_in_time = services.is_armed and guest.node not in services.long_silent
+    return is_in_time and bool(ha_targets(guest, observed))
+
+
 def ha_recovery(guest: ObservedGuest) -> str:
     """Return the remedy for a guest on an offline node if PVE HA recovers it, or an empty text."""
     if guest.ha_state not in _RECOVERED_HA_STATES:
         return ""
-    return (
-        "No action needed: PVE HA fences the node and starts this guest on"
-        " another one, which takes two to four minutes. To follow the recovery:"
-        " `ha-manager status`."
-    )
+    return HA_RECOVERS
 
 
 def _start(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> ProposedAction:

@@ -12,7 +12,7 @@ from tests.features.risks.office import ZFS, spec_of, vm
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # The daemon has a socket and a port.
 
-FILES = {"hostname": "files", "memory": "512", "rootfs": "local-lvm:1"}
+FILES = {"hostname": "files", "memory": "512", "rootfs": "local-lvm:8"}
 GUESTS = [
     vm(100, "erp", "pve2", agent="1"),
     vm(101, "crm", "pve2", onboot="0"),

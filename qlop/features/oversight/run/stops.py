@@ -17,6 +17,7 @@ from qlop.model.observed.users import is_qlop
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.ports import PveApi
+from qlop.rules.changes.power import is_recovering
 from qlop.rules.stops import excuses, power_tasks
 from qlop.rules.stops.trouble import HALTS, after, trouble_of
 
@@ -137,8 +138,11 @@ class StopWatch:
         undecided: list[VmId] = []
         interrupted: set[VmId] = set()
         awaiting_turn: set[VmId] = set()
+        ha_recovers: set[VmId] = set()
         for vmid, question in sorted(self._open.items()):
             guest = source.observed.guests[vmid]
+            if not source.observed.is_online(guest.node) and is_recovering(guest, source.observed):
+                ha_recovers.add(vmid)
             if self._awaits_start(guest, question, source):
                 awaiting_turn.add(vmid)
             if vmid in self.memory.troubled:
@@ -155,6 +159,7 @@ class StopWatch:
             undecided=tuple(undecided),
             interrupted=frozenset(interrupted),
             awaiting_turn=frozenset(awaiting_turn),
+            ha_recovers=frozenset(ha_recovers),
         )
 
     def _awaits_start(self, guest: ObservedGuest, question: _Question, source: PlanInput) -> bool:
