@@ -36,11 +36,11 @@ spec:
   backup: {{schedule: "00:30", storage: nas, keep: {{daily: 7}}}}
 """
 _KINDS = {
-    VM: "type: vm; source: {clone: {template: debian-12-cloud}}; "
+    VM: "type: vm; agent: true; cloudInit: {}; source: {clone: {template: debian-12-cloud}}; "
     "disks: [{slot: scsi0, storage: local-lvm, size: 8GiB}]",
     CONTAINER: "type: container; rootfs: {storage: local-lvm, size: 8GiB}; "
     "source: {archive: 'local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst'}",
-    IN_HA: "type: vm; source: {clone: {template: debian-12-cloud}}; ha: {}; "
+    IN_HA: "type: vm; agent: true; cloudInit: {}; source: {clone: {template: debian-12-cloud}}; ha: {}; "
     "disks: [{slot: scsi0, storage: nas, size: 8GiB}]",
 }
 
@@ -229,6 +229,8 @@ def _build(site: InheritedSite) -> None:
         own = "".join(f"  {line}\n" for line in _KINDS[name].split("; "))
         site.manifest(name).write_text(_BUILT.format(name=name, host=host) + own)
     site.push("Add three services")
-    site.wait(600)
+    site.wait(180)
+    site.type(re.findall(r"qlop approve \w+", site.told("first guest in PVE HA")[0])[0], "y")
+    site.wait(120)
     guests = site.cluster.world.guests.values()
     assert {name_of(guest) for guest in guests if guest.is_running} >= {*GUESTS}, site.messages
