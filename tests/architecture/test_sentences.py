@@ -48,6 +48,7 @@ FOREIGN = {
     "pve/calls/lease_calls.py": 1,
     "pve/parsers/parse.py": 2,
     "pve/parsers/parse_agent.py": 2,
+    "pve/parsers/parse_node.py": 3,
     "pve/parsers/parse_site.py": 1,
     "pve/reads/encryption_keys.py": 1,
     "pve/reads/failed_reads.py": 1,
