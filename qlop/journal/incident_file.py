@@ -1,6 +1,7 @@
 """Keep the incidents in a file beside the journal."""
 
 from collections.abc import Iterable
+from dataclasses import replace
 from pathlib import Path
 
 from pydantic import TypeAdapter, ValidationError
@@ -16,13 +17,16 @@ def read(path: Path) -> Known[list[Incident]] | Unknown:
     """Return the incidents. Until a managing daemon has its file, they are those of its watcher."""
     for file in (path, path.with_name(f"watcher-{NAME}")):
         try:
-            return Known(TypeAdapter(list[Incident]).validate_json(file.read_bytes()))
+            incidents = TypeAdapter(list[Incident]).validate_json(file.read_bytes())
         except FileNotFoundError:
             continue
         except OSError as error:
             return Unknown(f"{file} can't be read: {error.strerror}")
         except ValidationError:
             return Unknown(f"{file} is damaged")
+        if file != path:  # The watcher has sent its news.
+            incidents = [replace(incident, told_at=None) for incident in incidents]
+        return Known(incidents)
     return Known([])
 
 

@@ -12,11 +12,13 @@ from pydantic import BaseModel
 
 from qlop.features.drain.run.maintenance_file import Progress
 from qlop.features.oversight.run.memory import Memory
+from qlop.features.oversight.run.node_memory import NodeMemory
 from qlop.features.survive.plan.failovers import LastSeen
 from qlop.journal import order_json, record_json
 from qlop.manifest.schema.documents import KINDS
 from qlop.model.archives.archives import Archive
 from qlop.model.features.dumps import DumpTask, StoredDump
+from qlop.model.history.incident import Incident
 from qlop.model.history.records import JournalRecord
 from qlop.model.messages.finding import Finding
 from qlop.model.orders.orders import Order
@@ -32,6 +34,7 @@ FILES = {
     "damaged-backup": Archive, "dump": StoredDump, "dump-task": DumpTask, "failover": LastSeen,
     "fleet-report": ClusterReport, "maintenance": Progress, "outbox": Outbox, "oversight": Memory,
     "server-copy": ServerRecord, "uptime": ServiceUptime, "vm-copy": VmRecord, "warning": Finding,
+    "incident": Incident, "nodes": NodeMemory,
 }  # fmt: skip
 
 
@@ -46,13 +49,15 @@ def keys_of_value(path, value):
         yield path
 
 
-def keys_of_type(path, hint):
+def keys_of_type(path, hint, within=()):
     for kind in types_in(hint):
+        if kind in within:  # A notice contains notices.
+            continue
         if is_dataclass(kind) or issubclass(kind, BaseModel):
             hints = get_type_hints(kind)
             for name in names_of(kind):
                 yield f"{path}.{name}"
-                yield from keys_of_type(f"{path}.{name}", hints[name])
+                yield from keys_of_type(f"{path}.{name}", hints[name], (*within, kind))
 
 
 def test_records_orders_and_files_keep_their_keys():

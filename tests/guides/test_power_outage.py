@@ -51,7 +51,9 @@ def start_again(office: Office, guide: Guide, *, is_inside: bool, start_ha_s: in
     assert running(office) == {one.vmid for one in GUESTS}
     assert "stopped" not in office.in_git("print.yaml")
     if is_inside:
-        assert office.messages == []
+        (message,) = office.messages
+        assert message.startswith("NOTE: qlop did not work for 4h")
+        assert message.count("(since") == 1
 
 
 @pytest.mark.parametrize("is_inside", [True, False], ids=["qlop-in-a-vm", "qlop-outside"])

@@ -116,13 +116,14 @@ def test_drain_of_an_offline_node_resolves_nothing(tmp_path):
         assert not site.titles("Resolved")
 
 
-def test_power_cut_of_the_site_is_one_message(site):
+@pytest.mark.parametrize("pause_s", [0, 20])
+def test_power_cut_of_the_site_is_one_message(site, pause_s):
     site.stop_daemon()
     for node in NODES:
         site.do(f"node {node} down")
     site.sleep_through(4 * 3600)
     for node in NODES:
-        site.do(f"node {node} up", wait_s=20)
+        site.do(f"node {node} up", wait_s=pause_s)
 
     for _ in range(2):
         site.start_daemon()
@@ -130,8 +131,9 @@ def test_power_cut_of_the_site_is_one_message(site):
         site.stop_daemon()
 
     assert len(site.sent) == 1, site.messages
-    assert site.titles("Nodes pve1, pve2 and pve3 booted without a shutdown")
+    assert site.titles("Nodes pve1, pve2, pve3 booted without a shutdown")
     assert site.told("qlop did not work for 4h")
+    assert not site.told("crashed")
     assert "booted without a shutdown, and was down for at most 4h" in site.type(
         "qlop history pve2"
     )
@@ -150,6 +152,23 @@ def test_clean_reboot_during_a_gap_is_only_a_gap(site):
     assert len(site.sent) == 1, site.messages
     assert site.titles("qlop did not work for 1h")
     assert not site.titles("without a shutdown")
+
+
+def test_managing_daemon_goes_on_from_its_watcher_without_a_gap(tmp_path):
+    with watched(tmp_path, "erp-app") as site:
+        site.do("node pve3 down", wait_s=20)
+        site.do("node pve3 up", wait_s=1200)
+        assert site.titles("booted without a shutdown")
+        site.stop_daemon()
+        site.forget_messages()
+
+        site.is_watched = False
+        site.start_daemon()
+        site.sleep_through(400)
+
+        assert "Node pve3 booted" in site.type("qlop history")
+        assert not site.titles("did not work")
+        assert not site.titles("booted without a shutdown")
 
 
 def test_unclean_boot_is_sent_unless_its_outage_was(site):

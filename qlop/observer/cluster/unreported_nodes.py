@@ -29,6 +29,7 @@ TIMEOUT_S = 5.0
 
 @dataclass(slots=True)
 class _Answers:
+    at: datetime
     until: datetime
     node: ObservedNode | None = None
     spaces: Mapping[StorageId, parse_node.Space] = field(default_factory=dict)
@@ -42,7 +43,7 @@ class UnreportedNodes:
         self._answers: dict[NodeName, _Answers] = {}
 
     async def added_to(self, overview: Overview, now: datetime) -> Overview:
-        """Return the overview with the memory, the cores and the storages of these nodes."""
+        """Return the overview with the figures and the storages of these nodes."""
         names = [name for name in sorted(overview.online) if not overview.nodes[name].has_report]
         if not names:
             self._answers.clear()
@@ -54,8 +55,9 @@ class UnreportedNodes:
             answers = self._answers[name]
             if answers.node is not None:
                 # An uptime that is a minute old would move the time of the boot.
+                uptime_s = answers.node.uptime_s + int((now - answers.at).total_seconds())
                 nodes[name] = replace(
-                    answers.node, maintenance=nodes[name].maintenance, uptime_s=0
+                    answers.node, maintenance=nodes[name].maintenance, uptime_s=uptime_s
                 )
             for storage, (total, used) in answers.spaces.items():
                 if listed := storages.get((storage, name)):
@@ -67,7 +69,7 @@ class UnreportedNodes:
     async def _read_if_due(self, name: NodeName, now: datetime) -> None:
         if name in self._answers and now < self._answers[name].until:
             return
-        answers = self._answers[name] = _Answers(until=now + EVERY)
+        answers = self._answers[name] = _Answers(at=now, until=now + EVERY)
         parse = partial(parse_node.parse_status, name)
         node = await ask(self._api, read_calls.node_status(name), parse, TIMEOUT_S)
         if not isinstance(node, Known) or node.value.uptime_s < BOOT_S:

@@ -35,6 +35,8 @@ def _service_key(node: NodeStatus) -> str:
 
 def explained(problems: Sequence[Problem], status: Status) -> Sequence[Problem]:
     """Return the problems, so that a dead service or an accepted node causes no other message."""
+    if status.usage.inactive_storages:
+        problems = _with_unreported_storages(problems, status)
     for node in status.nodes:
         if not status.is_read:
             if node.seen and node.silent_service == "pvedaemon":
@@ -44,6 +46,19 @@ def explained(problems: Sequence[Problem], status: Status) -> Sequence[Problem]:
         elif not node.online and _is_accepted(node, problems):
             problems = _behind_accepted(problems, node, status)
     return problems
+
+
+def _with_unreported_storages(problems: Sequence[Problem], status: Status) -> list[Problem]:
+    """Mark the storages of which nothing is known. A node lists none in its first seconds."""
+    reporting = {storage.node for storage in status.usage.storages}
+    failing = {name for name, node in status.usage.inactive_storages if node in reporting}
+    judged = []
+    for problem in problems:
+        if problem.proof is Proof.STORAGE and problem.subject not in failing:
+            judged.append(replace(problem, is_unknown=True))
+        else:
+            judged.append(problem)
+    return judged
 
 
 def _with_service(problem: Problem, node: NodeStatus) -> Problem:
@@ -65,12 +80,10 @@ def _behind_service(
     problems: Sequence[Problem], node: NodeStatus, status: Status
 ) -> list[Problem]:
     guests = {guest.name for guest in status.subjects if guest.node == node.name}
-    has_storages = any(storage.node == node.name for storage in status.usage.storages)
-    fail_elsewhere = {name for name, place in status.usage.inactive_storages if place != node.name}
 
     def is_caused(problem: Problem) -> bool:
         if problem.proof is Proof.STORAGE:
-            return not has_storages and problem.subject not in fail_elsewhere
+            return problem.is_unknown
         waits = problem.hold is not None and need_of(problem.hold) is Need.WAITS
         if problem.subject in guests or problem.node == node.name:
             return waits or problem.is_unknown

@@ -59,7 +59,16 @@ def trouble_of(
     # The start of a guest that has run for a year is no longer in the task lists.
     if off.cause is Cause.NODE or (ran_at and source.has_booted_since(guest.node, ran_at)):
         return Trouble.AFTER_NODE
-    return Trouble.CRASHED
+    return Trouble.UNEXPLAINED if _may_be_booting(source, guest) else Trouble.CRASHED
+
+
+def _may_be_booting(source: PlanInput, guest: ObservedGuest) -> bool:
+    """Return whether a node has not told its uptime yet. A power cut would look like a crash."""
+    node = source.observed.nodes.get(guest.node)
+    if node is None or node.uptime_s:
+        return False
+    # A token without Sys.Audit gets no figure of a report, so it would wait in vain.
+    return node.memory_bytes > 0 or not node.has_report
 
 
 def after(before: Trouble | None, new: Trouble | None, *, is_silent: bool) -> Trouble | None:
