@@ -156,7 +156,9 @@ def test_guest_that_follows_an_outage_keeps_its_notes_and_its_own_remedy(browser
 
 
 def test_warnings_about_a_dead_storage_add_no_remedy(browser):
-    warning = titled_warning("next-start", title="No start", detail="No NAS.", hint="Mount it.")
+    warning = titled_warning(
+        "next-start", title="No start", detail="No NAS.", hint="Mount it.", subject="nas"
+    )
     view = day({"gate": OFF}, usage=NAS_OFF, findings=(replace(warning, storage=b.NAS), NO_BRIDGE))
     with serving(Obedient(seen=view)) as url, visiting(browser, url) as visit:
         expect(visit.page.locator(".summary")).to_contain_text(warning.message)

@@ -84,7 +84,7 @@ def test_watched_guest_has_a_row_and_a_page(browser: Browser, tmp_path: Path) ->
 
 def after(root: Path, accident: str) -> View:
     with watched(root, "dns", "mail") as site:
-        site.do(accident, wait_s=300)
+        site.do(accident, wait_s=600)  # PVE keeps the last figures of a node for five minutes.
         return replace(site.view(), orders=tuple)
 
 
