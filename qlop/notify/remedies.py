@@ -25,6 +25,8 @@ def asks_for_action(status: Status, outage: Problem, guest: GuestRecord | None) 
     """Return whether the next step is that of a person, and not of qlop or PVE."""
     if guest is None or guest.declared is None:
         return True
+    if outage.code == Cause.ON_OFFLINE_NODE.value and guest.in_pve and guest.in_pve.ha_state:
+        return guest.vmid not in status.seen.ha_recovers
     if held := _hold(outage, guest):
         return held.reason is Hold.BACKOFF or need_in(status, guest.declared) is Need.PERSON
     return bool(_commands(outage)) or not isinstance(guest.declared.verdict, Act | Held)
