@@ -46,7 +46,7 @@ def _subject(risk: Document) -> str:
 
 def _risks(typed: str, kinds: set[str], risks: Sequence[Document]) -> list[Document]:
     """Return the risks that a person means by a name. ``cluster`` also has all open warnings."""
-    own = [one for one in risks if typed == _subject(one)] or [
+    own = [one for one in risks if _subject(one) in {typed, f"node/{typed}"}] or [
         one for one in risks if typed in texts_in(one["other_names"])
     ]
     if typed == CLUSTER:

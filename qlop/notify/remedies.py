@@ -40,9 +40,9 @@ def _commands(outage: Problem) -> set[str]:
 
 def _hold(outage: Problem, guest: GuestRecord | None) -> Held | None:
     """Return the hold of a guest, if it adds something to the outage."""
-    if guest is None or guest.declared is None or outage.code == Cause.HUNG.value:
+    if not (guest and guest.declared and outage.outage and outage.outage.follows_plan):
         return None
     held = held_in(guest.declared.verdict)
-    if held is None or held.reason is Hold.NODE_OFFLINE or held.remedy not in outage.remedy:
+    if held is None or held.reason is Hold.NODE_OFFLINE:
         return None
     return held

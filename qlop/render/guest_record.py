@@ -1,6 +1,7 @@
 """Show the record of a guest, as text and for JSON."""
 
 from qlop.model.guest.guest import Power
+from qlop.model.status import trouble_text
 from qlop.model.status.guest_record import GuestRecord, State
 from qlop.model.status.outage import Cause, Outage
 from qlop.model.times.local_time import utc_text
@@ -33,7 +34,10 @@ def outage_lines(guest: GuestRecord) -> list[Line]:
         return [line(Span(f"  {note}", Tone.WARN))] if note else []
 
     held = held_in(guest.declared.verdict) if guest.declared else None
-    detail = outage.detail.removesuffix(held.message).strip() if held else outage.detail
+    detail = outage.detail
+    if held is not None and outage.follows_plan and outage.cause is not Cause.UNHEALTHY:
+        is_stopped = outage.cause is Cause.NOT_RUNNING
+        detail = trouble_text.detail(guest.troubled) if guest.troubled and is_stopped else ""
     since = f"(since {utc_text(outage.since)})" if outage.since else ""
     word = Span("  Down: ", Tone.BAD) if guest.state is State.DOWN else Span("  Accepted: ")
     lines = [line(word, " ".join(filter(None, (outage.message, detail, since))))]
@@ -45,10 +49,7 @@ def outage_lines(guest: GuestRecord) -> list[Line]:
 def _remedy(guest: GuestRecord, outage: Outage, held: Held | None) -> str:
     if held is None and outage.cause is Cause.UNHEALTHY:
         return f"Restart it with `qlop restart {guest.name}`."
-    if held is not None and outage.remedy == held.remedy:
-        return ""
-    # The person has just typed this command.
-    return "" if f"qlop explain {guest.name}" in outage.remedy else outage.remedy
+    return "" if outage.follows_plan else outage.remedy
 
 
 def lock_text(guest: GuestRecord) -> str:

@@ -128,6 +128,7 @@ def _with_manifest(outage: Outage, guest: SubjectStatus, troubled: TroubledGuest
     """Add the failed checks, and what qlop does about the outage."""
     if troubled is not None and _is_left_to_people(outage, guest, troubled):
         return outage
+    outage = replace(outage, follows_plan=True)
     held = held_in(guest.verdict)
     if held is None:
         outage = replace(outage, remedy=_remedy_without_hold(guest, outage.cause))

@@ -51,6 +51,8 @@ class Outage:
     remedy: str = ""
     node: NodeName | None = None
     since: datetime | None = None
+    follows_plan: bool = False
+    """The remedy is that of the guest's hold, or says what qlop is about to do."""
 
 
 def with_guests(found: Collection[Outage]) -> list[tuple[Outage, list[str]]]:

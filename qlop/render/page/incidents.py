@@ -45,12 +45,14 @@ def grouped(
         return []
     problems = {problem.subject: problem for problem in all_problems if problem.outage}
     urgent = {problem.key: problem for problem in all_problems if problem.needs_person}
+    # A booting node lists no storage as active. That explains no outage.
+    known = {key for key, problem in urgent.items() if not problem.is_unknown}
     needs: dict[str, str] = {}
     storages: dict[str, Problem] = {}
     for guest in GuestRecords(status).unusual:
         if guest.name not in down or down[guest.name].cause not in _MAY_FOLLOW:
             continue
-        if keys := [key for key in _storage_causes(status, guest) if key in urgent]:
+        if keys := [key for key in _storage_causes(status, guest) if key in known]:
             storages[guest.name] = urgent[keys[0]]
         elif guest.declared and (needed := _needed_guest(guest.declared, down, source)):
             needs[guest.name] = needed
