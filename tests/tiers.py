@@ -24,6 +24,8 @@ ALWAYS = (
 """The gate has all tests in these places."""
 SAMPLED, ONE_IN = ("faults/", "laws/"), 8
 """The gate has a sample of the tests in these places. The seed selects it."""
+REAL_BUT_SAMPLED = ("laws/incidents/",)
+"""These run a real daemon, but in virtual time."""
 COSTLY = (
     "accept/", "contract/", "features/", "guides/", "laws/", "moving_in/", "packaging/",
     "real_guests/", "e2e/test_dumps", "e2e/test_frozen_database", "e2e/test_killed", "e2e/test_prepare",
@@ -69,7 +71,7 @@ def _is_in_gate(item: pytest.Item) -> bool:
     place, seed = _place(item), int(item.config.option.hypothesis_seed)
     if place.startswith(ALWAYS):
         return True
-    if _is_real(item):
+    if _is_real(item) and not place.startswith(REAL_BUT_SAMPLED):
         return not place.startswith(COSTLY)
     return not place.startswith(SAMPLED) or (_checksum(item) + seed) % ONE_IN == 0
 

@@ -114,6 +114,9 @@ class InheritedSite(Office):
     def view(self) -> View:
         return self._daemon.view()
 
+    def ask_for_cycle(self) -> None:
+        self._daemon.trigger()
+
     def told(self, text: str) -> list[str]:
         """Return the notifications that contain a text."""
         return [message for message in self.messages if text in " ".join(message.split())]

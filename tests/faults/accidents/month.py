@@ -7,7 +7,6 @@ It prints the availability of each service, the causes of outages, the lost data
 happened to the backups. ``tests/laws/incidents/month.py`` describes ``--site inherited``.
 """
 
-import argparse
 import random
 import sys
 import time
@@ -27,7 +26,7 @@ from qlop.model.action import expect
 from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.history.records import Intended
 from qlop.model.verdict import held_in
-from tests.faults.accidents import hospital
+from tests.faults.accidents import hospital, month_options
 from tests.faults.accidents.harm import HarmDetector
 from tests.faults.accidents.hospital import Site
 from tests.faults.accidents.month_causes import Cause
@@ -366,24 +365,8 @@ def mistakes(ours: Month) -> list[str]:
 
 def main() -> int:
     """Print the table. Return 1 if qlop made a mistake."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--days", type=float, default=MONTH_DAYS)
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument(
-        "--site", choices=[*hospital.SITES, "inherited"], default=hospital.DEFAULT.name
-    )
-    parser.add_argument("--transcript", action="store_true")
-    parser.add_argument("--messages", action="store_true", help="list faults and notifications")
-    names = [one.name.lower() for one in Variant]
-    parser.add_argument("--variants", nargs="+", choices=[*names, *inherited_month.MODES])
-    parser.add_argument("--awake", action="store_true", help="inherited: skip no calm hours")
-    options = parser.parse_args()
-    if options.site == "inherited":
-        names = [*inherited_month.MODES]
-    options.variants = options.variants or names
-    if not {*options.variants} <= {*names}:
-        parser.error(f"the variants of this site are: {', '.join(names)}")
-    if options.site == "inherited":
+    options = month_options.parse(__doc__, MONTH_DAYS)
+    if options.site == month_options.INHERITED:
         return inherited_month.main(options)
     run = partial(
         simulate, days=options.days, seed=options.seed, site=hospital.SITES[options.site]

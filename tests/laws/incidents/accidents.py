@@ -189,6 +189,19 @@ def lose_node(stage: Stage, names: Names, fault: Fault, off_s: float) -> None:
         stage.close()
 
 
+def look_at_booting_node(stage: Stage, name: str, fault: Fault) -> None:
+    """A cycle sees the node online before pvestatd has published anything."""
+    node = stage.truth.guest(name).node
+    _take_down(stage, node, fault)
+    stage.wait(420)
+    # This is right after a round of the status daemons.
+    stage.wait((stage.truth.world.pushed_at[node] - stage.now) % 10 + 0.1)
+    _bring_up(stage, node, fault)
+    stage.site.ask_for_cycle()
+    stage.wait(30)
+    stage.await_tasks()
+
+
 def blackout(stage: Stage, _: Names) -> None:
     """All nodes and qlop's machine are without power for four hours."""
     with stage.without_qlop():

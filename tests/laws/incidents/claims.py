@@ -9,7 +9,7 @@ from tests.laws.incidents.truth import Fact, Fault
 
 _HEADLINE = re.compile(
     r" *(?:(?P<label>Resolved|NEEDS YOU|NOTE|DONE|Still down): )?(?P<title>.+)"
-    r" \((?:since|ended) (?P<time>[\d-]+ [\d:]+) UTC(?:, after (?P<after>\w+))?\)"
+    r" \((?:since|ended) (?P<time>[\d-]+ [\d:]+) UTC(?:, after \w+)?\)"
 )
 _GUEST = r"([\w-]+)(?: \(\d+\))?"
 _SECONDS = {"d": 86400, "h": 3600, "m": 60, "s": 1}

@@ -36,7 +36,8 @@ spec:
   backup: {{schedule: "00:30", storage: nas, keep: {{daily: 7}}}}
 """
 _KINDS = {
-    VM: "type: vm; agent: true; cloudInit: {}; source: {clone: {template: debian-12-cloud}}; "
+    VM: "type: vm; agent: true; cloudInit: {}; "
+    "source: {clone: {template: debian-12-cloud, full: true, storage: local-lvm}}; "
     "disks: [{slot: scsi0, storage: local-lvm, size: 8GiB}]",
     CONTAINER: "type: container; rootfs: {storage: local-lvm, size: 8GiB}; "
     "source: {archive: 'local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst'}",
@@ -231,6 +232,7 @@ def _build(site: InheritedSite) -> None:
     site.push("Add three services")
     site.wait(180)
     site.type(re.findall(r"qlop approve \w+", site.told("first guest in PVE HA")[0])[0], "y")
+    site.type("qlop accept pacs backup-beside-disk -r 'The site has one NAS'")
     site.wait(120)
     guests = site.cluster.world.guests.values()
     assert {name_of(guest) for guest in guests if guest.is_running} >= {*GUESTS}, site.messages

@@ -3,7 +3,8 @@
 import pytest
 
 from tests.laws.incidents import accidents, work
-from tests.laws.incidents.stage import GUESTS, MODES, staged
+from tests.laws.incidents.stage import CONTAINER, GUESTS, MODES, staged
+from tests.laws.incidents.truth import Fault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each test runs a daemon.
 
@@ -17,6 +18,16 @@ def test_accident_is_told_and_counted(tmp_path, accident, mode):
         stage.close()
 
     assert stage.truth.spans[before:], "nothing has happened"
+    assert not stage.oracle.mistakes, stage.report()
+
+
+@pytest.mark.parametrize("mode", ["watched", "adopted"])
+@pytest.mark.parametrize("fault", [Fault.POWER_CUT, Fault.SHUT_DOWN])
+def test_first_seconds_after_a_boot_mislead_nobody(tmp_path, fault, mode):
+    with staged(tmp_path, mode) as stage:
+        accidents.look_at_booting_node(stage, CONTAINER, fault)
+        stage.close()
+
     assert not stage.oracle.mistakes, stage.report()
 
 
