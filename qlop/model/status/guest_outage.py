@@ -61,7 +61,11 @@ def _has_users(guest: SubjectStatus, troubled: TroubledGuest | None) -> bool:
         return False
     if guest.is_left_off:
         # Stop in the GUI repairs no hung VM. A suspension says that it may stay off.
-        was_down = troubled.trouble in {Trouble.HUNG, Trouble.STOPPED_IN_OUTAGE}
+        was_down = troubled.trouble in {
+            Trouble.HUNG,
+            Trouble.STOPPED_IN_OUTAGE,
+            Trouble.AFTER_NODE,
+        }
         return was_down and guest.off_until is None
     held = held_in(guest.verdict)
     return held is not None and held.reason is Hold.ORPHANED and not guest.is_kept

@@ -180,7 +180,7 @@ class StopWatch:
             question.due = now + RETRY
             is_excused = now - question.since < excuses.EXCUSED_FOR
             is_next = is_excused and excuses.awaits_turn(guest, source, known[vmid].ran_at)
-            if is_next or not source.observed.is_online(guest.node):
+            if is_next or _awaits_node(guest, source, now - question.since):
                 question.excused_at = now
                 continue
             await self._examine(source, guest, question, now)
@@ -247,3 +247,13 @@ class StopWatch:
             known.ran_at = None
         elif known.ran_at is not None and before is not trouble:
             self.crashes.add(guest, trouble, known.ran_at - source.cluster_ahead, question.since)
+
+
+def _awaits_node(guest: ObservedGuest, source: PlanInput, waited: timedelta) -> bool:
+    """Return whether the node is offline, or has not reported its uptime since its return.
+
+    Until then, the shutdown of the node would look like a person's shutdown of its guests.
+    """
+    if not source.observed.is_online(guest.node):
+        return True
+    return not source.observed.nodes[guest.node].uptime_s and waited < power_tasks.LAG
