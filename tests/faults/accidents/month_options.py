@@ -3,7 +3,7 @@
 import argparse
 
 from tests.faults.accidents import hospital
-from tests.faults.accidents.month_record import Variant
+from tests.faults.accidents.month_report import Variant
 from tests.laws.incidents.month import MODES
 
 INHERITED = "inherited"

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from itertools import chain
 
-from tests.laws.incidents.truth import Fact, Fault
+from tests.laws.incidents.truth import BLINDING, Fact, Fault
 
 _HEADLINE = re.compile(
     r" *(?:(?P<label>Resolved|NEEDS YOU|NOTE|DONE|Still down): )?(?P<title>.+)"
@@ -20,6 +20,7 @@ MEANINGS: dict[str, tuple[Fault, ...]] = {
     rf"Guest {_GUEST} is on node \w+, which .*": (Fault.OUTAGE, Fault.STRANDED),
     rf"Guest {_GUEST} .*(?:, and works again|again and again)\.": (Fault.CRASH,),
     rf"qlop can't see whether guest {_GUEST} works\.": (Fault.HIDDEN,),
+    rf"qlop can't check whether {_GUEST} would survive .*": (Fault.HIDDEN,),
     rf"Guest {_GUEST} is locked\.": (Fault.LOCK,),
     rf"A file system of {_GUEST} is nearly full\.": (Fault.FULL_GUEST,),
     rf"{_GUEST}: no recent backup.*": (Fault.NO_BACKUP,),
@@ -110,6 +111,8 @@ def _claim(headline: re.Match, sent_at: float) -> Claim:
         label=headline["label"] or "",
         stated_at=datetime.fromisoformat(f"{headline['time']}Z").timestamp(),
     )
+    if claim.title == "The state of the cluster is unknown.":
+        return replace(claim, subject=BLINDING, faults=(Fault.DEAD_SERVICE,))
     for pattern, faults in MEANINGS.items():
         if match := re.fullmatch(pattern, claim.title):
             claim.subject = " on ".join(match.groups())

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 from tests.laws.incidents import claims
 from tests.laws.incidents.claims import Claim
-from tests.laws.incidents.truth import Fact, Fault, Span, Truth
+from tests.laws.incidents.truth import BLINDING, Fact, Fault, Span, Truth
 
 LAG_S = 120
 """A statement may be this old: PVE's list, a cycle, and the collecting of a message."""
@@ -238,6 +238,7 @@ class Oracle:
 
     def _seconds_in_gaps(self, span: Span) -> float:
         gaps = self.truth.during((Fault.GAP, "qlop"), span.begin, span.end)
+        gaps += self.truth.during((Fault.DEAD_SERVICE, BLINDING), span.begin, span.end)
         return sum(span.seconds(gap.begin, gap.end) for gap in gaps)
 
 

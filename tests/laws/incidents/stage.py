@@ -226,6 +226,8 @@ def _keep_ha_on_replicas(site: InheritedSite) -> None:
 
 
 def _build(site: InheritedSite) -> None:
+    # If all checks of a site fail, qlop suspects its own network, and calls no guest down.
+    site.add("pharmacy", "health: [{tcp: {port: 443}}]")
     for host, name in enumerate(GUESTS, start=50):
         own = "".join(f"  {line}\n" for line in _KINDS[name].split("; "))
         site.manifest(name).write_text(_BUILT.format(name=name, host=host) + own)

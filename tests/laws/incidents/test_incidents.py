@@ -1,5 +1,7 @@
 """Each outage is told and counted, whoever manages its guest, and no message is false."""
 
+import itertools
+
 import pytest
 
 from tests.laws.incidents import accidents, work
@@ -8,9 +10,11 @@ from tests.laws.incidents.truth import Fault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each test runs a daemon.
 
+CASES = [*itertools.product(accidents.ACCIDENTS, MODES)]
+CASES.remove(("lost-backups", "built"))  # The backups of a manifest may be missing for a day.
 
-@pytest.mark.parametrize("mode", MODES)
-@pytest.mark.parametrize("accident", accidents.ACCIDENTS)
+
+@pytest.mark.parametrize(("accident", "mode"), CASES)
 def test_accident_is_told_and_counted(tmp_path, accident, mode):
     with staged(tmp_path, mode) as stage:
         before = len(stage.truth.spans)

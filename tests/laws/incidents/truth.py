@@ -11,6 +11,8 @@ from pvesim.core.state import Guest, Node
 from pvesim.storage import volumes
 
 SAMPLE_S = 5.0
+BLINDING = "pvedaemon on pve1"
+"""qlop has only this node as its endpoint, and can't read the cluster without this service."""
 _FULL = 0.9
 
 
@@ -136,7 +138,9 @@ class Truth:
             yield Fault.FULL_GUEST
         if not node.up:
             yield Fault.STRANDED
-        if not (node.up and node.daemon_up and node.statd_up):
+        if not (
+            node.up and node.daemon_up and node.statd_up and self.world.nodes["pve1"].daemon_up
+        ):
             yield Fault.HIDDEN
         if guest.lock and not any(guest.vmid in loaded for loaded in self.world.loaded.values()):
             yield Fault.LOCK
