@@ -35,6 +35,16 @@ def test_first_seconds_after_a_boot_mislead_nobody(tmp_path, fault, mode):
     assert not stage.oracle.mistakes, stage.report()
 
 
+def test_crash_of_the_first_guest_in_a_start_order_is_told(tmp_path):
+    with staged(tmp_path, "adopted") as stage:
+        accidents.look_at_booting_node(stage, "firewall", Fault.POWER_CUT)
+        stage.close()
+        accidents.stop(stage, ["firewall"], "crash")
+        stage.close()
+
+    assert not stage.oracle.mistakes, stage.report()
+
+
 @pytest.mark.parametrize("mode", ["adopted", "built"])
 def test_hold_is_resolved_only_when_its_cause_has_ended(tmp_path, mode):
     with staged(tmp_path, mode) as stage:

@@ -57,6 +57,16 @@ def test_only_the_next_boot_hangs(lab, verb):
     assert answers(lab)
 
 
+@pytest.mark.parametrize("second", range(10))
+def test_ha_guest_boots_once_after_a_reboot(lab, second):
+    lab.later(second)
+    lab.by_hand("guest 107 hang-at-boot")
+    lab.do("POST", "/nodes/pve1/qemu/107/status/reboot")
+    lab.later(60)
+
+    assert lab.call("POST", "/nodes/pve1/qemu/107/agent/ping").status == 500
+
+
 @pytest.mark.parametrize("end", ["task vzdump 116 stop", "guest 116 backup flow"])
 def test_stopped_vm_with_busy_monitor_is_listed_as_running_until_its_backup_ends(lab, end):
     lab.by_hand("guest 116 backup stall")
