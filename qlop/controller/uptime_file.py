@@ -14,7 +14,7 @@ from qlop.model.action.verb import verb_of
 from qlop.model.ids import ServiceName
 from qlop.model.messages.finding import Finding
 from qlop.model.reading import Known, Unknown
-from qlop.model.status.late_downtime import Counted, RecentCounts
+from qlop.model.status.late_downtime import Counted, RecentCounts, count_blackouts
 from qlop.model.status.service_uptime import (
     ServiceState,
     ServiceUptime,
@@ -86,6 +86,7 @@ class UptimeFile:
             if one.id in result.started and interrupts(verb_of(one.action), one.impact)
         }
         self.counted.forget_deleted(result.source.observed.guests)
+        count_blackouts(self.counted, status, desired)
         self._recent.correct(self.counted, status, desired)
         states = service_states(status, desired, stopping)
         self._not_up = None if states is None else self.counted.follow(states, today)

@@ -9,7 +9,7 @@ from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.outage import Cause
 from qlop.model.status.problem import DOWN, Problem, Proof
 from qlop.model.status.status import Status, SubjectStatus
-from qlop.notify.outbox import Told
+from qlop.notify.outbox import Notice, Told
 from qlop.render.page import incidents
 from qlop.render.problems.crashes import CRASHES_OFTEN
 
@@ -48,6 +48,13 @@ class Outages:
             for warning in incident.warnings:
                 causes[warning.key] = incident.problem
         return causes
+
+    def is_unchecked(self, notice: Notice) -> bool:
+        """Return whether the failed checks of an outage were removed. That has repaired nothing."""
+        if Cause.UNHEALTHY.value not in (notice.remedies or ()):
+            return False
+        guest = self.guest_of(notice.problem)
+        return bool(guest and guest.declared and not guest.declared.has_checks)
 
     def is_repeated_crash(self, problem: Problem) -> bool:
         """Return whether an outage is only one more stop of a guest that is known to crash."""

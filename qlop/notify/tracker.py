@@ -16,6 +16,7 @@ from qlop.notify.outages import Outages
 from qlop.notify.outbox import Disks, Notice, Outbox
 from qlop.render.problems.ends import Evidence
 from qlop.render.problems.find import problems_of
+from qlop.render.problems.hold_ends import QUESTIONS
 from qlop.settings.reporting import NotifySettings
 
 
@@ -231,12 +232,12 @@ class Tracker:
         evidence, ended = Evidence(status), []
         for key in [key for key in known if key not in self._present]:
             told = known[key].problem
-            if evidence.is_void(key, told.subject, told.proof):
+            if evidence.is_void(key, told.subject, told.proof) or outages.is_unchecked(known[key]):
                 self._forget(key, outbox)
             elif evidence.has_ended(key, told.subject, told.proof, known[key].since):
                 self._begun.pop(key, None)
                 ended.append(key)
-            elif told.is_request and _is_interrupted(status, told.subject):
+            elif key.startswith(QUESTIONS) and _is_interrupted(status, told.subject):
                 self._begun.pop(key, None)  # After a long restore, its person gets new time.
         self._ended = {
             key: self._ended.get(key, (status.at, now_s))

@@ -21,6 +21,7 @@ _CAUSES: Final = {
     Trouble.ASLEEP.value: "went to sleep",
     Trouble.PAUSED.value: "was paused without a task",
     Trouble.HALTED.value: "was halted by QEMU",
+    Trouble.IO_ERROR.value: "was paused by an I/O error",
     Cause.HUNG.value: "stopped answering",
     Cause.UNHEALTHY.value: "became unhealthy",
     Cause.ON_OFFLINE_NODE.value: "went offline with its node",

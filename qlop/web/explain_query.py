@@ -1,10 +1,12 @@
 """Answer ``qlop explain``, with or without a daemon."""
 
+from dataclasses import replace
+
 from qlop.model.plan.plan import Plan
 from qlop.model.status.status import ONLY_WATCHES
 from qlop.model.status.view import View
-from qlop.render import explain
-from qlop.render.explanation import explanations_of, selection_for
+from qlop.render import explain, history
+from qlop.render.explanation import Explanation, explanations_of, selection_for
 from qlop.text import line, subject_names
 from qlop.text.route import Answer, NoAnswerError
 
@@ -47,5 +49,18 @@ def explanations(view: View, name: str, *, with_note: bool = True) -> Answer:
     is_said_below = record is not None and record.declared is None and record.outage is not None
     lines = subject_names.note_lines(named) if with_note and not is_said_below else []
     for explanation in found:
-        lines += [*explain.explanation_lines(explanation, now=view.now), line.line()]
+        shown = _with_incidents(view, explanation)
+        lines += [*explain.explanation_lines(shown, now=view.now), line.line()]
     return [*map(explain.explanation_document, found)], lines[:-1]
+
+
+def _with_incidents(view: View, explanation: Explanation) -> Explanation:
+    """Add the crashes and people's tasks to the history. The list in JSON keeps its members."""
+    guest = explanation.record
+    if guest is None:
+        return explanation
+    own = [incident for incident in view.incidents() if incident.is_about(guest.name, guest.vmid)]
+    if not own:
+        return explanation
+    entries = sorted((*explanation.entries, *own), key=history.time_of)
+    return replace(explanation, entries=tuple(entries))

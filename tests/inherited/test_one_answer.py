@@ -78,7 +78,7 @@ def test_start_after_the_work_of_a_person_follows_no_crash(enter, name):
     with enter(name) as site:
         for step in ("reboot", "shutdown", "start", "stop", "start"):
             site.in_gui(name, "POST", f"/status/{step}")
-            site.sleep_through(20 if step in {"shutdown", "stop"} else 120)
+            site.sleep_through(20 if step == "stop" else 180)
 
         assert site.guest(name).is_running
         assert (crashes(site), site.messages) == ([], [])
@@ -163,6 +163,7 @@ def test_vm_that_stands_still_without_a_task_is_told(enter, accident):
     with enter("erp-app") as site:
         site.do(f"guest 104 {accident}", wait_s=240)
         assert len(site.told("erp-app")) == 1
+        assert bool(site.told("to sleep")) is (accident == "sleep")
 
         if site.guest("erp-app").run.paused:
             assert site.told("qm resume 104")
@@ -218,3 +219,109 @@ def test_failover_that_does_not_come_is_sent_again(enter):
         assert not site.guest("erp-db").is_running
         assert "PVE HA" in site.messages[0]
         assert "Bring node pve3 back" in site.told("Still down")[-1]
+
+
+def test_vm_with_an_accepted_agent_has_worked_until_its_crash(enter):
+    with enter("pacs") as site:
+        site.do("guest 107 agent hang", wait_s=500)
+        site.type("qlop accept pacs silent-agent -r removed")
+        site.sleep_through(600)
+        before_s = down_s(site, "pacs")
+
+        site.do("guest 107 crash", wait_s=200)
+
+        assert len(site.told("crashed, and works again")) == 1
+        assert 0 < down_s(site, "pacs") - before_s <= 120
+        assert "pacs (107) crashed" in site.type("qlop explain pacs")
+
+
+def test_hang_that_a_person_resets_at_once_is_told_and_counted(enter):
+    with enter("erp-app") as site:
+        site.in_gui("erp-app", "POST", "/status/reset")
+        site.sleep_through(200)
+        assert site.messages == []
+
+        site.do("guest 104 hang", wait_s=240)
+        site.in_gui("erp-app", "POST", "/status/reset")
+        site.sleep_through(200)
+
+        assert len(site.told("stopped answering, and works again")) == 1
+        assert 180 <= down_s(site, "erp-app") <= 330
+
+
+@pytest.mark.parametrize("with_qlop", [True, False])
+def test_power_cut_that_blinds_qlop_is_downtime(enter, with_qlop):
+    with enter("dns", "erp-app", "wiki") as site:
+        if with_qlop:
+            site.stop_daemon()
+        site.do("node pve2 down")
+        site.do("node pve3 down", wait_s=1200)
+        site.do("node pve2 up")
+        site.do("node pve3 up", wait_s=60)
+        if with_qlop:
+            site.start_daemon()
+        site.sleep_through(200)
+
+        counted = [down_s(site, name) for name in ("erp-app", "wiki")]
+        assert counted == pytest.approx([1220, 1220], abs=90)
+        assert down_s(site, "dns") == 0
+        assert "went offline with its node" in site.type("qlop history wiki")
+
+
+def test_import_of_a_crashed_guest_does_not_end_its_outage(tmp_path):
+    with adopted(tmp_path, "dns", "wiki") as site:
+        site.do("guest 121 clone 130", wait_s=30)
+        site.do("guest 130 rename docs")
+        site.do("guest 130 notes")
+        site.as_root("pct set 130 --net0 name=eth0,bridge=vmbr0,hwaddr=BC:24:11:00:00:01", "pve3")
+        site.do("guest 130 start", wait_s=90)
+        site.do("guest 130 crash", wait_s=200)
+
+        site.type("qlop import 130 --out .")
+        site.push("Import docs")
+        site.type("qlop adopt docs")
+        site.sleep_through(120)
+
+        assert probe(site) == ["Guest docs is not running."]
+        site.type("qlop accept docs stays-off -r retired")
+        site.sleep_through(60)
+        assert probe(site) == []
+
+
+def test_early_stop_of_a_hung_vm_ends_no_outage(enter):
+    with enter("erp-app") as site:
+        site.do("guest 104 hang", wait_s=200)
+        site.in_gui("erp-app", "POST", "/status/stop")
+        site.sleep_through(200)
+
+        assert site.told("It did not work, and then somebody has stopped it.")
+        assert down_s(site, "erp-app") > 300
+
+
+def test_short_failure_of_a_check_is_told_and_its_removal_hides_no_hang(tmp_path):
+    with adopted(tmp_path, "intranet") as site:
+        site.add("intranet", "health: [{tcp: {port: 22}, interval: 5s}]")
+        site.sleep_through(300)
+        site.do("guest 114 hang", wait_s=55)
+        site.do("guest 114 recover", wait_s=200)
+        assert len(site.told("became unhealthy, and works again")) == 1
+
+        site.do("guest 114 hang", wait_s=300)
+        site.revert()
+        site.sleep_through(600)
+
+        assert site.told("Resolved") == []
+        assert site.told("qm reset 114")
+
+
+def test_stopped_guest_that_a_person_starts_has_users(enter):
+    with enter("test") as site:
+        site.in_gui("test", "POST", "/status/start")
+        site.sleep_through(200)
+
+        site.do("guest 117 hang", wait_s=600)
+        site.do("guest 117 crash", wait_s=300)
+
+        assert site.told("qm reset 117")
+        assert site.told("qm start 117")
+        assert probe(site)

@@ -1,1 +1,1 @@
-"""Find guests that are down or hang although qlop does not manage them, and damaged ZFS pools."""
+"""Follow all guests, nodes and ZFS pools over time, and collect their incidents."""

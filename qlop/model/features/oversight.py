@@ -31,6 +31,8 @@ class TroubledGuest:
     task: str = ""
     """The type of the running task that may be the cause."""
     is_accepted: bool = False
+    was_wished: bool = False
+    """Until this began, the guest followed a manifest. So its manifest can let it stay off."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,13 +48,23 @@ class Crash:
     at: datetime
     """When qlop last saw the guest running."""
     trouble: Trouble = Trouble.CRASHED
-    """Also ``ASLEEP``, ``PAUSED`` or ``HALTED``."""
+    """Also a sleep, a pause, a hang or a failed check."""
     ended_at: datetime | None = None
     """When it worked again, None if it does not yet."""
     started_by: str = ""
     """Who has started it again, in words: ``qlop``, ``PVE HA`` or a user. Empty if unknown."""
     is_exact: bool = True
     """False if qlop was away after ``at``. The guest may then have run for longer."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Blackout:
+    """These guests were off with their node while qlop could not see the cluster."""
+
+    node: NodeName
+    vmids: tuple[VmId, ...]
+    at: datetime
+    ended_at: datetime
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,6 +110,8 @@ class WatchReport:
     """Since when qlop waits for the agent of a running VM, which has answered before."""
     stuck: Mapping[VmId, datetime] = field(default_factory=dict)
     """Since when a guest has a lock without a task."""
+    blackouts: tuple[Blackout, ...] = ()
+    """Each is only in the report of the cycle that has found it."""
     crashes: tuple[Crash, ...] = ()
     """The last 50 crashes of each guest that has not had two calm days since, oldest first."""
 

@@ -18,3 +18,4 @@ class Trouble(Enum):
     ASLEEP = "asleep"
     PAUSED = "paused"
     HELD_BY_TASK = "held-by-task"
+    UNHEALTHY = "unhealthy"

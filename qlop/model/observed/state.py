@@ -144,6 +144,8 @@ class ObservedGuest:
     snapshots: Reading[tuple[ObservedSnapshot, ...]]
     is_incoming: bool = False
     """The process of the VM waits for the data of a live migration."""
+    pause: str = field(default="", compare=False)
+    """QEMU's word for the state of a paused VM, such as ``suspended`` for its own sleep."""
 
 
 GUEST_TASKS_MAX = 50

@@ -67,6 +67,9 @@ def _has_users(guest: SubjectStatus, troubled: TroubledGuest | None) -> bool:
             Trouble.AFTER_NODE,
         }
         return was_down and guest.off_until is None
+    if not (troubled.was_wished or guest.orphan or guest.awaits_start):
+        # A person has started it, or an import has written `power: stopped` after its crash.
+        return troubled.trouble is not Trouble.UNEXPLAINED
     held = held_in(guest.verdict)
     return held is not None and held.reason is Hold.ORPHANED and not guest.is_kept
 

@@ -17,6 +17,7 @@ from qlop.model.reading import Known
 from qlop.model.status.guest_outage import is_missing, outage_of
 from qlop.model.status.outage import Outage
 from qlop.model.status.status import Status, SubjectStatus
+from qlop.model.verdict import Hold, held_in
 
 
 class State(Enum):
@@ -172,8 +173,10 @@ class GuestRecords:
         status = self._status
         in_pve = status.guests.get(vmid) if vmid else None
         troubled = self._troubled.get(vmid) if vmid else None
-        outage = outage_of(status, name, declared, troubled) if status.is_read else None
-        guest = declared or in_pve
+        # Until the adoption, a manifest wishes nothing. A command has no other facts, though.
+        wishes = None if status.watched and in_pve and _awaits_adoption(declared) else declared
+        outage = outage_of(status, name, wishes, troubled) if status.is_read else None
+        guest = wishes or in_pve
         if not status.is_read or guest is None:
             state = State.UNKNOWN
         elif outage is not None and not (troubled and troubled.is_accepted):
@@ -226,6 +229,11 @@ class GuestRecords:
         if self._status.watched is None and guest.power is Power.UNKNOWN:
             return State.UNKNOWN
         return State.OFF
+
+
+def _awaits_adoption(guest: SubjectStatus | None) -> bool:
+    held = held_in(guest.verdict) if guest else None
+    return held is not None and held.reason is Hold.ADOPTION
 
 
 def _is_as_wished(guest: SubjectStatus) -> bool:

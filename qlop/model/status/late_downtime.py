@@ -6,7 +6,8 @@ A hang is certain only after minutes, and a crash may begin and end between two 
 from collections import deque
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
-from datetime import date, datetime, timedelta
+from datetime import UTC, date, datetime, time, timedelta
+from zoneinfo import ZoneInfo
 
 from qlop.model.desired.state import Desired
 from qlop.model.ids import ServiceName
@@ -51,6 +52,26 @@ class RecentCounts:
             for counted in self._counts:
                 if since < counted.ended_at and counted.began_at < until:
                     _count_as_down(uptime, counted, name)
+
+
+def count_blackouts(uptime: ServiceUptime, status: Status, desired: Desired) -> None:
+    """Count the time of each new blackout. No cycle has counted it, so all others stay unknown."""
+    records = GuestRecords(status)
+    for blackout in status.seen.blackouts:
+        guests = filter(None, map(records.with_vmid, blackout.vmids))
+        names = {_counted_as(guest, desired) for guest in guests}
+        down = [name for name in uptime.first_days if name in names]
+        unknown = [name for name in uptime.first_days if name not in names]
+        for day, seconds in _by_day(blackout.at, blackout.ended_at, ZoneInfo(status.zone)):
+            uptime.count(day, seconds, {ServiceState.DOWN: down, ServiceState.UNKNOWN: unknown})
+
+
+def _by_day(since: datetime, until: datetime, zone: ZoneInfo) -> Iterator[tuple[date, int]]:
+    while since < until:
+        day = since.astimezone(zone).date()
+        midnight = datetime.combine(day + timedelta(days=1), time(), zone).astimezone(UTC)
+        yield day, int((min(until, midnight) - since).total_seconds())
+        since = midnight
 
 
 def _outages(status: Status) -> Iterator[tuple[GuestRecord, datetime, datetime]]:

@@ -20,6 +20,7 @@ _DETAILS: Final = {
     Trouble.STOPPED_IN_OUTAGE: "It did not work, and then somebody has stopped it.",
     Trouble.HALTED: "QEMU has halted it after an error.",
     Trouble.HUNG: "Its guest agent no longer answers. The VM hangs, or only the agent has stopped.",
+    Trouble.UNHEALTHY: "A health check has failed.",
     Trouble.ASLEEP: "Its operating system has gone to sleep.",
     Trouble.PAUSED: "It is paused, and no task of PVE has asked for that.",
     Trouble.HELD_BY_TASK: "A task of PVE has interrupted it, and does not end.",

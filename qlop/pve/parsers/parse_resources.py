@@ -73,6 +73,7 @@ class GuestRow:
     memory_bytes: int = 0
     problem: str = ""
     is_incoming: bool = False
+    pause: str = field(default="", compare=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -134,19 +135,21 @@ def _guest_row(row: Row, vmid: VmId, node: NodeName) -> GuestRow:
     if kind is None:
         raise FormatError(f"unknown type {text(row, 'type')!r:.40}")
     lock = sys.intern(text(row, "lock"))
+    status = text(row, "status")
     return GuestRow(
         vmid=vmid,
         kind=kind,
         node=node,
         name=text(row, "name"),
-        power=power_of(text(row, "status"), lock),
+        power=power_of(status, lock),
         template=flag(row, "template"),
         lock=lock,
         tags=sys.intern(text(row, "tags").strip()),
         pool=PoolId(sys.intern(text(row, "pool"))) if row.get("pool") else None,
         ha_state=sys.intern(text(row, "hastate")),
         memory_bytes=integer(row, "maxmem"),
-        is_incoming=text(row, "status") == "inmigrate",
+        is_incoming=status == "inmigrate",
+        pause=status if _POWERS.get(status) is Power.PAUSED else "",
     )
 
 

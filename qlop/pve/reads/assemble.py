@@ -109,6 +109,7 @@ def guest_of(
         memory_bytes=row.memory_bytes or _memory_bytes(have),
         config=config,
         snapshots=snapshots,
+        pause=row.pause,
         is_incoming=row.is_incoming and power_known and power is Power.UNKNOWN,
     )
 

@@ -32,6 +32,9 @@ WORDS: Final = {
     Trouble.ASLEEP: "went to sleep",
     Trouble.PAUSED: "was paused",
     Trouble.HALTED: "was halted by QEMU",
+    Trouble.HUNG: "stopped answering",
+    Trouble.UNHEALTHY: "became unhealthy",
+    Trouble.IO_ERROR: "was paused by an I/O error",
 }
 
 
@@ -132,6 +135,10 @@ def _news(guest: GuestRecord, crash: Crash, ended_at: datetime) -> Problem:
 def _remedy(crash: Crash) -> Remedy:
     if crash.trouble is Trouble.ASLEEP:
         return Remedy("Turn off sleep in the power settings of the guest.")
+    if crash.trouble is Trouble.IO_ERROR:
+        return Remedy("Check that its storage has free space, and can be reached.")
+    if crash.trouble is not Trouble.CRASHED:
+        return Remedy("Look for the cause in the log of the guest.")
     return Remedy(
         "Look for the cause in the log of the guest. ",
         command("journalctl", "-k"),

@@ -28,6 +28,8 @@ from qlop.render.action import action_text, summary_and_reason
 from qlop.render.plan import approval_details, held_by, impact_span, other_applied
 from qlop.text.line import plain
 
+_AFTER_STOP = Delay.SLOW
+"""People shut a guest down for some minutes to change its hardware, or to restore it."""
 _RESTLESS = "restless/"
 FUSE_LENGTH_MAX = 600
 """A fuse may hold thousands of guests. The plan lists all of them."""
@@ -69,7 +71,7 @@ def changes_by_hand(status: Status) -> Problems:
             need=Need.WAITS if is_undoing or (choice and choice.is_automatic) else Need.PERSON,
             title=f"{guest.name} was changed in PVE.",
             message=text,
-            delay=Delay.SHORT,
+            delay=_AFTER_STOP if subject and subject.is_left_off else Delay.SHORT,
             proof=Proof.VERDICT,
             part_of=(_RESTLESS + guest.name,),
         )
@@ -181,8 +183,7 @@ def _request(status: Status, planned: Planned, message: str, typed: str) -> Prob
         title = f"{name} was changed in PVE. Keep it, or undo it?"
         if isinstance(planned.action, StartGuest | ResumeGuest):
             title = f"{name} was stopped in PVE. Leave it off, or start it?"
-            # People shut a guest down for some minutes to change its hardware, or to restore it.
-            found = replace(found, delay=Delay.SLOW)
+            found = replace(found, delay=_AFTER_STOP)
         return replace(
             found,
             key=f"approval/{name}/{checksum(others)}"

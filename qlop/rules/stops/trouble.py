@@ -8,6 +8,7 @@ from qlop.model.guest.trouble import Trouble
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.stops import power_tasks
 from qlop.rules.stops.why_off import Cause, why_off
 
 LONG_AGO = timedelta(days=30)
@@ -26,6 +27,7 @@ _WITHOUT_TASK = {
     "prelaunch": Trouble.PAUSED,
 }
 """What a state of QEMU means if no task explains it. No other state can be resumed."""
+_DELETIONS = frozenset({"qmdestroy", "vzdestroy"})
 _NEVER = datetime.min.replace(tzinfo=UTC)
 _MAY_HAVE_WORKED = frozenset({None, Trouble.HUNG, Trouble.AFTER_NODE, Trouble.UNEXPLAINED})
 
@@ -39,6 +41,10 @@ def trouble_of(
     """
     if guest.ha_state == "error":
         return Trouble.START_FAILED
+    own = [task for task in source.observed.tasks if task.vmid == guest.vmid]
+    last = power_tasks.newest(own, power_tasks.STARTS | _DELETIONS)
+    if last is not None and last.verb in _DELETIONS and state == "stopped":
+        return None  # An earlier guest with this VMID has run. This one was never started.
     if state == "prelaunch" and ran_at is None:
         state = "stopped"  # A killed backup of a stopped VM leaves its process behind.
     power = Power.STOPPED if state == "stopped" else Power.PAUSED

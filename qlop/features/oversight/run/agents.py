@@ -1,13 +1,14 @@
 """Notice that the guest agent of a running VM no longer answers."""
 
 import heapq
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from qlop.features.oversight.run.memory import Memory
+from qlop.features.oversight.run.memory import Memory, Remembered
 from qlop.features.oversight.run.stop_reads import TIMEOUT_S, run_state
 from qlop.model.guest import agent_limits
+from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed, ObservedGuest
@@ -41,6 +42,8 @@ class AgentWatch:
     memory: Memory
     silent: dict[VmId, datetime] = field(default_factory=dict)
     """Since when an agent that has answered before does not."""
+    _unanswered: dict[VmId, tuple[datetime, datetime]] = field(default_factory=dict)
+    """The first and the last question of the last silence of a VM, unless that had a reason."""
     _agents: dict[VmId, _Agent] = field(default_factory=dict)
     _turns: list[tuple[datetime, VmId]] = field(default_factory=list)
     _silent: list[tuple[datetime, VmId]] = field(default_factory=list)
@@ -48,9 +51,9 @@ class AgentWatch:
     _prefers_silent: bool = False
 
     def note_guests(
-        self, guests: Mapping[VmId, ObservedGuest], checked: Collection[VmId | None], now: datetime
+        self, guests: Mapping[VmId, ObservedGuest], observed: Observed, now: datetime
     ) -> None:
-        """Note which VMs run with an agent. Health checks judge the ``checked`` ones instead."""
+        """Note which VMs run with an agent, and have no health checks that judge them instead."""
         before = self._agents
         self._agents = {}
         for vmid, guest in guests.items():
@@ -59,9 +62,11 @@ class AgentWatch:
                 continue  # During a restore, the configuration of a VM has no agent.
             is_read = isinstance(guest.config, Known)
             lacks_agent = isinstance(guest.config, Known) and not guest.config.value.has_agent
-            if vmid in checked or lacks_agent:
+            if lacks_agent:
                 known.has_answered = False
                 self._end_hang(guest, now)
+            elif _is_checked(observed.health.get(vmid), known):
+                self._leave_to_checks(guest, observed, now)
             elif vmid in before:
                 self._agents[vmid] = before[vmid]
             elif is_read or known.has_answered:
@@ -71,6 +76,15 @@ class AgentWatch:
                 self._queue(vmid)
         self.silent = {vmid: since for vmid, since in self.silent.items() if vmid in self._agents}
 
+    def _leave_to_checks(self, guest: ObservedGuest, observed: Observed, now: datetime) -> None:
+        """Remember the agent. Otherwise the removal of a failed check would hide a hang for good."""
+        known = self.memory.guests[guest.vmid]
+        details = observed.usage.details.get(guest.vmid)
+        self._end_hang(guest, now)
+        if details is not None and details.agent_answers:
+            known.has_answered = True
+        known.is_awaited = known.has_answered
+
     def note_start(self, vmid: VmId, now: datetime) -> None:
         """Expect a new answer of a VM that was started between two cycles."""
         known = self.memory.guests[vmid]
@@ -79,6 +93,14 @@ class AgentWatch:
             self.silent.setdefault(vmid, now)
             self._agents[vmid] = _Agent(due=now)
             self._queue(vmid)
+
+    def silence_before(self, vmid: VmId, at: datetime) -> datetime | None:
+        """Return since when a VM was silent at its reset or stop, None if it had answered."""
+        if vmid not in self._unanswered or not self.memory.guests[vmid].has_answered:
+            return None
+        first, last = self._unanswered.pop(vmid)
+        was_silent = vmid in self.silent or at - last <= EVERY + BOOTING_EVERY
+        return first if was_silent and at - first >= BOOTING_EVERY else None
 
     def forget(self, vmid: VmId) -> None:
         """Expect no answer of an agent, until it gives one."""
@@ -129,12 +151,19 @@ class AgentWatch:
         self, guest: ObservedGuest, agent: _Agent, observed: Observed, now: datetime
     ) -> None:
         known = self.memory.guests[guest.vmid]
-        since = self.silent.setdefault(guest.vmid, _first_silence(guest, observed, now))
-        if known.is_awaited and now - since < agent_limits.BOOT:
-            agent.due = now + BOOTING_EVERY
         task = excuses.running_task(guest, observed.tasks)
+        is_new = guest.vmid not in self.silent
+        since = self.silent.setdefault(guest.vmid, _first_silence(guest, observed, now))
+        if known.is_awaited or (is_new and task is not None):
+            self._unanswered.pop(guest.vmid, None)  # It boots, or may be shutting down.
+        elif is_new or guest.vmid in self._unanswered:
+            self._unanswered[guest.vmid] = since, now
+        is_booting = known.is_awaited and agent.failures * BOOTING_EVERY < agent_limits.BOOT
+        if is_booting:
+            agent.failures += 1
+            agent.due = now + BOOTING_EVERY
         patience = excuses.EXCUSED_FOR if task else HUNG_AFTER
-        if now - since < patience:
+        if now - since < patience or (is_booting and now - since < excuses.EXCUSED_FOR):
             return
         is_excused = now - since < excuses.EXCUSED_FOR and not await self._has_booted(guest)
         if not is_excused and self._agents.get(guest.vmid) is agent:
@@ -169,6 +198,11 @@ class AgentWatch:
         self.silent.pop(guest.vmid, None)
         if self.memory.trouble_of(guest.vmid) is Trouble.HUNG:
             self.memory.note(guest, None, now)
+
+
+def _is_checked(health: Health | None, known: Remembered) -> bool:
+    """Return whether checks judge a VM. A new check without a result ends no hang."""
+    return health is not None and not (known.is_silent and health.condition is Condition.UNKNOWN)
 
 
 def _first_silence(guest: ObservedGuest, observed: Observed, now: datetime) -> datetime:

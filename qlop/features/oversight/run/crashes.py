@@ -15,10 +15,11 @@ from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.observed.users import ROOT, is_qlop
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
-from qlop.model.status.guest_record import GuestRecords, State
+from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
+from qlop.model.status.outage import Cause
 from qlop.ports import PveApi
 from qlop.rules.stops import excuses, power_tasks
-from qlop.rules.stops.trouble import trouble_of
+from qlop.rules.stops.trouble import HALTS, trouble_of
 
 KEPT_FOR = timedelta(days=2)
 KEPT_MAX = 50
@@ -30,6 +31,8 @@ EXACT_WITHIN = timedelta(minutes=3)
 """If qlop notices a stop later than this after its last look, the time of the stop is unknown."""
 
 _SUDDEN = frozenset({Trouble.CRASHED, Trouble.ASLEEP, Trouble.PAUSED, Trouble.HALTED})
+_LASTING = frozenset({Trouble.HUNG, Trouble.UNHEALTHY, Trouble.IO_ERROR})
+"""These are a new crash only if the guest has worked since the last one."""
 _RESUMES = frozenset({"qmresume", "vzresume"})
 
 
@@ -56,10 +59,18 @@ class CrashLog:
     ) -> None:
         """Note a trouble if it is a crash, and a new one."""
         own = [crash for crash in self.memory.crashes if crash.vmid == guest.vmid]
-        if trouble not in _SUDDEN or any(
-            abs(crash.at - ran_at) < timedelta(seconds=2) for crash in own
-        ):
+        is_known = any(abs(crash.at - ran_at) < timedelta(seconds=2) for crash in own)
+        if trouble in _LASTING and any(crash.ended_at is None for crash in own):
             return
+        if trouble not in _SUDDEN | _LASTING or is_known:
+            return
+        for crash in own:
+            if crash.trouble is Trouble.UNHEALTHY and crash.ended_at is None:
+                # Its checks have failed before PVE's list showed the stop.
+                self.memory.crashes[self.memory.crashes.index(crash)] = replace(
+                    crash, trouble=trouble
+                )
+                return
         if len(own) >= KEPT_MAX:
             self.memory.crashes.remove(own[0])
         crash = Crash(
@@ -71,6 +82,21 @@ class CrashLog:
             is_exact=noticed_at - ran_at <= EXACT_WITHIN,
         )
         self.memory.crashes.append(crash)
+
+    def add_failing(self, records: GuestRecords, source: PlanInput) -> None:
+        """Note the hangs and the failed checks. They may end before their outage is sent."""
+        for guest in records.unusual:
+            outage, in_pve = guest.outage, guest.in_pve
+            if guest.state is not State.DOWN or not (outage and outage.since and in_pve):
+                continue
+            if guest.troubled and guest.troubled.trouble is Trouble.HUNG:
+                self.add(in_pve, Trouble.HUNG, outage.since, outage.since)
+            elif outage.cause is Cause.UNHEALTHY and self._has_no_excuse(in_pve, source):
+                self.add(in_pve, Trouble.UNHEALTHY, outage.since, outage.since)
+
+    def _has_no_excuse(self, guest: ObservedGuest, source: PlanInput) -> bool:
+        is_examined = any(restart.vmid == guest.vmid for restart in self.memory.restarts)
+        return not (is_examined or excuses.is_interrupted(guest, source))
 
     def end_mended(self, records: GuestRecords, now: datetime) -> None:
         """End the crashes of the guests that work again. Forget old ones, and those left off."""
@@ -86,9 +112,11 @@ class CrashLog:
                     kept.append(crash)
                 continue
             guest = records.with_vmid(crash.vmid)
-            if guest is not None and guest.state is State.WORKS:
+            if guest is None or _is_given_up(crash, guest):
+                continue
+            if guest.state is State.WORKS:
                 kept.append(replace(crash, ended_at=now))
-            elif guest is not None and guest.state is not State.OFF:
+            else:
                 kept.append(crash)
         self.memory.crashes = kept
 
@@ -105,10 +133,13 @@ class CrashLog:
     def note_start(self, task: ObservedTask, guest: ObservedGuest, caller: str) -> None:
         """Note a new start task, before the new power is noted."""
         self._note_starter(task, guest, caller)
-        if ran_at := self._ran_before(task, guest.vmid):
-            node = self.memory.guests[guest.vmid].node or guest.node
+        ran_at = self._ran_before(task, guest.vmid)
+        if ran_at is not None and task.verb in power_tasks.STARTS:
+            known = self.memory.guests[guest.vmid]
+            node = known.node or guest.node
+            pause = known.pause if task.verb in _RESUMES else ""
             self.memory.restarts.append(
-                Restart(task=task, vmid=guest.vmid, node=node, ran_at=ran_at)
+                Restart(task=task, vmid=guest.vmid, node=node, ran_at=ran_at, pause=pause)
             )
 
     def _ran_before(self, task: ObservedTask, vmid: VmId) -> datetime | None:
@@ -126,7 +157,11 @@ class CrashLog:
         starter = task.user
         if is_qlop(task.user, caller):
             starter = "qlop"
-        elif task.user == ROOT and guest.ha_state == "started" and task.verb not in _RESUMES:
+        elif (
+            task.user == ROOT
+            and guest.ha_state == "started"
+            and task.verb in {"qmstart", "vzstart"}
+        ):
             starter = "PVE HA"
         for number, crash in enumerate(self.memory.crashes):
             if crash.vmid == guest.vmid and crash.ended_at is None:
@@ -163,14 +198,27 @@ class CrashLog:
             return True
         earlier = tuple(task for task in read.value if _is_before(task, start))
         site = stop_reads.alone(source, guest, Known(earlier))
-        state = "paused" if start.verb in _RESUMES else "stopped"
+        state = restart.pause or ("paused" if start.verb in _RESUMES else "stopped")
         # Its state in PVE HA is that after the start.
-        trouble = trouble_of(site, replace(guest, ha_state=""), state, restart.ran_at)
+        trouble = HALTS.get(state) or trouble_of(
+            site, replace(guest, ha_state=""), state, restart.ran_at
+        )
         if trouble is not None:
             ahead = source.cluster_ahead
             self.add(guest, trouble, restart.ran_at - ahead, start.started_at - ahead)
             self._note_starter(start, guest, source.caller)
         return trouble is not Trouble.UNEXPLAINED
+
+
+def _is_given_up(crash: Crash, guest: GuestRecord) -> bool:
+    """Return whether a crash ends without a recovery: nobody misses the guest, its agent or its check."""
+    if guest.state is State.OFF:
+        return True
+    if crash.trouble is Trouble.HUNG:
+        return guest.troubled is not None and guest.troubled.is_accepted
+    return crash.trouble is Trouble.UNHEALTHY and not (
+        guest.declared and guest.declared.has_checks
+    )
 
 
 def _is_before(task: ObservedTask, start: ObservedTask) -> bool:

@@ -59,6 +59,7 @@ class IncidentLog:
         self._noted = noted
         records = GuestRecords(status)
         self.add(self._crashes(status, records), status.at)
+        self.add(_blackouts(status, records), status.at)
         self.add(self._outages(status, records), status.at)
         gone = {old.vmid for old in self.incidents if old.vmid not in status.guests}
         self._note_deleted(dict.fromkeys(filter(None, gone), status.at), status.at)
@@ -83,11 +84,9 @@ class IncidentLog:
         """Yield the outages that have ended or begun. A crash has its own entry."""
         noted = {crash.vmid for crash in status.seen.crashes if crash.ended_at is None}
         for old in self.incidents:
-            if (
-                old.kind is IncidentKind.OUTAGE
-                and old.vmid
-                and not (old.ended_at or old.is_deleted)
-            ):
+            # The status forgets a crash whose guest is left off.
+            is_outage = old.kind in {IncidentKind.OUTAGE, IncidentKind.CRASH}
+            if is_outage and old.vmid and not (old.ended_at or old.is_deleted):
                 noted.add(old.vmid)
                 record = records.with_vmid(old.vmid)
                 if record is not None and record.state in {State.WORKS, State.OFF}:
@@ -136,6 +135,21 @@ class IncidentLog:
             if deleted_at and not old.is_deleted and old.at <= deleted_at:
                 marked.append(replace(old, is_deleted=True))
         self.add(marked, now)
+
+
+def _blackouts(status: Status, records: GuestRecords) -> Iterable[Incident]:
+    for blackout in status.seen.blackouts:
+        for vmid in blackout.vmids:
+            incident = Incident(
+                kind=IncidentKind.OUTAGE,
+                at=blackout.at,
+                ended_at=blackout.ended_at,
+                is_exact=False,
+                vmid=vmid,
+                node=blackout.node,
+                cause=Cause.ON_OFFLINE_NODE.value,
+            )
+            yield _named(incident, records.with_vmid(vmid))
 
 
 def _has_failed(task: ObservedTask) -> bool:

@@ -26,6 +26,10 @@ class Remembered:
     """Where it last ran."""
     ran_at: datetime | None = None
     """When a guest last ran. None while it runs, and after it was stopped on purpose."""
+    pause: str = ""
+    """Its state in QEMU when it last did not run. qlop may resume it before the examination."""
+    runs_by_hand: bool = False
+    """A person has started it, although its manifest says that it is stopped."""
     has_answered: bool = False
     is_silent: bool = False
     """It has hung, and its agent has not answered since. A new start does not end that."""
@@ -43,6 +47,7 @@ class Restart:
     vmid: VmId
     node: NodeName
     ran_at: datetime
+    pause: str = ""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -64,15 +69,19 @@ class Memory:
         """Return why a guest does not work, None if nothing is known against it."""
         return self.troubled[vmid].trouble if vmid in self.troubled else None
 
+    def end_accepted_silence(self, vmid: VmId) -> None:
+        """Note that a VM has stopped. If only its agent was off, it has worked until now."""
+        if self.trouble_of(vmid) is Trouble.HUNG and self.troubled[vmid].is_accepted:
+            del self.troubled[vmid]
+
     def note(
         self, guest: ObservedGuest, trouble: Trouble | None, since: datetime, task: str = ""
     ) -> None:
         """Begin, change or end the trouble of a guest. A change keeps the time of its beginning."""
         before = self.troubled.pop(guest.vmid, None)
-        lacks_only_agent = before and before.is_accepted and before.trouble is Trouble.HUNG
-        if lacks_only_agent and trouble is not Trouble.HUNG:
-            before = None  # The guest has worked until now.
         if trouble is not None:
+            known = self.guests[guest.vmid]
+            is_wished = bool(known.replica) and not known.runs_by_hand
             self.troubled[guest.vmid] = TroubledGuest(
                 vmid=guest.vmid,
                 name=guest.name or (before.name if before else ""),
@@ -84,6 +93,7 @@ class Memory:
                 ha_state=guest.ha_state,
                 task=task,
                 is_accepted=before is not None and before.is_accepted,
+                was_wished=before.was_wished if before else is_wished,
             )
 
 

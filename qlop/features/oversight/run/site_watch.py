@@ -8,11 +8,14 @@ from typing import NoReturn
 
 from qlop.features.oversight.run import identities
 from qlop.features.oversight.run.agents import AgentWatch
+from qlop.features.oversight.run.blackouts import BlackoutWatch
 from qlop.features.oversight.run.crashes import CrashLog
 from qlop.features.oversight.run.memory import MemoryFile
 from qlop.features.oversight.run.pools import PoolWatch
 from qlop.features.oversight.run.stops import StopWatch
+from qlop.model.desired.change_policy import POWER
 from qlop.model.features.oversight import SILENT_AGENT, STAYS_OFF, Unseen, WatchReport
+from qlop.model.guest.guest import Power
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import VmId
 from qlop.model.messages.finding import Finding, titled_warning
@@ -41,6 +44,7 @@ class SiteWatch:
         self._crashes = CrashLog(api, self._memory)
         self._stops = StopWatch(api, self._memory, self._crashes)
         self._agents = AgentWatch(api, self._memory)
+        self._blackouts = BlackoutWatch(self._memory)
         self._pools = PoolWatch(api, self._memory)
         self._source: PlanInput | None = None
         """The data of the last cycle, None if it is incomplete."""
@@ -52,11 +56,17 @@ class SiteWatch:
     def added_to(self, status: Status, source: PlanInput) -> Status:
         """Return the status with the facts. If no guest has changed, this takes no time."""
         memory = self._memory
-        report = self._report
+        report = replace(self._report, blackouts=())
+        if source.observed.complete and self._source is None:
+            self._blackouts.note_return(source)
         self._source = source if source.observed.complete else None
         if source.observed.complete:
             self._note(source, status)
-            report = replace(self._stops.in_between(source), stuck=self._stuck(source))
+            report = replace(
+                self._stops.in_between(source),
+                stuck=self._stuck(source),
+                blackouts=self._blackouts.proven(source),
+            )
         report = replace(
             report,
             guests=tuple(guest for _, guest in sorted(memory.troubled.items())),
@@ -64,8 +74,9 @@ class SiteWatch:
             pools=memory.pools,
             unseen=tuple(limit for limit in Unseen if limit in memory.unseen),
         )
-        if memory.crashes and source.observed.complete:
+        if source.observed.complete and (memory.crashes or memory.troubled or status.unhealthy):
             records = GuestRecords(replace(status, watched=report))
+            self._crashes.add_failing(records, source)
             self._crashes.end_mended(records, source.now)
         report = replace(report, crashes=tuple(sorted(memory.crashes, key=lambda crash: crash.at)))
         if report != self._report:  # A restart must not end a problem that was sent.
@@ -100,16 +111,33 @@ class SiteWatch:
             is_new = task.upid not in before and task.started_at >= looked_at.replace(
                 microsecond=0
             )
-            if is_new and task.verb in power_tasks.STARTS:
-                self._note_start(task, source)
+            if is_new:
+                self._note_task(task, source)
         return [
             task for task in observed.tasks if task.exit_status and task != before.get(task.upid)
         ]
 
-    def _note_start(self, task: ObservedTask, source: PlanInput) -> None:
-        if task.vmid in self._memory.guests and task.vmid in source.observed.guests:
-            self._crashes.note_start(task, source.observed.guests[task.vmid], self._caller)
-            self._agents.note_start(task.vmid, source.now)
+    def _note_task(self, task: ObservedTask, source: PlanInput) -> None:
+        if task.vmid not in self._memory.guests or task.vmid not in source.observed.guests:
+            return
+        guest = source.observed.guests[task.vmid]
+        if task.verb in {"qmreset", "qmstop"}:
+            self._confirm_hang(guest, task, source)
+        if task.verb in {*power_tasks.STARTS, "qmreset"}:
+            self._crashes.note_start(task, guest, self._caller)
+            self._agents.note_start(guest.vmid, source.now)
+
+    def _confirm_hang(self, guest: ObservedGuest, task: ObservedTask, source: PlanInput) -> None:
+        """Note the hang that a person has ended before five minutes of silence made it certain."""
+        since = self._agents.silence_before(guest.vmid, task.started_at - source.cluster_ahead)
+        if since is None or guest.vmid in self._memory.troubled:
+            return
+        self._crashes.add(guest, Trouble.HUNG, since, since)
+        if task.verb == "qmstop" and guest.power is not Power.RUNNING:
+            self._memory.note(guest, Trouble.STOPPED_IN_OUTAGE, since)
+        elif task.verb == "qmstop":  # PVE's list does not show the stop yet.
+            self._memory.guests[guest.vmid].is_silent = True
+            self._memory.note(guest, Trouble.HUNG, since)
 
     def _note_accepted(self, status: Status, observed: Observed) -> None:
         """Note the troubles that a person has accepted, and those whose task has ended."""
@@ -140,12 +168,23 @@ class SiteWatch:
         identities.follow(memory, guests, source.now)
         for vmid, troubled in [*memory.troubled.items()]:
             memory.note(guests[vmid], troubled.trouble, troubled.since, troubled.task)
+        self._note_starts_by_hand(guests, status)
         self._stops.note_guests(guests, source)
-        checked = {guest.vmid for guest in status.subjects if guest.health is not None}
-        self._agents.note_guests(guests, checked, source.now)
+        self._agents.note_guests(guests, source.observed, source.now)
         self._locked = [guest for guest in guests.values() if guest.lock]
         others = [guests[guest.vmid] for guest in status.unmanaged if guest.vmid in guests]
         self._note_unseen(others, source.observed)
+
+    def _note_starts_by_hand(self, guests: Mapping[VmId, ObservedGuest], status: Status) -> None:
+        """Note which guests run against their manifests. After a crash, the plan has forgotten it."""
+        by_hand = set()
+        for changed in status.by_hand:
+            powers = [change.after for change in changed.open if change.field == POWER]
+            if Power.RUNNING.value in powers:
+                by_hand.add(changed.vmid)
+        for vmid, guest in guests.items():
+            if guest.power is Power.RUNNING:
+                self._memory.guests[vmid].runs_by_hand = vmid in by_hand
 
     def _stuck(self, source: PlanInput) -> Mapping[VmId, datetime]:
         """Return since when guests have had a lock without a task."""

@@ -65,9 +65,11 @@ class StopWatch:
             self.in_backup.pop(vmid, None)
             if guest.lock == "backup" and not known.is_running:
                 self.in_backup[vmid] = None
+            known.pause = guest.pause
             if known.is_running:
                 known.is_running = False
                 known.ran_at = self.memory.at
+                self.memory.end_accepted_silence(vmid)
             is_online = source.observed.is_online(guest.node)
             self._off[vmid] = (
                 guest.power,

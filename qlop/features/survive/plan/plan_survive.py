@@ -174,9 +174,7 @@ def _plan_unless_in_use(
     if guest is None:
         held = removal.retire(builder, have, None, f"guest {vmid} no longer exists")
     elif replica is None:
-        # A guest that has only lost its notes still has the tag, and can be claimed.
-        is_unmanaged = any(one is guest for one in ownership.unmanaged)
-        if is_unmanaged and config_of(guest).mark is None and OWN_TAG not in guest.tags.split(";"):
+        if _was_released(builder, guest):
             held = removal.hand_over(builder, have)
     elif suspend.service_hold(builder, replica[0], [guest]):
         return None
@@ -189,6 +187,16 @@ def _plan_unless_in_use(
     if held is not None and held.reason is not Hold.IN_FLIGHT:
         builder.set_object_verdict(have.objects[0].subject.object_id, held)
     return None
+
+
+def _was_released(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    if not any(other is guest for other in builder.ownership.unmanaged):
+        return False
+    config = config_of(guest)
+    if not config.hardware_id:
+        return False  # A restore has emptied its configuration, and brings the mark back.
+    # A guest that has only lost its notes still has the tag, and can be claimed.
+    return config.mark is None and OWN_TAG not in guest.tags.split(";")
 
 
 def _in_flight(builder: PlanBuilder) -> Mapping[VmId | None, Held]:

@@ -36,6 +36,8 @@ def done_rows(
 ) -> tuple[Row, ...] | None:
     """Return the incidents, and then qlop's own work. None without an incident and a journal."""
     incidents = (*_site_rows(problems), *_crash_rows(status, since))
+    if status.only_watches and status.watched:
+        return incidents
     if status.deeds is None:
         return incidents or None
     return (*incidents, *_deed_rows(status, since))

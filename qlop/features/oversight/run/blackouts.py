@@ -1,0 +1,56 @@
+"""Find the guests that were off in a power cut that also blinded qlop."""
+
+from dataclasses import dataclass, field, replace
+from datetime import timedelta
+
+from qlop.features.oversight.run.memory import Memory
+from qlop.model.features.oversight import Blackout
+from qlop.model.ids import NodeName, VmId
+from qlop.model.plan.plan import PlanInput
+
+TOGETHER_WITHIN = timedelta(minutes=15)
+"""If a node boots so close to qlop's return, both were away for the same reason."""
+
+
+@dataclass(slots=True)
+class BlackoutWatch:
+    """A node that has booted in the middle of a long gap proves no duration, and is left out."""
+
+    memory: Memory
+    _suspected: list[Blackout] = field(default_factory=list)
+
+    def note_return(self, source: PlanInput) -> None:
+        """Note the first complete observation after a blind time, before the memory follows it."""
+        if self.memory.at is None:
+            return
+        running: dict[NodeName, list[VmId]] = {}
+        for vmid, known in self.memory.guests.items():
+            guest = source.observed.guests.get(vmid)
+            # PVE HA may have started it on another node long ago.
+            if (
+                guest is not None
+                and guest.node == known.node
+                and (known.is_running or known.ran_at)
+            ):
+                running.setdefault(guest.node, []).append(vmid)
+        since = self.memory.at - source.cluster_ahead
+        for node, vmids in running.items():
+            self._suspected.append(
+                Blackout(node=node, vmids=tuple(vmids), at=since, ended_at=source.now)
+            )
+
+    def proven(self, source: PlanInput) -> tuple[Blackout, ...]:
+        """Return the blackouts whose node has now reported its boot. Each is returned once."""
+        blackouts = []
+        for blackout in [*self._suspected]:
+            earliest = max(blackout.at, blackout.ended_at - TOGETHER_WITHIN)
+            has_booted = source.has_booted_since(blackout.node, earliest + source.cluster_ahead)
+            if has_booted is None and source.now - blackout.ended_at < TOGETHER_WITHIN:
+                continue
+            self._suspected.remove(blackout)
+            if has_booted:
+                uptime = timedelta(seconds=source.observed.nodes[blackout.node].uptime_s)
+                blackouts.append(
+                    replace(blackout, ended_at=min(blackout.ended_at, source.now - uptime))
+                )
+        return tuple(blackouts)
