@@ -325,3 +325,28 @@ def test_stopped_guest_that_a_person_starts_has_users(enter):
         assert site.told("qm reset 117")
         assert site.told("qm start 117")
         assert probe(site)
+
+
+def test_hung_vm_with_a_check_is_still_down_after_a_restart_of_qlop(tmp_path):
+    with adopted(tmp_path, "intranet") as site:
+        site.add("intranet", "health: [{tcp: {port: 22}}]")
+        site.sleep_through(300)
+        site.stop_daemon()
+        site.do("guest 114 hang")
+        site.start_daemon()
+        site.sleep_through(600)
+
+        assert site.told("qm reset 114")
+        assert down_s(site, "intranet") > 500
+
+
+def test_imported_guest_is_judged_as_before_until_its_adoption(tmp_path):
+    with watched(tmp_path, "mail") as site:
+        site.type("qlop import --all --cluster hospital --out .")
+
+        assert "newest known backup" in site.type("qlop backups mail")
+        site.stop_daemon()
+        site.sleep_through(23 * 3600)
+        site.type(f"qlop handbook --out {tmp_path}/book")
+        pages = "".join(page.read_text() for page in (tmp_path / "book").rglob("*.md"))
+        assert "found for 1 of 1" in pages

@@ -57,19 +57,14 @@ def _has_users(guest: SubjectStatus, troubled: TroubledGuest | None) -> bool:
     """Return whether somebody misses a guest of the manifests if it does not work."""
     if guest.is_in_service:
         return True
-    if troubled is None:
+    if troubled is None or troubled.trouble is Trouble.UNEXPLAINED:
         return False
     if guest.is_left_off:
         # Stop in the GUI repairs no hung VM. A suspension says that it may stay off.
-        was_down = troubled.trouble in {
-            Trouble.HUNG,
-            Trouble.STOPPED_IN_OUTAGE,
-            Trouble.AFTER_NODE,
-        }
-        return was_down and guest.off_until is None
+        return guest.off_until is None
     if not (troubled.was_wished or guest.orphan or guest.awaits_start):
         # A person has started it, or an import has written `power: stopped` after its crash.
-        return troubled.trouble is not Trouble.UNEXPLAINED
+        return True
     held = held_in(guest.verdict)
     return held is not None and held.reason is Hold.ORPHANED and not guest.is_kept
 

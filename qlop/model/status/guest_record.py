@@ -174,7 +174,7 @@ class GuestRecords:
         in_pve = status.guests.get(vmid) if vmid else None
         troubled = self._troubled.get(vmid) if vmid else None
         # Until the adoption, a manifest wishes nothing. A command has no other facts, though.
-        wishes = None if status.watched and in_pve and _awaits_adoption(declared) else declared
+        wishes = None if status.watched and in_pve and awaits_adoption(declared) else declared
         outage = outage_of(status, name, wishes, troubled) if status.is_read else None
         guest = wishes or in_pve
         if not status.is_read or guest is None:
@@ -231,7 +231,8 @@ class GuestRecords:
         return State.OFF
 
 
-def _awaits_adoption(guest: SubjectStatus | None) -> bool:
+def awaits_adoption(guest: SubjectStatus | None) -> bool:
+    """Return whether a guest has a manifest, and qlop does not manage it yet."""
     held = held_in(guest.verdict) if guest else None
     return held is not None and held.reason is Hold.ADOPTION
 

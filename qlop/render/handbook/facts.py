@@ -16,7 +16,7 @@ from qlop.model.observed.job_coverage import Coverage, jobs_in
 from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known, Unknown
-from qlop.model.status.guest_record import GuestRecord
+from qlop.model.status.guest_record import GuestRecord, awaits_adoption
 from qlop.model.status.service_uptime import ServiceDay
 from qlop.model.times.local_time import local_day_text, with_local_times
 from qlop.render.handbook.period import Period
@@ -68,6 +68,11 @@ class Facts:
             if guest.declared is None and guest.in_pve is not None and is_lasting(guest.in_pve):
                 guests[guest.in_pve.vmid] = guest
         return guests
+
+    @cached_property
+    def not_adopted(self) -> Mapping[str, GuestRecord]:
+        """Return the guests that have a manifest, and wait for their adoption."""
+        return {guest.name: guest for guest in self.records if awaits_adoption(guest.declared)}
 
     @cached_property
     def at_risk(self) -> frozenset[tuple[VmId, RiskKind]]:

@@ -1,7 +1,7 @@
 """Write the monthly report: uptime, backups and restore tests on one page for a manager."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import BackupStatus
@@ -71,6 +71,9 @@ def page(facts: Facts, month: Month) -> Iterator[str]:
 
 
 def _declared(facts: Facts, want: DesiredGuest) -> _Guest:
+    record = facts.not_adopted.get(want.name)
+    if record is not None and record.vmid is not None:
+        return replace(_other(facts, record.vmid, record), service=want.service)
     count = facts.backup_counts.get(want.name, 0)
     return _Guest(
         name=want.name,

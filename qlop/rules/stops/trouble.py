@@ -9,7 +9,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.stops import power_tasks
-from qlop.rules.stops.why_off import Cause, why_off
+from qlop.rules.stops.why_off import Cause, Off, why_off
 
 LONG_AGO = timedelta(days=30)
 """A guest that qlop has never seen running is down only if it was started within this time."""
@@ -56,10 +56,16 @@ def trouble_of(
         return None
     if ran_at is None and (not off.task or source.cluster_now - off.task.started_at > LONG_AGO):
         return None
-    if off.cause is Cause.BACKUP:
-        return Trouble.AFTER_BACKUP
     if power is Power.PAUSED:
         return _WITHOUT_TASK.get(state, Trouble.HALTED)
+    return _of_stopped(source, guest, off, ran_at)
+
+
+def _of_stopped(
+    source: PlanInput, guest: ObservedGuest, off: Off, ran_at: datetime | None
+) -> Trouble:
+    if off.cause is Cause.BACKUP:
+        return Trouble.AFTER_BACKUP
     if off.failed_start_at is not None:
         return Trouble.START_FAILED
     # The start of a guest that has run for a year is no longer in the task lists.

@@ -31,8 +31,7 @@ def backups_of(
     rights = observed.own_rights
     if rights is None or not all(rights.sees_backups(guest.vmid, name) for name in lists):
         hidden = "the API token may not list backups"
-    if hidden and known is not None and known.newest_at is not None:
-        hint = f"The newest known backup is from {utc_text(known.newest_at)}, on {known.storage}."
+        hint = newest_text(known)
 
     return GuestBackups(
         guest=GuestName(f"{guest.name or 'unnamed'} ({guest.vmid})"),
@@ -42,3 +41,10 @@ def backups_of(
         hidden=hidden,
         hint=hint,
     )
+
+
+def newest_text(known: BackupStatus | None) -> str:
+    """Return the only backup that a token which may not list them learns of, empty without one."""
+    if known is None or known.newest_at is None:
+        return ""
+    return f"The newest known backup is from {utc_text(known.newest_at)}, on {known.storage}."

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from qlop.features.oversight.run.memory import Memory, Remembered
+from qlop.features.oversight.run.memory import Memory
 from qlop.features.oversight.run.stop_reads import TIMEOUT_S, run_state
 from qlop.model.guest import agent_limits
 from qlop.model.guest.health import Condition, Health
@@ -65,7 +65,7 @@ class AgentWatch:
             if lacks_agent:
                 known.has_answered = False
                 self._end_hang(guest, now)
-            elif _is_checked(observed.health.get(vmid), known):
+            elif _is_checked(observed.health.get(vmid)):
                 self._leave_to_checks(guest, observed, now)
             elif vmid in before:
                 self._agents[vmid] = before[vmid]
@@ -200,9 +200,11 @@ class AgentWatch:
             self.memory.note(guest, None, now)
 
 
-def _is_checked(health: Health | None, known: Remembered) -> bool:
-    """Return whether checks judge a VM. A new check without a result ends no hang."""
-    return health is not None and not (known.is_silent and health.condition is Condition.UNKNOWN)
+def _is_checked(health: Health | None) -> bool:
+    """Return whether checks judge a VM. After a start of qlop, those of a hung VM have no result."""
+    return health is not None and any(
+        check.condition is not Condition.UNKNOWN for check in health.checks
+    )
 
 
 def _first_silence(guest: ObservedGuest, observed: Observed, now: datetime) -> datetime:

@@ -1,6 +1,7 @@
 """Read all backups of the guest or service that a person names."""
 
 import functools
+from dataclasses import replace
 
 from qlop.cli import read_guests
 from qlop.cli.recovery import chosen_backup
@@ -14,7 +15,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.status.guest_names import AmbiguousNameError, resolve
-from qlop.model.status.guest_record import GuestRecords
+from qlop.model.status.guest_record import GuestRecords, awaits_adoption
 from qlop.settings.settings import Settings
 
 
@@ -38,12 +39,28 @@ def read(settings: Settings, name: str) -> tuple[CycleResult, list[GuestBackups]
         asked = (backup_list.questions(source, plan, want) for want in declared)
         return functools.reduce(Questions.joined, asked)
 
-    seen = read_guests.read(settings, check=check, ask=ask, needs_risks=lambda _: not declared)
+    seen = read_guests.read(
+        settings, check=check, ask=ask, needs_risks=lambda seen: _has_unmanaged(seen, declared)
+    )
     source, plan = _planned(seen)
     if guest := _unmanaged(seen, name):
         record = GuestRecords(seen.status).with_vmid(guest.vmid)
         return seen, [unmanaged_list.backups_of(source, guest, record.backup if record else None)]
-    return seen, [backup_list.backups_of(source, plan, want) for want in declared]
+    return seen, [_of_declared(seen, want) for want in declared]
+
+
+def _of_declared(seen: CycleResult, want: DesiredGuest) -> GuestBackups:
+    backups = backup_list.backups_of(*_planned(seen), want)
+    guest = seen.status.guest_named(want.name)
+    if backups.hidden and not backups.hint and guest is not None:
+        known = GuestRecords(seen.status).of(guest).backup
+        return replace(backups, hint=unmanaged_list.newest_text(known))
+    return backups
+
+
+def _has_unmanaged(seen: CycleResult, declared: list[DesiredGuest]) -> bool:
+    guests = (seen.status.guest_named(want.name) for want in declared)
+    return not declared or any(map(awaits_adoption, guests))
 
 
 def _planned(seen: CycleResult) -> tuple[PlanInput, Plan]:
