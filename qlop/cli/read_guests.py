@@ -15,6 +15,7 @@ from qlop.model.ids import VmId
 from qlop.model.plan.questions import NONE, Questions
 from qlop.model.reading import Known
 from qlop.model.status.guest_names import AmbiguousNameError, Named, resolve
+from qlop.model.status.guest_record import awaits_adoption
 from qlop.settings.settings import Settings
 from qlop.telemetry.machine import own_zone
 from qlop.wiring import for_commands
@@ -72,7 +73,9 @@ def read_named(settings: Settings, text: str) -> CycleResult:
         return set(filter(None, (meant.vmid, meant.unmanaged_vmid, *of_service)))
 
     def is_unmanaged(seen: CycleResult) -> bool:
-        return named(seen).unmanaged_vmid is not None
+        meant = named(seen)
+        is_imported = awaits_adoption(seen.status.guest_named(meant.name))
+        return is_imported or meant.unmanaged_vmid is not None
 
     seen = read(settings, needs_risks=is_unmanaged, snapshots_of=vmids)
     if seen.status.only_watches and not seen.status.guests and seen.status.stalled:

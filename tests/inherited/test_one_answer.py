@@ -328,16 +328,16 @@ def test_stopped_guest_that_a_person_starts_has_users(enter):
 
 
 def test_hung_vm_with_a_check_is_still_down_after_a_restart_of_qlop(tmp_path):
-    with adopted(tmp_path, "intranet") as site:
-        site.add("intranet", "health: [{tcp: {port: 22}}]")
+    with adopted(tmp_path, "erp-app") as site:
+        site.add("erp-app", "health: [{tcp: {port: 22}}]")
         site.sleep_through(300)
         site.stop_daemon()
-        site.do("guest 114 hang")
+        site.do("guest 104 hang")
         site.start_daemon()
         site.sleep_through(600)
 
-        assert site.told("qm reset 114")
-        assert down_s(site, "intranet") > 500
+        assert site.told("qm reset 104")
+        assert down_s(site, "erp-app") > 500
 
 
 def test_imported_guest_is_judged_as_before_until_its_adoption(tmp_path):

@@ -73,10 +73,9 @@ class GuestRecord:
     @property
     def backup(self) -> BackupStatus | None:
         """Return how well the guest is backed up, None if this is unknown."""
-        backup = self._backups.by_name.get(self.name)
-        if backup is None and self.vmid is not None:
-            return self._backups.by_vmid.get(self.vmid)
-        return backup
+        if self.vmid in self._backups.by_vmid:
+            return self._backups.by_vmid[self.vmid]
+        return self._backups.by_name.get(self.name)
 
     @property
     def power(self) -> Power | None:

@@ -28,7 +28,7 @@ _WITHOUT_TASK = {
 }
 """What a state of QEMU means if no task explains it. No other state can be resumed."""
 _DELETIONS = frozenset({"qmdestroy", "vzdestroy"})
-_NEVER = datetime.min.replace(tzinfo=UTC)
+_NEVER = datetime.fromtimestamp(0, UTC)
 _MAY_HAVE_WORKED = frozenset({None, Trouble.HUNG, Trouble.AFTER_NODE, Trouble.UNEXPLAINED})
 
 

@@ -131,12 +131,19 @@ def _from_tasks(
         or task.upid == memory.recalled(builder, guest, memory.OUTLIVED)
         or _has_run_since(task, ran_at)
     ):
-        was_cut = task and builder.source.has_booted_since(task.node, task.started_at)
+        was_cut = task and builder.source.has_booted_since(task.node, _ran_until(task, ran_at))
         if task is not None and was_cut is None and task.node == guest.node:
             builder.replan_at(builder.source.now)  # The node may just have booted.
             return Off(Cause.UNKNOWN)
         return Off(Cause.NODE if was_cut else Cause.CRASH, task=task)
     return _stopped_by(builder, guest, task)
+
+
+def _ran_until(start: ObservedTask, ran_at: datetime | None) -> datetime:
+    """Return when a guest certainly ran. The first start after a boot can seem older than the boot."""
+    if ran_at is None:
+        return start.started_at
+    return max(start.started_at, ran_at - power_tasks.LAG)
 
 
 def _last_switch(builder: PlanBuilder, guest: ObservedGuest) -> ObservedTask | None:

@@ -46,7 +46,11 @@ class Messages:
 
     def _begun(self):
         """Return the times and keys of new problems, without the risks of the first start."""
-        found = ((at, one.problem.key) for at, one in self.sent if one.ended_at is None)
+        found = (
+            (at, one.problem.key)
+            for at, one in self.sent
+            if one.ended_at is None and not one.is_update
+        )
         return [(at, key) for at, key in found if key != "first-risks"]
 
     def _needing_a_person(self):

@@ -259,7 +259,7 @@ def start_vm(world: World, task: Task, guest: Guest) -> Worker:
     if any("cloudinit" in value for value in guest.config.values()):
         task.say("generating cloud-init ISO")
     yield world.spec.timing.start_s
-    if guest.is_running:  # HA and the end of a reboot have both started it. It boots only once.
+    if guest.run is not None:  # HA and the end of a reboot have both started it.
         return
     on_drive = guest.on_drive
     run = launch(world, guest, boot_s=0.0 if resumes else None)

@@ -202,9 +202,9 @@ class AgentWatch:
 
 def _is_checked(health: Health | None) -> bool:
     """Return whether checks judge a VM. After a start of qlop, those of a hung VM have no result."""
-    return health is not None and any(
-        check.condition is not Condition.UNKNOWN for check in health.checks
-    )
+    if health is None or health.no_guest_answers:
+        return False
+    return any(check.condition is not Condition.UNKNOWN for check in health.checks)
 
 
 def _first_silence(guest: ObservedGuest, observed: Observed, now: datetime) -> datetime:

@@ -8,7 +8,7 @@ from qlop.features.oversight.run import stop_reads
 from qlop.features.oversight.run.crashes import CrashLog
 from qlop.features.oversight.run.memory import Memory
 from qlop.model.features.oversight import WatchReport
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import CREATION_LOCKS, Power
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest, ObservedTask
@@ -86,6 +86,8 @@ class StopWatch:
 
         PVE lists that process as running while its monitor is busy (``vmstatus``, PVE/QemuServer.pm).
         """
+        if guest.lock in CREATION_LOCKS:
+            return True  # PVE still lists the power of a deleted guest that had this VMID.
         trouble = self.memory.trouble_of(guest.vmid)
         was_interrupted = trouble in {None, Trouble.HUNG, Trouble.HELD_BY_TASK}
         if was_interrupted and self.memory.guests[guest.vmid].ran_at is not None:

@@ -42,7 +42,7 @@ def read(settings: Settings, name: str) -> tuple[CycleResult, list[GuestBackups]
     seen = read_guests.read(
         settings, check=check, ask=ask, needs_risks=lambda seen: _has_unmanaged(seen, declared)
     )
-    source, plan = _planned(seen)
+    source, _ = _planned(seen)
     if guest := _unmanaged(seen, name):
         record = GuestRecords(seen.status).with_vmid(guest.vmid)
         return seen, [unmanaged_list.backups_of(source, guest, record.backup if record else None)]
