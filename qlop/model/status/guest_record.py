@@ -73,7 +73,7 @@ class GuestRecord:
     @property
     def backup(self) -> BackupStatus | None:
         """Return how well the guest is backed up, None if this is unknown."""
-        if self.vmid in self._backups.by_vmid:
+        if self.vmid is not None and self.vmid in self._backups.by_vmid:
             return self._backups.by_vmid[self.vmid]
         return self._backups.by_name.get(self.name)
 

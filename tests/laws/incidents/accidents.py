@@ -94,6 +94,18 @@ def hang_again_after_reset(stage: Stage, names: Names) -> None:
     _mend(stage, names)
 
 
+def hang_until_reset(stage: Stage, names: Names) -> None:
+    """A person is quicker than the alarm."""
+    names = _vms(stage, names)
+    _hang(stage, names, _HANG_S)
+    stage.wait(240)
+    for name in names:
+        if not stage.truth.works(name):
+            stage.in_gui(name, "POST", "/status/reset")
+    stage.wait(60)
+    stage.await_alarms()
+
+
 def hang_in_backup(stage: Stage, names: Names) -> None:
     # A node makes one backup at a time.
     names = [*{stage.truth.guest(name).node: name for name in names}.values()]
@@ -266,6 +278,7 @@ ACCIDENTS: dict[str, Callable[[Stage, Names], None]] = {
     "failed-application": partial(hang, verb="crash-app"),
     "hang-at-boot": hang_at_boot,
     "hang-again-after-reset": hang_again_after_reset,
+    "hang-until-reset": hang_until_reset,
     "hang-in-backup": hang_in_backup,
     "hang-under-lock": partial(stale_lock, hangs=True),
     "hang-then-dead-pvedaemon": hang_then_dead_service,

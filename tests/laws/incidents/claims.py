@@ -18,6 +18,7 @@ MEANINGS: dict[str, tuple[Fault, ...]] = {
     rf"Guest {_GUEST} is not running\.": (Fault.OUTAGE, Fault.OFF),
     rf"Guest {_GUEST} (?:does not answer|is unhealthy)\.": (Fault.OUTAGE,),
     rf"Guest {_GUEST} is on node \w+, which .*": (Fault.OUTAGE, Fault.STRANDED),
+    rf"Guest {_GUEST} (?:stopped answering|became unhealthy), and works again\.": (Fault.OUTAGE,),
     rf"Guest {_GUEST} .*(?:, and works again|again and again)\.": (Fault.CRASH,),
     rf"qlop can't see whether guest {_GUEST} works\.": (Fault.HIDDEN,),
     rf"qlop can't check whether {_GUEST} would survive .*": (Fault.HIDDEN,),
