@@ -350,3 +350,17 @@ def test_imported_guest_is_judged_as_before_until_its_adoption(tmp_path):
         site.type(f"qlop handbook --out {tmp_path}/book")
         pages = "".join(page.read_text() for page in (tmp_path / "book").rglob("*.md"))
         assert "found for 1 of 1" in pages
+
+
+def test_expired_acceptance_of_a_hang_hides_nothing(enter):
+    with enter("erp-app") as site:
+        site.do("guest 104 hang", wait_s=500)
+        site.type("qlop accept erp-app silent-agent --for 5m -r later")
+        site.sleep_through(100)
+        assert probe(site) == []
+        site.sleep_through(300)
+
+        site.in_gui("erp-app", "POST", "/status/stop")
+        site.sleep_through(120)
+
+        assert probe(site)

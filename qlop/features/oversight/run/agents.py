@@ -102,11 +102,10 @@ class AgentWatch:
         was_silent = vmid in self.silent or at - last <= EVERY + BOOTING_EVERY
         return first if was_silent and at - first >= BOOTING_EVERY else None
 
-    def forget(self, vmid: VmId) -> None:
-        """Expect no answer of an agent, until it gives one."""
-        known = self.memory.guests[vmid]
-        known.has_answered = known.is_silent = known.is_awaited = False
-        self.silent.pop(vmid, None)
+    def awaited(self) -> dict[VmId, datetime]:
+        """Return the silent agents, without those whose silence a person has accepted."""
+        accepted = {vmid for vmid, guest in self.memory.troubled.items() if guest.is_accepted}
+        return {vmid: since for vmid, since in self.silent.items() if vmid not in accepted}
 
     async def read_next(self, source: PlanInput, now: datetime) -> bool:
         """Ask one agent. Return False if none is due."""
@@ -141,7 +140,7 @@ class AgentWatch:
         if not error:
             known.has_answered = True
             self._end_hang(guest, now)
-        elif not known.has_answered:
+        elif not known.has_answered or self.memory.is_accepted_silence(guest.vmid):
             agent.due = now + grown(EVERY, NEVER_ANSWERED_EVERY, agent.failures)
             agent.failures += 1
         elif agent_limits.SILENT in error:  # With other errors, PVE has not asked the agent.

@@ -69,10 +69,14 @@ class Memory:
         """Return why a guest does not work, None if nothing is known against it."""
         return self.troubled[vmid].trouble if vmid in self.troubled else None
 
-    def end_accepted_silence(self, vmid: VmId) -> None:
-        """Note that a VM has stopped. If only its agent was off, it has worked until now."""
-        if self.trouble_of(vmid) is Trouble.HUNG and self.troubled[vmid].is_accepted:
-            del self.troubled[vmid]
+    def is_accepted_silence(self, vmid: VmId) -> bool:
+        """Return whether a person has said that only the agent of a VM is off."""
+        return self.trouble_of(vmid) is Trouble.HUNG and self.troubled[vmid].is_accepted
+
+    def give_up(self, vmid: VmId) -> None:
+        """End a trouble without a recovery. A later one has its own beginning."""
+        del self.troubled[vmid]
+        self.guests[vmid].is_silent = False
 
     def note(
         self, guest: ObservedGuest, trouble: Trouble | None, since: datetime, task: str = ""

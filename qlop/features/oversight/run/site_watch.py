@@ -24,7 +24,7 @@ from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.orders.orders import Accept
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
-from qlop.model.status.guest_record import GuestRecords
+from qlop.model.status.guest_record import GuestRecords, State
 from qlop.model.status.status import Status
 from qlop.ports import Clock, PveApi
 from qlop.rules.stops import excuses, power_tasks
@@ -70,12 +70,13 @@ class SiteWatch:
         report = replace(
             report,
             guests=tuple(guest for _, guest in sorted(memory.troubled.items())),
-            silent=dict(self._agents.silent),
+            silent=self._agents.awaited(),
             pools=memory.pools,
             unseen=tuple(limit for limit in Unseen if limit in memory.unseen),
         )
         if source.observed.complete and (memory.crashes or memory.troubled or status.unhealthy):
             records = GuestRecords(replace(status, watched=report))
+            self._give_up_unwanted(records)
             self._crashes.add_failing(records, source)
             self._crashes.end_mended(records, source.now)
         report = replace(report, crashes=tuple(sorted(memory.crashes, key=lambda crash: crash.at)))
@@ -96,6 +97,14 @@ class SiteWatch:
         self._note_accepted(status, observed)
         self._noted = noted
         self._memory.at = source.cluster_now
+
+    def _give_up_unwanted(self, records: GuestRecords) -> None:
+        """End the troubles of guests that were replaced, or that their manifests now leave off."""
+        for vmid in [*self._memory.troubled]:
+            guest = records.with_vmid(vmid)
+            if guest is not None and guest.state is State.OFF and guest.outage is None:
+                self._memory.give_up(vmid)
+                self._memory.guests[vmid].ran_at = None
 
     def _note_tasks(self, source: PlanInput) -> list[ObservedTask]:
         """Note the new starts, and return the tasks that have ended since the last cycle."""
@@ -149,8 +158,6 @@ class SiteWatch:
                 order.risk == risk and str(vmid) in order.other_names and guest.since <= order.at
                 for order in orders
             )
-            if is_accepted and risk == SILENT_AGENT:
-                self._agents.forget(vmid)
             task = guest.task
             if (
                 task

@@ -69,7 +69,9 @@ class StopWatch:
             if known.is_running:
                 known.is_running = False
                 known.ran_at = self.memory.at
-                self.memory.end_accepted_silence(vmid)
+            if self.memory.is_accepted_silence(vmid):
+                self.memory.give_up(vmid)
+                known.has_answered = False  # The acceptance ends here, and the agent stays away.
             is_online = source.observed.is_online(guest.node)
             self._off[vmid] = (
                 guest.power,
