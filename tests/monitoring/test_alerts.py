@@ -15,7 +15,7 @@ from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import NodeName, ObjectId, StorageId
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.status import ObjectStatus, Status, Wait
-from qlop.model.status.waits import key_of
+from qlop.model.status.waits import holds_of, key_of
 from qlop.model.verdict import Held, Hold
 from qlop.ports import Method, PveCall
 from qlop.telemetry.metrics import Metrics
@@ -209,7 +209,8 @@ def held(good, reasons, *, is_late):
         objects += [ObjectStatus(name=ObjectId(one), verdict=verdict) for one in names]
     found = replace(good, subjects=tuple(guests), objects=tuple(objects))
     wait = Wait(since=good.at, is_late=is_late)
-    scraped = exported(replace(found, waits={key_of(one): wait for one in found.everything}))
+    waits = {key_of(hold): wait for subject in found.everything for hold in holds_of(subject)}
+    scraped = exported(replace(found, waits=waits))
     return {name: value for name, value in scraped.items() if re.search("_(h.ld|ready)", name)}
 
 

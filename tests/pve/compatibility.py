@@ -36,7 +36,15 @@ from qlop.model.observed.ha_objects import RUN_ON
 from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import PveCall, Scalar, Upload
-from qlop.pve.calls import action_calls, firewall, images, lease_calls, objects, read_calls
+from qlop.pve.calls import (
+    action_calls,
+    firewall,
+    images,
+    lease_calls,
+    objects,
+    oversight,
+    read_calls,
+)
 from qlop.pve.reads import migration
 from tests.pve.test_calls import ACTIONS
 
@@ -64,6 +72,11 @@ def _image_calls() -> Iterator[PveCall]:
 
 def _node_calls() -> Iterator[PveCall]:
     yield read_calls.node_time(NODE)
+    yield read_calls.node_status(NODE)
+    yield read_calls.node_storages(NODE)
+    yield oversight.through_pvedaemon(NODE)
+    yield oversight.bulk_tasks(NODE, "startall")
+    yield oversight.finished_tasks(NODE)
     yield read_calls.node_machines(NODE)
     yield from (read_calls.node_zones(NODE), read_calls.zone_vnets(NODE, "dmz"))
     yield read_calls.node_certificates(NODE)

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 QLOP = Path(__file__).parents[2] / "qlop"
-RULES = ("planner/**/*.py", "rules/**/*.py", "features/*/plan/**/*.py")
+RULES = ("planner/**/*.py", "rules/**/*.py", "features/*/plan/**/*.py", "model/observed/locks.py")
 ASSEMBLED = "commands"
 """Stands for commands that the planner puts together from parts."""
 _VALUE = "\0"

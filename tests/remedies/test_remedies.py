@@ -352,10 +352,10 @@ CASES = {
         fill={"qlop restore": "qlop restore web --storage nas", "BACKUP": ARCHIVE},
         after_s=35,
     ),
-    "preconditions/locked: qm delsnapshot": replace(
+    "observed/locks: qm delsnapshot": replace(
         web(*KILLED_DELETION), first=("sim", "unlock 10000")
     ),
-    "preconditions/locked: qm unlock": Case("backup-lock-left-behind"),
+    "observed/locks: qm unlock": Case("backup-lock-left-behind"),
     "preconditions/node_tasks: qlop suspend": Case("bulk-shutdown-by-hand"),
     "preconditions/suspend: qlop revoke": Case("guest-suspended"),
     "preconditions/suspend: qlop revoke freeze": web(

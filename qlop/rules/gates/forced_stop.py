@@ -56,7 +56,7 @@ def offer(builder: PlanBuilder) -> None:
         if found := instead_of(builder, failed, guest):
             builder.withdraw(failed)
             _put(builder, name, guest, found)
-    for name in [name for name, one in builder.verdicts.items() if one.verdict is power.PAUSED]:
+    for name in [name for name, one in builder.verdicts.items() if one.verdict == power.PAUSED]:
         if guest := _guest_of(builder, name):
             found = _ask(builder, name, guest, power.PAUSED.message, "Or resume it in PVE.")
             _put(builder, name, guest, found)

@@ -133,7 +133,7 @@ def test_running_guests_without_a_backup_are_named_without_declared_ones(tmp_pat
     shown = clinic.qlop("backups")
 
     assert re.search(r"db no job \S+ ago on nas", shown)
-    assert "Running without a backup: app." in shown
+    assert "Running without a backup: app, test-runner (800)." in shown
     assert "No manifest declares backups" in shown
 
     clinic.call("POST", "/cluster/backup", id="nightly", all="1", storage="nas", schedule="02:30")
@@ -153,9 +153,9 @@ def test_backup_of_a_predecessor_does_not_count(tmp_path: Path, more: str, state
     shown = clinic.qlop("backups")
 
     assert f"db {state} no backup only the replaced guest 10000 has backups" in shown
-    assert "Running without a backup: db." in shown
+    assert "Running without a backup: db, test-runner (800)." in shown
     clinic.do("backup 10001 nas")
-    assert "no backup" not in clinic.qlop("backups")
+    assert "no backup" not in clinic.qlop("backups").partition("test-runner")[0]
 
 
 @pytest.mark.parametrize(

@@ -29,7 +29,7 @@ nodes:
   - {name: pve3, memory_gib: 24}
 guests:
   - {vmid: 800, node: pve1, running: true, config: {name: test-runner, memory: 512, agent: 1,
-     scsi0: "local-lvm:2", net0: "virtio,bridge=vmbr9"}}
+     scsi0: "local-lvm:4", net0: "virtio,bridge=vmbr9"}}
 more_storages:
   - {name: pbs, type: pbs, content: [backup], total_gib: 4000, shared: true}
   - {name: zfs, type: zfspool, content: [images, rootdir], total_gib: 500}

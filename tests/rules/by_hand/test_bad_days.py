@@ -146,7 +146,10 @@ def test_backups_of_a_deleted_guest_are_not_shown_for_an_adopted_one_with_its_vm
     site.call("DELETE", f"/nodes/pve1/qemu/{OLD}")
     site.call("POST", "/nodes/pve1/qemu", vmid=str(OLD), name="db", memory="1024", start="1")
 
-    assert " on nas" not in adopt(site).qlop("backups", None)
+    of_db, _, of_others = adopt(site).qlop("backups", None).partition("test-runner (800)")
+
+    assert " on nas" not in of_db
+    assert "Running without a backup: db." in of_others
 
 
 def test_change_that_a_commit_has_brought_back_is_no_longer_offered(tmp_path):
