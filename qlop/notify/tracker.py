@@ -19,6 +19,9 @@ from qlop.render.problems.find import problems_of
 from qlop.render.problems.hold_ends import QUESTIONS
 from qlop.settings.reporting import NotifySettings
 
+_ENDS_WAIT = 4
+"""The longest time from a recovery to its message, as a multiple of ``notify.delay``."""
+
 
 class Tracker:
     """The problems and recoveries that have not lasted long enough yet.
@@ -244,15 +247,33 @@ class Tracker:
             for key in ended
             if key in outbox.reported
         }
-        return [
-            self._with_outcome(replace(outbox.reported[key], ended_at=at), outages)
-            for key, (at, seen_s) in self._ended.items()
-            if now_s - seen_s >= self._delay_s
-        ]
+        return [self._with_outcome(end, outages) for end in self._due_ends(outbox, now_s)]
+
+    def _due_ends(self, outbox: Outbox, now_s: float) -> list[Notice]:
+        """Return the ends that have lasted. Those with one cause wait a little for each other."""
+        ages_s = {key: now_s - seen_s for key, (_, seen_s) in self._ended.items()}
+        due = {key for key, age_s in ages_s.items() if age_s >= self._delay_s}
+        if not due:
+            return []
+        # A node starts its guests one after the other, which would give a message for each.
+        recovering = outbox.reported.keys() - self._present - due
+        awaited = {_cause_of(outbox.reported[key]) for key in recovering}
+        for key in due:
+            if ages_s[key] >= _ENDS_WAIT * self._delay_s:
+                awaited.discard(_cause_of(outbox.reported[key]))
+        ends = []
+        for key, (at, _) in self._ended.items():
+            if key in due and _cause_of(outbox.reported[key]) not in awaited:
+                ends.append(replace(outbox.reported[key], ended_at=at))
+        return ends
 
     def _with_outcome(self, end: Notice, outages: Outages) -> Notice:
         guest = outages.guest_of(end.problem)
         return end if guest is None else self._losses.at_end(end, guest, outages.status)
+
+
+def _cause_of(notice: Notice) -> str:
+    return (notice.cause or notice.problem).key
 
 
 def _is_interrupted(status: Status, name: str) -> bool:

@@ -118,6 +118,7 @@ def _claim(headline: re.Match, sent_at: float) -> Claim:
         if match := re.fullmatch(pattern, claim.title):
             claim.subject = " on ".join(match.groups())
             claim.faults = faults
+            break
     return claim
 
 
