@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Sequence
 from functools import cached_property
 
+from qlop.model.guest.trouble import SUDDEN_STOPS
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
@@ -58,8 +59,13 @@ class Outages:
 
     def is_repeated_crash(self, problem: Problem) -> bool:
         """Return whether an outage is only one more stop of a guest that is known to crash."""
-        is_stop = problem.code in {Cause.NOT_RUNNING.value, Cause.UNHEALTHY.value}
-        return is_stop and problem.subject in self._crashing and problem.key not in self.causes
+        if problem.subject not in self._crashing or problem.key in self.causes:
+            return False
+        guest = self.guest_of(problem)
+        if problem.code == Cause.UNHEALTHY.value and guest is not None:  # It may be booting again.
+            own = [crash for crash in self.status.seen.crashes if crash.vmid == guest.vmid]
+            return any(crash.ended_at is None and crash.trouble in SUDDEN_STOPS for crash in own)
+        return problem.code == Cause.NOT_RUNNING.value
 
     @cached_property
     def _crashing(self) -> set[str]:

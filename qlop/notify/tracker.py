@@ -137,7 +137,9 @@ class Tracker:
         """Note when a problem began, and return whether it has lasted long enough."""
         status = outages.status
         first, seen_s = self._begun.get(problem.key) or (_first_notice(problem, outages), now_s)
-        if problem.since and (problem.outage or problem.is_news):
+        if problem.since and (
+            problem.outage or problem.is_news or problem.proof is Proof.UNLOCKED
+        ):
             first = replace(first, since=min(first.since, problem.since))
         wait = status.waits.get(problem.key)
         delay = problem.delay

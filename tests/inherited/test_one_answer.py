@@ -339,6 +339,10 @@ def test_hung_vm_with_a_check_is_still_down_after_a_restart_of_qlop(tmp_path):
         assert site.told("qm reset 104")
         assert down_s(site, "erp-app") > 500
 
+        site.type("qlop accept erp-app silent-agent -r removed")
+        site.sleep_through(60)
+        assert probe(site) == ["qlop can't see whether guest erp-app works."]
+
 
 def test_imported_guest_is_judged_as_before_until_its_adoption(tmp_path):
     with watched(tmp_path, "mail") as site:
@@ -352,15 +356,41 @@ def test_imported_guest_is_judged_as_before_until_its_adoption(tmp_path):
         assert "found for 1 of 1" in pages
 
 
-def test_expired_acceptance_of_a_hang_hides_nothing(enter):
+@pytest.mark.parametrize("until_stop_s", [0, 300])
+def test_timed_acceptance_of_a_hang_hides_no_stop(enter, until_stop_s):
     with enter("erp-app") as site:
         site.do("guest 104 hang", wait_s=500)
         site.type("qlop accept erp-app silent-agent --for 5m -r later")
         site.sleep_through(100)
         assert probe(site) == []
-        site.sleep_through(300)
+        site.sleep_through(until_stop_s)
 
         site.in_gui("erp-app", "POST", "/status/stop")
         site.sleep_through(120)
 
         assert probe(site)
+
+
+def test_flapping_check_causes_no_flood_and_delays_no_outage(tmp_path):
+    with adopted(tmp_path, "intranet") as site:
+        site.add("intranet", "health: [{tcp: {port: 22}, interval: 5s}]")
+        site.sleep_through(300)
+        for _ in range(5):
+            site.do("guest 114 hang", wait_s=55)
+            site.do("guest 114 recover", wait_s=100)
+        assert len(site.messages) == 3
+
+        site.do("guest 114 hang", wait_s=200)
+
+        assert site.told("Guest intranet is unhealthy")
+
+
+def test_reboot_at_the_end_of_a_gap_is_downtime_only_from_the_shutdown(enter):
+    with enter("wiki") as site:
+        site.stop_daemon()
+        site.sleep_through(7200)
+        site.do("node pve3 reboot", wait_s=200)
+        site.start_daemon()
+        site.sleep_through(100)
+
+        assert 0 < down_s(site, "wiki") < 120

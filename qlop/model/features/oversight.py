@@ -53,6 +53,8 @@ class Crash:
     """When it worked again, None if it does not yet."""
     started_by: str = ""
     """Who has started it again, in words: ``qlop``, ``PVE HA`` or a user. Empty if unknown."""
+    is_news: bool = True
+    """False if enough like it were told today. It is still counted, and in the history."""
     is_exact: bool = True
     """False if qlop was away after ``at``. The guest may then have run for longer."""
 

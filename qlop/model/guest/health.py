@@ -12,6 +12,9 @@ from typing import assert_never
 
 from qlop.model.secrets.secret import SecretRef
 
+RUNNING = "running"
+"""The name of the check that only reads the power. A hung VM passes it."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Check:
@@ -91,7 +94,7 @@ def check_text(check: Check) -> str:
     """Return the text of a check for people: ``http :8080/healthz``."""
     match check:
         case RunningCheck():
-            return "running"
+            return RUNNING
         case AgentCheck():
             return "agent"
         case TcpCheck(port=port):

@@ -19,3 +19,7 @@ class Trouble(Enum):
     PAUSED = "paused"
     HELD_BY_TASK = "held-by-task"
     UNHEALTHY = "unhealthy"
+
+
+SUDDEN_STOPS = frozenset({Trouble.CRASHED, Trouble.ASLEEP, Trouble.PAUSED, Trouble.HALTED})
+"""Only these form a series of crashes. A failed check may be the restart of an application."""

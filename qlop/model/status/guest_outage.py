@@ -128,6 +128,10 @@ def _with_trouble(outage: Outage, guest: TroubledGuest, status: Status) -> Outag
 
 def _with_manifest(outage: Outage, guest: SubjectStatus, troubled: TroubledGuest | None) -> Outage:
     """Add the failed checks, and what qlop does about the outage."""
+    if outage.cause is Cause.HUNG and guest.health and guest.health.condition is Condition.UNKNOWN:
+        return replace(
+            outage, detail=f"{outage.detail} Its health is unknown: {guest.health.message}"
+        )
     if troubled is not None and _is_left_to_people(outage, guest, troubled):
         return outage
     outage = replace(outage, follows_plan=True)

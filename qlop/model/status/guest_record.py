@@ -208,7 +208,8 @@ class GuestRecords:
 
     def _while_running(self, guest: SubjectStatus | ObservedGuest) -> State:
         if isinstance(guest, SubjectStatus) and (guest.has_checks or guest.health):
-            return State.WORKS if guest.is_working else State.UNKNOWN
+            works = guest.is_working and guest.vmid not in self._status.seen.silent
+            return State.WORKS if works else State.UNKNOWN
         if guest.vmid in self._status.seen.silent or guest.node in self._hiding:
             return State.UNKNOWN
         return State.WORKS

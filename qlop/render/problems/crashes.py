@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.model.features.oversight import Crash
-from qlop.model.guest.trouble import Trouble
+from qlop.model.guest.trouble import SUDDEN_STOPS, Trouble
 from qlop.model.ids import VmId
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
@@ -41,11 +41,12 @@ WORDS: Final = {
 def problems(status: Status, records: GuestRecords) -> Problems:
     """Yield each series of crashes that has not ended, and the news of single crashes."""
     for guest, crashes in by_guest(status, records):
-        series = _last_series(crashes)
+        series = _last_series([crash for crash in crashes if crash.trouble in SUDDEN_STOPS])
         if series and not _is_calm(series[-1], status.at):
             yield _repeated(guest, series)
         for crash in crashes:
-            if series and crash.at <= series[-1].at:
+            is_in_series = series and crash.trouble in SUDDEN_STOPS and crash.at <= series[-1].at
+            if is_in_series or not crash.is_news:
                 continue
             if crash.ended_at is not None and status.at - crash.ended_at <= _NEWS_FOR:
                 yield _news(guest, crash, crash.ended_at)
@@ -92,7 +93,7 @@ def _repeated(guest: GuestRecord, series: Sequence[Crash]) -> Problem:
         node=guest.node,
         title=f"Guest {guest.name} {what} again and again.",
         message=f"It {what} {len(series)} times since {utc_text(series[0].at)}. qlop sends no"
-        f" more short outages of this guest until it has worked for {age_text(CALM)}.",
+        f" more short stops of this guest until it has worked for {age_text(CALM)}.",
         remedy=_remedy(last),
         since=series[0].at,
         topic=Topic.OUTAGES,
@@ -113,6 +114,9 @@ def _news(guest: GuestRecord, crash: Crash, ended_at: datetime) -> Problem:
         sentences.append(f"{crash.started_by} started it again.")
     if crash.trouble is Trouble.CRASHED:
         sentences.append("A shutdown from inside the guest looks the same to qlop.")
+    told_by = [down_key(guest), f"{DOWN}vmid/{crash.vmid}"]
+    if crash.trouble in SUDDEN_STOPS:
+        told_by.append(_series_key(crash.vmid))
     return Problem(
         key=f"{NOTE}{CRASHED}/{crash.vmid}/{crash.at.isoformat()}",
         code=CRASHED,
@@ -128,7 +132,7 @@ def _news(guest: GuestRecord, crash: Crash, ended_at: datetime) -> Problem:
         delay=Delay.NONE,
         proof=Proof.CLUSTER,
         is_news=True,
-        told_by=(down_key(guest), f"{DOWN}vmid/{crash.vmid}", _series_key(crash.vmid)),
+        told_by=tuple(told_by),
     )
 
 

@@ -93,7 +93,7 @@ def doubts(status: Status, records: GuestRecords, now: datetime) -> Problems:
         name, guest = record.name, record.declared
         health = guest.health if guest else None
         doubt = _doubt(record) or (Doubt.STATE if name in unseen else None)
-        if doubt is None or record.outage is not None:
+        if doubt is None or record.state is State.DOWN:
             continue
         found = Problem(
             key=f"doubt/{name}" if guest else f"doubt/vmid/{record.vmid}",

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from qlop.features.oversight.run.memory import Memory
 from qlop.features.oversight.run.stop_reads import TIMEOUT_S, run_state
 from qlop.model.guest import agent_limits
-from qlop.model.guest.health import Condition, Health
+from qlop.model.guest.health import RUNNING, Condition, Health
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed, ObservedGuest
@@ -43,7 +43,7 @@ class AgentWatch:
     silent: dict[VmId, datetime] = field(default_factory=dict)
     """Since when an agent that has answered before does not."""
     _unanswered: dict[VmId, tuple[datetime, datetime]] = field(default_factory=dict)
-    """The first and the last question of the last silence of a VM, unless that had a reason."""
+    """The beginning and the end of the last silence of a VM, unless that had a reason."""
     _agents: dict[VmId, _Agent] = field(default_factory=dict)
     _turns: list[tuple[datetime, VmId]] = field(default_factory=list)
     _silent: list[tuple[datetime, VmId]] = field(default_factory=list)
@@ -90,6 +90,7 @@ class AgentWatch:
         known = self.memory.guests[vmid]
         if vmid in self._agents and known.has_answered:
             known.is_awaited = True
+            self._unanswered.pop(vmid, None)
             self.silent.setdefault(vmid, now)
             self._agents[vmid] = _Agent(due=now)
             self._queue(vmid)
@@ -98,8 +99,8 @@ class AgentWatch:
         """Return since when a VM was silent at its reset or stop, None if it had answered."""
         if vmid not in self._unanswered or not self.memory.guests[vmid].has_answered:
             return None
-        first, last = self._unanswered.pop(vmid)
-        was_silent = vmid in self.silent or at - last <= EVERY + BOOTING_EVERY
+        first, answered_at = self._unanswered.pop(vmid)
+        was_silent = vmid in self.silent or answered_at >= at
         return first if was_silent and at - first >= BOOTING_EVERY else None
 
     def awaited(self) -> dict[VmId, datetime]:
@@ -138,6 +139,8 @@ class AgentWatch:
         if self._agents.get(guest.vmid) is not agent:  # The VM was stopped or started meanwhile.
             return
         if not error:
+            if guest.vmid in self.silent and guest.vmid in self._unanswered:
+                self._unanswered[guest.vmid] = self.silent[guest.vmid], now
             known.has_answered = True
             self._end_hang(guest, now)
         elif not known.has_answered or self.memory.is_accepted_silence(guest.vmid):
@@ -203,7 +206,8 @@ def _is_checked(health: Health | None) -> bool:
     """Return whether checks judge a VM. After a start of qlop, those of a hung VM have no result."""
     if health is None or health.no_guest_answers:
         return False
-    return any(check.condition is not Condition.UNKNOWN for check in health.checks)
+    asking = [check for check in health.checks if check.check != RUNNING]
+    return any(check.condition is not Condition.UNKNOWN for check in asking)
 
 
 def _first_silence(guest: ObservedGuest, observed: Observed, now: datetime) -> datetime:

@@ -7,6 +7,7 @@ from qlop.features.oversight.run.memory import Memory
 from qlop.model.features.oversight import Blackout
 from qlop.model.ids import NodeName, VmId
 from qlop.model.plan.plan import PlanInput
+from qlop.rules.preconditions.node_tasks import REPORT_AGE_MAX
 
 TOGETHER_WITHIN = timedelta(minutes=15)
 """If a node boots so close to qlop's return, both were away for the same reason."""
@@ -26,12 +27,12 @@ class BlackoutWatch:
         running: dict[NodeName, list[VmId]] = {}
         for vmid, known in self.memory.guests.items():
             guest = source.observed.guests.get(vmid)
+            troubled = self.memory.troubled.get(vmid)
+            is_needed = (known.is_running or known.ran_at) and not (
+                troubled and troubled.is_accepted
+            )
             # PVE HA may have started it on another node long ago.
-            if (
-                guest is not None
-                and guest.node == known.node
-                and (known.is_running or known.ran_at)
-            ):
+            if guest is not None and guest.node == known.node and is_needed:
                 running.setdefault(guest.node, []).append(vmid)
         since = self.memory.at - source.cluster_ahead
         for node, vmids in running.items():
@@ -49,8 +50,16 @@ class BlackoutWatch:
                 continue
             self._suspected.remove(blackout)
             if has_booted:
-                uptime = timedelta(seconds=source.observed.nodes[blackout.node].uptime_s)
-                blackouts.append(
-                    replace(blackout, ended_at=min(blackout.ended_at, source.now - uptime))
-                )
-        return tuple(blackouts)
+                blackouts.append(_narrowed(blackout, source))
+        return tuple(blackout for blackout in blackouts if blackout.at < blackout.ended_at)
+
+
+def _narrowed(blackout: Blackout, source: PlanInput) -> Blackout:
+    """Return the time from the last task of the node, such as its shutdown, to its boot."""
+    booted_at = source.now - timedelta(seconds=source.observed.nodes[blackout.node].uptime_s)
+    since = blackout.at
+    for task in source.observed.tasks:
+        started_at = task.started_at - source.cluster_ahead
+        if task.node == blackout.node and started_at < booted_at - REPORT_AGE_MAX:
+            since = max(since, started_at)
+    return replace(blackout, at=since, ended_at=min(blackout.ended_at, booted_at))

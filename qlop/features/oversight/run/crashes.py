@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from qlop.features.oversight.run import stop_reads
 from qlop.features.oversight.run.memory import Memory, Restart
 from qlop.model.features.oversight import Crash
-from qlop.model.guest.trouble import Trouble
+from qlop.model.guest.trouble import SUDDEN_STOPS, Trouble
 from qlop.model.ids import Upid, VmId
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.observed.users import ROOT, is_qlop
@@ -17,6 +17,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.outage import Cause
+from qlop.model.verdict import Hold, held_in
 from qlop.ports import PveApi
 from qlop.rules.stops import excuses, power_tasks
 from qlop.rules.stops.trouble import HALTS, trouble_of
@@ -30,9 +31,14 @@ PATIENCE = timedelta(minutes=5)
 EXACT_WITHIN = timedelta(minutes=3)
 """If qlop notices a stop later than this after its last look, the time of the stop is unknown."""
 
-_SUDDEN = frozenset({Trouble.CRASHED, Trouble.ASLEEP, Trouble.PAUSED, Trouble.HALTED})
+NOTES_MAX = 3
+"""So many short hangs and failed checks of one guest are told in a day."""
+STARTS_WITHIN = timedelta(minutes=10)
+"""For so long after a task, a failed check may show an application that is still starting."""
+
 _LASTING = frozenset({Trouble.HUNG, Trouble.UNHEALTHY, Trouble.IO_ERROR})
 """These are a new crash only if the guest has worked since the last one."""
+_DISTURBING = power_tasks.SWITCHES | excuses.RESTARTS | {"qmreset", "vzdump"}
 _RESUMES = frozenset({"qmresume", "vzresume"})
 
 
@@ -62,17 +68,17 @@ class CrashLog:
         is_known = any(abs(crash.at - ran_at) < timedelta(seconds=2) for crash in own)
         if trouble in _LASTING and any(crash.ended_at is None for crash in own):
             return
-        if trouble not in _SUDDEN | _LASTING or is_known:
+        if trouble not in SUDDEN_STOPS | _LASTING or is_known:
             return
         for crash in own:
-            if crash.trouble is Trouble.UNHEALTHY and crash.ended_at is None:
+            is_open_check = crash.trouble is Trouble.UNHEALTHY and crash.ended_at is None
+            if is_open_check and ran_at - crash.at < power_tasks.LAG:
                 # Its checks have failed before PVE's list showed the stop.
-                self.memory.crashes[self.memory.crashes.index(crash)] = replace(
-                    crash, trouble=trouble
-                )
+                stop = replace(crash, trouble=trouble, is_news=True)
+                self.memory.crashes[self.memory.crashes.index(crash)] = stop
                 return
         if len(own) >= KEPT_MAX:
-            self.memory.crashes.remove(own[0])
+            self.memory.crashes.remove(min(own, key=lambda crash: (crash.is_news, crash.at)))
         crash = Crash(
             vmid=guest.vmid,
             name=guest.name,
@@ -80,6 +86,7 @@ class CrashLog:
             at=ran_at,
             trouble=trouble,
             is_exact=noticed_at - ran_at <= EXACT_WITHIN,
+            is_news=trouble in SUDDEN_STOPS or _notes_in_a_day(own, ran_at) < NOTES_MAX,
         )
         self.memory.crashes.append(crash)
 
@@ -91,12 +98,27 @@ class CrashLog:
                 continue
             if guest.troubled and guest.troubled.trouble is Trouble.HUNG:
                 self.add(in_pve, Trouble.HUNG, outage.since, outage.since)
-            elif outage.cause is Cause.UNHEALTHY and self._has_no_excuse(in_pve, source):
+            elif (
+                outage.cause is Cause.UNHEALTHY
+                and not _is_suspended(guest)
+                and not self._follows_work(in_pve, outage.since, source)
+            ):
                 self.add(in_pve, Trouble.UNHEALTHY, outage.since, outage.since)
 
-    def _has_no_excuse(self, guest: ObservedGuest, source: PlanInput) -> bool:
-        is_examined = any(restart.vmid == guest.vmid for restart in self.memory.restarts)
-        return not (is_examined or excuses.is_interrupted(guest, source))
+    def _follows_work(self, guest: ObservedGuest, since: datetime, source: PlanInput) -> bool:
+        """Return whether a task explains a failed check. If that lasts, its outage is still sent."""
+        if excuses.is_interrupted(guest, source):
+            return True
+        earliest = since + source.cluster_ahead - STARTS_WITHIN
+        stop = self._stops.get(guest.vmid)
+        if stop is not None and stop.until >= earliest:
+            return True
+        # The healing of this failure is no excuse.
+        latest = since + source.cluster_ahead
+        own = [task for task in source.observed.tasks if task.vmid == guest.vmid]
+        return any(
+            task.verb in _DISTURBING and earliest <= task.started_at <= latest for task in own
+        )
 
     def end_mended(self, records: GuestRecords, now: datetime) -> None:
         """End the crashes of the guests that work again. Forget old ones, and those left off."""
@@ -126,7 +148,7 @@ class CrashLog:
             self._stops[vmid] = _Stop(ran_at=self._unexplained_since(vmid), until=self.memory.at)
 
     def _unexplained_since(self, vmid: VmId) -> datetime | None:
-        if self.memory.trouble_of(vmid) in {None, Trouble.START_FAILED}:
+        if self.memory.trouble_of(vmid) in {None, Trouble.START_FAILED, Trouble.HUNG}:
             return self.memory.guests[vmid].ran_at
         return None
 
@@ -208,6 +230,16 @@ class CrashLog:
             self.add(guest, trouble, restart.ran_at - ahead, start.started_at - ahead)
             self._note_starter(start, guest, source.caller)
         return trouble is not Trouble.UNEXPLAINED
+
+
+def _is_suspended(guest: GuestRecord) -> bool:
+    held = held_in(guest.declared.verdict) if guest.declared else None
+    return held is not None and held.reason is Hold.SUSPENDED
+
+
+def _notes_in_a_day(crashes: list[Crash], until: datetime) -> int:
+    recent = [crash for crash in crashes if until - crash.at < timedelta(days=1)]
+    return sum(crash.is_news and crash.trouble in _LASTING for crash in recent)
 
 
 def _is_given_up(crash: Crash, guest: GuestRecord) -> bool:

@@ -59,7 +59,9 @@ class IncidentLog:
         self._noted = noted
         records = GuestRecords(status)
         self.add(self._crashes(status, records), status.at)
-        self.add(_blackouts(status, records), status.at)
+        still_down = {old.vmid for old in self.incidents if not (old.ended_at or old.is_deleted)}
+        cut_off = [new for new in _blackouts(status, records) if new.vmid not in still_down]
+        self.add(cut_off, status.at)
         self.add(self._outages(status, records), status.at)
         gone = {old.vmid for old in self.incidents if old.vmid not in status.guests}
         self._note_deleted(dict.fromkeys(filter(None, gone), status.at), status.at)

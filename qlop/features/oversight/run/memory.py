@@ -30,6 +30,8 @@ class Remembered:
     """Its state in QEMU when it last did not run. qlop may resume it before the examination."""
     runs_by_hand: bool = False
     """A person has started it, although its manifest says that it is stopped."""
+    lacks_agent: bool = False
+    """A person has accepted its silence for good. An acceptance with an end only postpones a hang."""
     has_answered: bool = False
     is_silent: bool = False
     """It has hung, and its agent has not answered since. A new start does not end that."""
@@ -71,12 +73,12 @@ class Memory:
 
     def is_accepted_silence(self, vmid: VmId) -> bool:
         """Return whether a person has said that only the agent of a VM is off."""
-        return self.trouble_of(vmid) is Trouble.HUNG and self.troubled[vmid].is_accepted
+        return self.trouble_of(vmid) is Trouble.HUNG and self.guests[vmid].lacks_agent
 
     def give_up(self, vmid: VmId) -> None:
         """End a trouble without a recovery. A later one has its own beginning."""
         del self.troubled[vmid]
-        self.guests[vmid].is_silent = False
+        self.guests[vmid].is_silent = self.guests[vmid].lacks_agent = False
 
     def note(
         self, guest: ObservedGuest, trouble: Trouble | None, since: datetime, task: str = ""

@@ -32,6 +32,8 @@ from qlop.rules.stops import excuses, power_tasks
 READ_PAUSE = timedelta(milliseconds=500)
 """The pause after each guest or node. It limits the calls for any number of guests."""
 IDLE_PAUSE = timedelta(seconds=5)
+_FOR_GOOD = timedelta(days=365)
+"""An acceptance that lasts longer has no end that anybody waits for."""
 SAVED_EVERY = timedelta(minutes=1)
 
 
@@ -154,10 +156,13 @@ class SiteWatch:
         self._pools.accepted = orders
         for vmid, guest in self._memory.troubled.items():
             risk = SILENT_AGENT if guest.trouble is Trouble.HUNG else STAYS_OFF
-            is_accepted = any(
-                order.risk == risk and str(vmid) in order.other_names and guest.since <= order.at
-                for order in orders
-            )
+            own = [
+                order for order in orders if order.risk == risk and str(vmid) in order.other_names
+            ]
+            ends = {order.until for order in own if guest.since <= order.at}
+            is_accepted = bool(ends)
+            is_for_good = any(end - status.at > _FOR_GOOD for end in ends)
+            self._memory.guests[vmid].lacks_agent = risk == SILENT_AGENT and is_for_good
             task = guest.task
             if (
                 task

@@ -35,6 +35,10 @@ class _Question:
     due: datetime
     excused_at: datetime
     """When a task last explained the stop."""
+    is_interrupted: bool = False
+    """The last cycle has seen such a task."""
+    listed_until: datetime | None = None
+    """Until then, PVE's list may not show that this task has started the guest again."""
 
 
 @dataclass(slots=True)
@@ -153,7 +157,7 @@ class StopWatch:
                 awaiting_turn.add(vmid)
             if vmid in self.memory.troubled:
                 continue
-            if not excuses.is_interrupted(guest, source):
+            if not _is_interrupted(guest, question, source):
                 undecided.append(vmid)
             elif self.memory.guests[vmid].ran_at is not None:
                 interrupted.add(vmid)
@@ -253,6 +257,14 @@ class StopWatch:
             known.ran_at = None
         elif known.ran_at is not None and before is not trouble:
             self.crashes.add(guest, trouble, known.ran_at - source.cluster_ahead, question.since)
+
+
+def _is_interrupted(guest: ObservedGuest, question: _Question, source: PlanInput) -> bool:
+    """Return whether a task has stopped a guest, or has only just ended."""
+    if question.is_interrupted:
+        question.listed_until = source.now + _LIST_LAGS
+    question.is_interrupted = excuses.is_interrupted(guest, source)
+    return question.is_interrupted or source.now < (question.listed_until or source.now)
 
 
 def _awaits_node(guest: ObservedGuest, source: PlanInput, waited: timedelta) -> bool:
