@@ -374,7 +374,12 @@ def test_timed_acceptance_of_a_hang_hides_no_stop(enter, until_stop_s):
 def test_flapping_check_causes_no_flood_and_delays_no_outage(tmp_path):
     with adopted(tmp_path, "intranet") as site:
         site.add("intranet", "health: [{tcp: {port: 22}, interval: 5s}]")
+        site.type("qlop suspend intranet --for 8m --reason upgrade")
         site.sleep_through(300)
+        site.do("guest 114 hang", wait_s=55)
+        site.do("guest 114 recover", wait_s=200)
+        assert site.messages == []
+
         for _ in range(5):
             site.do("guest 114 hang", wait_s=55)
             site.do("guest 114 recover", wait_s=100)
@@ -394,3 +399,13 @@ def test_reboot_at_the_end_of_a_gap_is_downtime_only_from_the_shutdown(enter):
         site.sleep_through(100)
 
         assert 0 < down_s(site, "wiki") < 120
+
+
+def test_short_hibernation_is_no_crash(enter):
+    with enter("erp-app") as site:
+        site.as_root("pvesh create /nodes/pve2/qemu/104/status/suspend --todisk 1", wait_s=1)
+        while site.guest("erp-app").is_running:
+            site.wait(1)
+        site.as_root("qm start 104", "pve2", wait_s=200)
+
+        assert (site.messages, crashes(site)) == ([], [])

@@ -102,5 +102,6 @@ def unseen_guests(status: Status) -> dict[str, str]:
         health, held = guest.health, held_in(guest.verdict)
         is_reported = guest.name in down or (health is not None and health.no_guest_answers)
         if guest.name in status.unseen and not is_reported:
-            found[guest.name] = health.message if health else held.message if held else ""
+            reason = health or held
+            found[guest.name] = reason.message if reason else ""
     return found

@@ -13,11 +13,11 @@ from qlop.model.guest.trouble import SUDDEN_STOPS, Trouble
 from qlop.model.ids import Upid, VmId
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.observed.users import ROOT, is_qlop
+from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.outage import Cause
-from qlop.model.verdict import Hold, held_in
 from qlop.ports import PveApi
 from qlop.rules.stops import excuses, power_tasks
 from qlop.rules.stops.trouble import HALTS, trouble_of
@@ -100,7 +100,7 @@ class CrashLog:
                 self.add(in_pve, Trouble.HUNG, outage.since, outage.since)
             elif (
                 outage.cause is Cause.UNHEALTHY
-                and not _is_suspended(guest)
+                and not _is_suspended(guest, source)
                 and not self._follows_work(in_pve, outage.since, source)
             ):
                 self.add(in_pve, Trouble.UNHEALTHY, outage.since, outage.since)
@@ -219,6 +219,9 @@ class CrashLog:
         if excuses.follows_restart(guest, read.value, start.started_at):
             return True
         earlier = tuple(task for task in read.value if _is_before(task, start))
+        last = power_tasks.newest(earlier, power_tasks.SWITCHES)
+        if last is not None and last.verb == "qmsuspend":
+            return True  # A start also ends a hibernation.
         site = stop_reads.alone(source, guest, Known(earlier))
         state = restart.pause or ("paused" if start.verb in _RESUMES else "stopped")
         # Its state in PVE HA is that after the start.
@@ -232,9 +235,15 @@ class CrashLog:
         return trouble is not Trouble.UNEXPLAINED
 
 
-def _is_suspended(guest: GuestRecord) -> bool:
-    held = held_in(guest.declared.verdict) if guest.declared else None
-    return held is not None and held.reason is Hold.SUSPENDED
+def _is_suspended(guest: GuestRecord, source: PlanInput) -> bool:
+    """Return whether a person has announced work on a guest."""
+    if guest.declared is None or guest.node is None:
+        return False
+    orders = in_force(source.orders, source.now).suspensions
+    declared = guest.declared
+    return any(
+        order.scope.covers(declared.name, declared.service, (guest.node,)) for order in orders
+    )
 
 
 def _notes_in_a_day(crashes: list[Crash], until: datetime) -> int:

@@ -1,20 +1,19 @@
 """Give each cycle the facts about all guests and pools, and read them beside the cycles."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
-from qlop.features.oversight.run import identities
+from qlop.features.oversight.run import identities, limits, wishes
 from qlop.features.oversight.run.agents import AgentWatch
 from qlop.features.oversight.run.blackouts import BlackoutWatch
 from qlop.features.oversight.run.crashes import CrashLog
 from qlop.features.oversight.run.memory import MemoryFile
 from qlop.features.oversight.run.pools import PoolWatch
 from qlop.features.oversight.run.stops import StopWatch
-from qlop.model.desired.change_policy import POWER
-from qlop.model.features.oversight import SILENT_AGENT, STAYS_OFF, Unseen, WatchReport
+from qlop.model.features.oversight import Unseen, WatchReport
 from qlop.model.guest.guest import Power
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import VmId
@@ -23,8 +22,7 @@ from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.orders.orders import Accept
 from qlop.model.plan.plan import PlanInput
-from qlop.model.reading import Known
-from qlop.model.status.guest_record import GuestRecords, State
+from qlop.model.status.guest_record import GuestRecords
 from qlop.model.status.status import Status
 from qlop.ports import Clock, PveApi
 from qlop.rules.stops import excuses, power_tasks
@@ -32,8 +30,6 @@ from qlop.rules.stops import excuses, power_tasks
 READ_PAUSE = timedelta(milliseconds=500)
 """The pause after each guest or node. It limits the calls for any number of guests."""
 IDLE_PAUSE = timedelta(seconds=5)
-_FOR_GOOD = timedelta(days=365)
-"""An acceptance that lasts longer has no end that anybody waits for."""
 SAVED_EVERY = timedelta(minutes=1)
 
 
@@ -78,7 +74,7 @@ class SiteWatch:
         )
         if source.observed.complete and (memory.crashes or memory.troubled or status.unhealthy):
             records = GuestRecords(replace(status, watched=report))
-            self._give_up_unwanted(records)
+            wishes.give_up_unwanted(memory, records)
             self._crashes.add_failing(records, source)
             self._crashes.end_mended(records, source.now)
         report = replace(report, crashes=tuple(sorted(memory.crashes, key=lambda crash: crash.at)))
@@ -96,17 +92,12 @@ class SiteWatch:
             self._note_guests(source, status)
         for task in ended:
             self._stops.note_ended(task, source)
-        self._note_accepted(status, observed)
+        self._forget_ended_tasks(observed)
+        accepted = [order for order in status.orders if isinstance(order, Accept)]
+        self._pools.accepted = accepted
+        wishes.note_accepted(self._memory, accepted, source.now)
         self._noted = noted
         self._memory.at = source.cluster_now
-
-    def _give_up_unwanted(self, records: GuestRecords) -> None:
-        """End the troubles of guests that were replaced, or that their manifests now leave off."""
-        for vmid in [*self._memory.troubled]:
-            guest = records.with_vmid(vmid)
-            if guest is not None and guest.state is State.OFF and guest.outage is None:
-                self._memory.give_up(vmid)
-                self._memory.guests[vmid].ran_at = None
 
     def _note_tasks(self, source: PlanInput) -> list[ObservedTask]:
         """Note the new starts, and return the tasks that have ended since the last cycle."""
@@ -150,27 +141,13 @@ class SiteWatch:
             self._memory.guests[guest.vmid].is_silent = True
             self._memory.note(guest, Trouble.HUNG, since)
 
-    def _note_accepted(self, status: Status, observed: Observed) -> None:
-        """Note the troubles that a person has accepted, and those whose task has ended."""
-        orders = [order for order in status.orders if isinstance(order, Accept)]
-        self._pools.accepted = orders
+    def _forget_ended_tasks(self, observed: Observed) -> None:
+        """Let no trouble blame a task that has ended."""
+        if not observed.has_tasks:
+            return
         for vmid, guest in self._memory.troubled.items():
-            risk = SILENT_AGENT if guest.trouble is Trouble.HUNG else STAYS_OFF
-            own = [
-                order for order in orders if order.risk == risk and str(vmid) in order.other_names
-            ]
-            ends = {order.until for order in own if guest.since <= order.at}
-            is_accepted = bool(ends)
-            is_for_good = any(end - status.at > _FOR_GOOD for end in ends)
-            self._memory.guests[vmid].lacks_agent = risk == SILENT_AGENT and is_for_good
-            task = guest.task
-            if (
-                task
-                and observed.has_tasks
-                and not excuses.running_task(observed.guests[vmid], observed.tasks)
-            ):
-                task = ""
-            self._memory.troubled[vmid] = replace(guest, is_accepted=is_accepted, task=task)
+            if guest.task and not excuses.running_task(observed.guests[vmid], observed.tasks):
+                self._memory.troubled[vmid] = replace(guest, task="")
 
     def _note_guests(self, source: PlanInput, status: Status) -> None:
         memory = self._memory
@@ -180,23 +157,12 @@ class SiteWatch:
         identities.follow(memory, guests, source.now)
         for vmid, troubled in [*memory.troubled.items()]:
             memory.note(guests[vmid], troubled.trouble, troubled.since, troubled.task)
-        self._note_starts_by_hand(guests, status)
+        wishes.note_starts_by_hand(memory, guests, status)
         self._stops.note_guests(guests, source)
         self._agents.note_guests(guests, source.observed, source.now)
         self._locked = [guest for guest in guests.values() if guest.lock]
         others = [guests[guest.vmid] for guest in status.unmanaged if guest.vmid in guests]
-        self._note_unseen(others, source.observed)
-
-    def _note_starts_by_hand(self, guests: Mapping[VmId, ObservedGuest], status: Status) -> None:
-        """Note which guests run against their manifests. After a crash, the plan has forgotten it."""
-        by_hand = set()
-        for changed in status.by_hand:
-            powers = [change.after for change in changed.open if change.field == POWER]
-            if Power.RUNNING.value in powers:
-                by_hand.add(changed.vmid)
-        for vmid, guest in guests.items():
-            if guest.power is Power.RUNNING:
-                self._memory.guests[vmid].runs_by_hand = vmid in by_hand
+        limits.note(memory, others, source.observed)
 
     def _stuck(self, source: PlanInput) -> Mapping[VmId, datetime]:
         """Return since when guests have had a lock without a task."""
@@ -207,28 +173,6 @@ class SiteWatch:
             if is_known and excuses.has_stale_lock(guest, source.observed):
                 stuck[guest.vmid] = before.get(guest.vmid, source.now)
         return stuck
-
-    def _note_unseen(self, guests: Collection[ObservedGuest], observed: Observed) -> None:
-        """Note the limits. One ends only if all guests were read, so that it is told once."""
-        rights = observed.own_rights
-        if rights is None:
-            return
-        servers = {one.storage for one in observed.storages.values() if one.plugin == "pbs"}
-        read = [(one, one.config.value) for one in guests if isinstance(one.config, Known)]
-        # During a restore, a configuration is nearly empty.
-        read = [(guest, config) for guest, config in read if config.disks]
-        found = {
-            Unseen.VERIFICATIONS: not all(
-                rights.sees_backups(one.vmid, name) for name in servers for one in guests
-            ),
-            Unseen.AGENTS: any(
-                config.has_agent and not observed.may_ask_agent(one.vmid) for one, config in read
-            ),
-            Unseen.WITHOUT_AGENT: not all(config.has_agent for _, config in read),
-        }
-        if len(read) == len(guests) and not observed.disabled:
-            self._memory.unseen.difference_update(found)
-        self._memory.unseen.update(one for one, is_unseen in found.items() if is_unseen)
 
     def findings(self) -> tuple[Finding, ...]:
         """Return a warning if the file can't be written."""

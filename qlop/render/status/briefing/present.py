@@ -60,7 +60,9 @@ def _outages(situation: Situation) -> Iterator[Entry]:
         yield "", Note(topic=cluster.cause.value, message=cluster.detail, remedy=cluster.remedy)
     for outage, guests in with_guests([one for one in down.values() if one.subject != CLUSTER]):
         problem = problems[outage.subject]
-        detail = f"Its guests: {names_text(guests)}." if guests else problem.message
+        detail = problem.message
+        if guests:
+            detail = f"{detail} Its guests: {names_text(guests)}.".strip()
         since = f"(since {utc_text(outage.since)})" if outage.since else ""
         message = " ".join(filter(None, (outage.message, detail, since)))
         groups = situation.by_remedy(guests)

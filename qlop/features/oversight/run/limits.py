@@ -1,0 +1,31 @@
+"""Find what qlop can't see of unmanaged guests."""
+
+from collections.abc import Collection
+
+from qlop.features.oversight.run.memory import Memory
+from qlop.model.features.oversight import Unseen
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.reading import Known
+
+
+def note(memory: Memory, guests: Collection[ObservedGuest], observed: Observed) -> None:
+    """Note the limits. One ends only if all guests were read, so that it is told once."""
+    rights = observed.own_rights
+    if rights is None:
+        return
+    servers = {one.storage for one in observed.storages.values() if one.plugin == "pbs"}
+    read = [(one, one.config.value) for one in guests if isinstance(one.config, Known)]
+    # During a restore, a configuration is nearly empty.
+    read = [(guest, config) for guest, config in read if config.disks]
+    found = {
+        Unseen.VERIFICATIONS: not all(
+            rights.sees_backups(one.vmid, name) for name in servers for one in guests
+        ),
+        Unseen.AGENTS: any(
+            config.has_agent and not observed.may_ask_agent(one.vmid) for one, config in read
+        ),
+        Unseen.WITHOUT_AGENT: not all(config.has_agent for _, config in read),
+    }
+    if len(read) == len(guests) and not observed.disabled:
+        memory.unseen.difference_update(found)
+    memory.unseen.update(one for one, is_unseen in found.items() if is_unseen)
