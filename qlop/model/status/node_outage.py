@@ -77,6 +77,7 @@ def service_outage(node: NodeStatus) -> Outage:
         cause=Cause.NODE_SERVICE,
         message=f"The service {service} of node {node.name} does not work.",
         detail="The node is online. Its guests may still run, but their state is unknown.",
+        since=node.silent_since,
         remedy=Remedy(
             "Run ",
             command("systemctl", "restart", service),

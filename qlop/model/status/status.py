@@ -149,6 +149,7 @@ class NodeStatus:
     memory_promised_bytes: int
     seen: bool = True
     has_just_booted: bool = False
+    silent_since: datetime | None = None
     hides_guests: bool = False
     """The node is online, and a dead service of PVE keeps qlop from asking its guests."""
     silent_service: str = ""

@@ -18,7 +18,7 @@ _DETAILS: Final = {
     Trouble.UNEXPLAINED: "qlop can't tell from the tasks of PVE who has stopped it.",
     Trouble.IO_ERROR: "It is paused by an I/O error. Its storage may be full or unreachable.",
     Trouble.STOPPED_IN_OUTAGE: "It did not work, and then somebody has stopped it.",
-    Trouble.HALTED: "QEMU has halted it after an error.",
+    Trouble.HALTED: "QEMU has halted it, usually after an error.",
     Trouble.HUNG: "Its guest agent no longer answers. The VM hangs, or only the agent has stopped.",
     Trouble.UNHEALTHY: "A health check has failed.",
     Trouble.ASLEEP: "Its operating system has gone to sleep.",

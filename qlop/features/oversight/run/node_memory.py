@@ -24,6 +24,8 @@ class SeenNode:
     """When it had that uptime."""
     shut_down_at: datetime | None = None
     silent_service: str = ""
+    silent_since: datetime | None = None
+    """By the clock of qlop."""
     is_service_dead: bool = False
     """The service has been silent for longer than a restart takes."""
 

@@ -52,8 +52,10 @@ class ServiceWatch:
         seen.silent_service = service
         if not service:
             seen.is_service_dead = False
+            seen.silent_since = None
         elif now - self._silent_since.setdefault(name, now) >= DEAD_AFTER:
             seen.is_service_dead = True
+            seen.silent_since = seen.silent_since or self._silent_since[name]
 
     async def _silent_service(self, node: ObservedNode) -> str | None:
         """Return the service, empty if all work, None if qlop does not reach the cluster."""

@@ -65,7 +65,12 @@ class NodeWatch:
         seen = self.memory.nodes.get(node.name, SeenNode())
         if not node.online:
             return replace(node, shut_down_at=seen.shut_down_at)
-        return replace(node, silent_service=seen.silent_service, hides_guests=seen.is_service_dead)
+        return replace(
+            node,
+            silent_service=seen.silent_service,
+            silent_since=seen.silent_since,
+            hides_guests=seen.is_service_dead,
+        )
 
     def _tell(self, observed: Observed, now: datetime) -> None:
         """Make the untold incidents news, as soon as no other one can belong to them."""
