@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from qlop.model.guest.trouble import Trouble
+from qlop.model.guest.trouble import SUDDEN_STOPS, Trouble
 from qlop.model.history.incident import Incident, IncidentKind
 from qlop.model.status.outage import Cause
 from qlop.text.duration import age_text
@@ -63,9 +63,12 @@ def duration_of(incident: Incident) -> str:
 
 def incident_document(incident: Incident) -> Document:
     """Return an incident for JSON."""
+    kind = incident.kind
+    if kind is IncidentKind.CRASH and Trouble(incident.cause) not in SUDDEN_STOPS:
+        kind = IncidentKind.OUTAGE  # A hang is followed like a crash, but is none.
     return {
         "at": json_value(incident.at),
-        "incident": incident.kind.value,
+        "incident": kind.value,
         "ended_at": json_value(incident.ended_at),
         "name": incident.name or None,
         "vmid": incident.vmid,

@@ -14,7 +14,7 @@ def verbs(site: InheritedSite, name: str) -> list[str]:
     return [task.type for task in site.tasks(name)]
 
 
-def test_working_vm_without_a_known_address_is_neither_down_nor_rebooted(tmp_path):
+def test_working_vm_without_a_known_address_is_neither_unhealthy_nor_rebooted(tmp_path):
     with adopted(tmp_path, "erp-app", "wiki") as site:
         site.add("wiki", NEIGHBOUR)
         site.add("erp-app", HEALED)

@@ -98,7 +98,11 @@ def waiting_for(name):
     return {**OFF, "verdict": held}
 
 
-NAS_OFF = Usage(inactive_storages=((b.NAS, b.PVE2), (b.NAS, b.PVE3)))
+LOCALS = tuple(
+    StorageUsage(storage="local", node=node, used_bytes=1, total_bytes=9)
+    for node in (b.PVE2, b.PVE3)
+)
+NAS_OFF = Usage(storages=LOCALS, inactive_storages=((b.NAS, b.PVE2), (b.NAS, b.PVE3)))
 NAS_FULL = Usage(storages=(StorageUsage(storage=b.NAS, node=None, used_bytes=9, total_bytes=9),))
 NO_BRIDGE = titled_warning("next-start", title="No bridge", detail="vmbr7", hint="Add it.")
 NO_QUORUM = {"quorate": False, "has_lost_quorum": True, "findings": (NO_BRIDGE,)}

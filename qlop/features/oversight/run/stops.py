@@ -155,6 +155,7 @@ class StopWatch:
                 ha_recovers.add(vmid)
             if self._awaits_start(guest, question, source):
                 awaiting_turn.add(vmid)
+                self._note_stop_with_node(guest, question, source)
             if vmid in self.memory.troubled:
                 continue
             if not _is_interrupted(guest, question, source):
@@ -171,6 +172,17 @@ class StopWatch:
             awaiting_turn=frozenset(awaiting_turn),
             ha_recovers=frozenset(ha_recovers),
         )
+
+    def _note_stop_with_node(
+        self, guest: ObservedGuest, question: _Question, source: PlanInput
+    ) -> None:
+        """Note that a guest is down until its turn. qlop may not have seen its node offline."""
+        ran_at = self.memory.guests[guest.vmid].ran_at
+        if ran_at is None or guest.vmid in self.memory.troubled:
+            return
+        # In its first seconds, a node lists the power from before its boot.
+        if source.has_booted_since(guest.node, ran_at - _LIST_LAGS):
+            self.memory.note(guest, Trouble.AFTER_NODE, question.since)
 
     def _awaits_start(self, guest: ObservedGuest, question: _Question, source: PlanInput) -> bool:
         if source.now - question.since >= excuses.EXCUSED_FOR:
