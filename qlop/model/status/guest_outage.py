@@ -97,7 +97,9 @@ def _unmet_wish(status: Status, guest: SubjectStatus) -> Cause | None:
         return Cause.MISSING
     has_failed_checks = guest.name in status.unhealthy
     if guest.power in _OFF:
-        is_planned = guest.is_interrupted or guest.vmid in status.seen.interrupted
+        # A migration to a dead node goes on running, and will not start its guest again.
+        has_task = guest.vmid in status.seen.interrupted and guest.waits_for_node is None
+        is_planned = guest.is_interrupted or has_task
         if is_planned and not has_failed_checks:
             return None
         return Cause.NOT_RUNNING

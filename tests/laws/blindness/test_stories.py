@@ -62,6 +62,7 @@ IN_NO_STORY = frozenset(
         "/nodes/{node}/qemu/{vmid}/rrddata",
         "/nodes/{node}/sdn/zones",
         "/nodes/{node}/sdn/zones/{zone}/content",
+        "/nodes/{node}/storage",
         "/nodes/{node}/storage/{storage}/file-restore/download",
         "/nodes/{node}/storage/{storage}/file-restore/list",
         "/nodes/{node}/storage/{storage}/rrddata",
