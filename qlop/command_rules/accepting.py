@@ -2,11 +2,12 @@
 
 from collections.abc import Callable, Iterable, Sequence
 
+from qlop.model.features.oversight import STAYS_OFF
 from qlop.model.messages.command_error import CommandError
 from qlop.model.messages.remedy import command
 from qlop.model.messages.text import first_names
 from qlop.model.orders.orders import Accept, Head
-from qlop.model.status.outage import CLUSTER
+from qlop.model.status.outage import CLUSTER, Cause
 from qlop.render.problems.warnings import WITH_SUBJECT
 from qlop.text.json_value import Document, texts_in
 
@@ -38,6 +39,32 @@ def orders(
             )
             chosen.setdefault((order.subject, order.risk, order.cause), order)
     return [*chosen.values()]
+
+
+def guests_left_down(given: Iterable[Accept], problems: Iterable[Document]) -> str:
+    """Return what to do about the guests of accepted nodes, empty if none is down."""
+    nodes = {order.subject for order in given}
+    acceptable, managed = list[str](), list[str]()
+    for problem in problems:
+        is_down = problem["code"] == Cause.ON_OFFLINE_NODE.value and not problem.get("accepted")
+        if not is_down or f"node/{problem.get('node')}" not in nodes:
+            continue
+        if not problem["risk"]:
+            managed.append(_subject(problem))
+        elif _subject(problem) not in nodes:
+            acceptable.append(texts_in(problem["other_names"])[-1])
+    sentences = []
+    if acceptable:
+        accept = command("qlop", "accept", *acceptable, STAYS_OFF, "-r", "WHY")
+        sentences.append(
+            f"Guests of the node are still down. To accept that too: `{accept.text}`."
+        )
+    if managed:
+        sentences.append(
+            f"Managed guests stay down until the node is back: {first_names(managed, 8)}. Next time,"
+            " move them away first, with `qlop drain`."
+        )
+    return " ".join(sentences)
 
 
 def _subject(risk: Document) -> str:

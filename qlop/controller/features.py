@@ -29,6 +29,7 @@ from qlop.model.ids import ClusterName
 from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.status import last_names
 from qlop.model.status.event import Event
 from qlop.model.status.status import Status
 from qlop.model.subject import service_of_access
@@ -98,7 +99,8 @@ class CycleFeatures:
 
     def with_risks(self, status: Status, source: PlanInput) -> Status:
         """Return a finished status with the risks of all guests, if they are wanted."""
-        status, source = self.add_watched(status, source), self.damage.added_to(source)
+        status = self.add_watched(status, source)
+        source = last_names.in_source(self.damage.added_to(source), status.seen.names)
         status = self.next_start.added_to(status, source) if self.risks else status
         return replace(status, risks=self.risks.current(source, status)) if self.risks else status
 

@@ -6,7 +6,7 @@ facts are collected in each cycle.
 
 from collections.abc import Iterator
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.model.history.deed import Deed
@@ -25,6 +25,8 @@ from qlop.notify import texts
 from qlop.notify.outbox import Disks, Notice
 
 _ROLLBACKS: Final = frozenset({"qmrollback", "vzrollback"})
+_CAUSES_WITHIN: Final = timedelta(minutes=2)
+"""A restore may end shortly before qlop sees the outage that it has caused."""
 _LOST: Final = "Data written after that time is lost."
 _ONLY_UNWRITTEN: Final = (
     "qlop has seen no restore or rollback. Data that was not yet written to disk may be lost."
@@ -68,13 +70,13 @@ class LossWatch:
             disks = replace(disks, vmid=guest.vmid, node=guest.node, is_other_guest=True)
         if source is None or guest.in_pve is None:
             return disks
-        tasks = [*_finished_tasks(source, guest, since)]
-        for task in tasks:
+        for task in _finished_tasks(source, guest, since - _CAUSES_WITHIN):
             if task.verb in RESTORES | _ROLLBACKS and not is_qlop(task.user, source.caller):
                 return replace(disks, node=guest.node, loss=_loss_by_hand(task))
         config = guest.in_pve.config
         if guest.node == disks.node or not isinstance(config, Known):
             return disks
+        tasks = _finished_tasks(source, guest, since)
         if any(task.verb in MIGRATIONS and task.node == disks.node for task in tasks):
             return replace(disks, node=guest.node, replica="")
         if not disks.replica and source.observed.local_among(config.value.disk_volumes):

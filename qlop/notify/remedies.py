@@ -23,6 +23,11 @@ def values_of(outage: Problem, guest: GuestRecord | None) -> frozenset[str]:
 
 def asks_for_action(status: Status, outage: Problem, guest: GuestRecord | None) -> bool:
     """Return whether the next step is that of a person, and not of qlop or PVE."""
+    troubled = guest.troubled if guest else None
+    if troubled is not None and troubled.is_busy and not troubled.task:
+        return (
+            False  # A restore or a backup is running, and the old remedy may fit again after it.
+        )
     if guest is None or guest.declared is None:
         return True
     if outage.code == Cause.ON_OFFLINE_NODE.value and guest.in_pve and guest.in_pve.ha_state:

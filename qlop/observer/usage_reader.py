@@ -168,7 +168,7 @@ class UsageReader:
             call = read_calls.guest_status(guest.kind, guest.node, vmid)
             faults = await self._ask(call, parse_usage.parse_page_faults)
             reads.page_faults = faults.value if isinstance(faults, Known) else None
-        has_agent = isinstance(guest.config, Known) and guest.config.value.has_agent
+        has_agent = isinstance(guest.config, Known) and guest.config.value.runs_with_agent
         details = VmDetails()
         if has_agent:
             details = await self._ask_agent(guest, reads, self._details.get(vmid))
@@ -220,7 +220,7 @@ def _is_running_own_vm(guest: ObservedGuest, cluster: ClusterName) -> bool:
 
 
 def _can_ask(guest: ObservedGuest, observed: Observed) -> bool:
-    has_agent = isinstance(guest.config, Known) and guest.config.value.has_agent
+    has_agent = isinstance(guest.config, Known) and guest.config.value.runs_with_agent
     is_running = guest.power is Power.RUNNING and is_lasting(guest)
     return has_agent and is_running and observed.may_ask_agent(guest.vmid)
 

@@ -35,10 +35,9 @@ def explanations(view: View, name: str, *, with_note: bool = True) -> Answer:
     plan = plan_to_explain(view)
     named = view.named(name)
     name = named.name
-    records = view.records(selection_for(name, view.source, plan))
-    found = explanations_of(
-        name, given=view.source, plan=plan, records=records, status=view.status
-    )
+    source = view.with_last_names(view.source)
+    records = view.records(selection_for(name, source, plan))
+    found = explanations_of(name, given=source, plan=plan, records=records, status=view.status)
     if not found and view.status is not None and not view.status.is_read and view.plan is None:
         raise NoAnswerError(503, "the cluster could not be read", remedy="run `qlop doctor`")
     if not found:

@@ -1,42 +1,17 @@
 """The facts about a guest are the same whether qlop watches it or has adopted it."""
 
-import contextlib
 import re
 
 import pytest
 
-from qlop.web import health
+from tests.inherited.answers import down_s, probe
 from tests.inherited.site import adopted, watched
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # The daemon has a socket and a port.
 
 
-@pytest.fixture(params=[watched, adopted])
-def enter(request, tmp_path):
-    """Return what opens the site, after the first message about its risks."""
-
-    @contextlib.contextmanager
-    def opened(*names):
-        with request.param(tmp_path, *names) as site:
-            site.sleep_through(120)
-            site.messages.clear()
-            yield site
-
-    return opened
-
-
-def down_s(site, name):
-    view = site.view()
-    days = view.uptime.of([name, f"vmid/{site.guest(name).vmid}"], view.now, "UTC")
-    return sum(day.down for day in days)
-
-
 def crashes(site):
     return [(crash.name, crash.started_by) for crash in site.view().status.seen.crashes]
-
-
-def probe(site):
-    return health.cluster_problems(site.view(), at_most=5)
 
 
 def test_hang_is_downtime_from_its_beginning_and_stop_does_not_end_it(enter):

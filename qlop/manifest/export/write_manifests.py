@@ -20,7 +20,7 @@ from qlop.manifest.schema.values.pve_limits import LABEL_LENGTH_MAX, LABEL_PATTE
 from qlop.manifest.yaml.paths import value_at, without
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.source_file import DEFAULT_STORAGE
 from qlop.model.ids import ClusterName, GuestName, VmId
 from qlop.model.messages.finding import Finding, Severity
@@ -49,6 +49,13 @@ class Manifest:
     text: str
     lacks_notes: bool = False
     """The notes are left out, because they seem to contain a login."""
+
+    @property
+    def may_be_down(self) -> bool:
+        """Return whether a stopped guest starts with its node. It may have crashed."""
+        config = self.guest.config
+        starts_at_boot = isinstance(config, Known) and config.value.options.get("onboot") == "1"
+        return starts_at_boot and self.guest.power is Power.STOPPED
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -30,6 +30,8 @@ class TroubledGuest:
     ha_state: str = ""
     task: str = ""
     """The type of the running task that may be the cause."""
+    is_busy: bool = False
+    """A running task holds its lock, so PVE refuses each remedy for now."""
     is_accepted: bool = False
     was_wished: bool = False
     """Until this began, the guest followed a manifest. So its manifest can let it stay off."""
@@ -112,6 +114,8 @@ class WatchReport:
     """Since when qlop waits for the agent of a running VM, which has answered before."""
     stuck: Mapping[VmId, datetime] = field(default_factory=dict)
     """Since when a guest has a lock without a task."""
+    names: Mapping[VmId, str] = field(default_factory=dict)
+    """The last known names of the guests that PVE lists without them."""
     blackouts: tuple[Blackout, ...] = ()
     """Each is only in the report of the cycle that has found it."""
     crashes: tuple[Crash, ...] = ()
@@ -124,6 +128,8 @@ class RunState:
 
     word: str
     uptime_s: int
+    is_from_monitor: bool = False
+    """False if QEMU did not answer. PVE then calls each of its processes running."""
 
 
 NOTHING_SEEN = WatchReport()

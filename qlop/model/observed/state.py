@@ -102,8 +102,18 @@ class GuestConfig:
     @property
     def has_agent(self) -> bool:
         """Return whether the guest agent is enabled. Containers have none."""
-        agent = self.options.get("agent", "")
-        return (agent if isinstance(agent, str) else agent.get("enabled")) == "1"
+        return _is_enabled(self.options.get("agent", ""))
+
+    @property
+    def runs_with_agent(self) -> bool:
+        """Return whether PVE can ask the agent now. A change of this option waits for a start."""
+        if "agent" not in self.pending or self.running is None:
+            return self.has_agent
+        return _is_enabled(self.running.options.get("agent", ""))
+
+
+def _is_enabled(agent: OptionValue) -> bool:
+    return (agent if isinstance(agent, str) else agent.get("enabled")) == "1"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -158,7 +158,10 @@ def _is_left_to_people(outage: Outage, guest: SubjectStatus, troubled: TroubledG
     """Return whether the plan has no remedy, so that the one of PVE stays."""
     if outage.cause is Cause.NOT_RUNNING:
         needs_repair = troubled.trouble in {Trouble.IO_ERROR, Trouble.HELD_BY_TASK}
-        return needs_repair or guest.power is Power.UNKNOWN
+        held = held_in(guest.verdict)
+        is_in_foreign_ha = held is not None and held.reason is Hold.HA_MANAGED
+        has_ha_given_up = is_in_foreign_ha and troubled.ha_state == "error"
+        return needs_repair or has_ha_given_up or guest.power is Power.UNKNOWN
     return outage.cause is Cause.HUNG
 
 

@@ -35,6 +35,8 @@ class Delay(IntEnum):
     """During a move or a swap, the rules of PVE HA follow the guest."""
     SLOW = 10
     """Users don't notice the problem yet."""
+    WORKDAY = 480
+    """Nobody is harmed, and it usually ends with the work of the day."""
 
 
 class Proof(Enum):

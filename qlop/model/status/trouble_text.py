@@ -1,5 +1,6 @@
 """Say why a guest does not work, and what a person can do about it in PVE."""
 
+from dataclasses import replace
 from typing import Final
 
 from qlop.model.features.oversight import TroubledGuest
@@ -43,6 +44,9 @@ def remedy(guest: TroubledGuest) -> Remedy:
             f"The task may be the cause. Read its log in the task list of {guest.node}, and press"
             " Stop there if it makes no progress."
         )
+    if guest.is_busy:
+        wait = "A task of PVE is working on it. Wait for its end, or stop it in the task list. "
+        return Remedy(wait, remedy(replace(guest, lock="", is_busy=False)))
     match guest.trouble:
         case Trouble.HUNG:
             first = (

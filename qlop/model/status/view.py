@@ -102,7 +102,13 @@ class View:
         """
         from qlop.model.status.guest_names import resolve  # noqa: PLC0415
 
-        return resolve(text, self.source, self.plan)
+        return resolve(text, self.source and self.with_last_names(self.source), self.plan)
+
+    def with_last_names(self, source: PlanInput) -> PlanInput:
+        """Return the data of the cycle for a view, in which each guest has its last known name."""
+        from qlop.model.status import last_names  # noqa: PLC0415
+
+        return last_names.in_source(source, self.status.seen.names) if self.status else source
 
     def local(self, text: str) -> str:
         """Return a message with its times in the time zone of the site."""

@@ -16,4 +16,6 @@ def parse_run_state(payload: Json) -> RunState:
     """Return the state in ``GET …/status/current``."""
     row = row_of(payload)
     word = text(row, "qmpstatus", name_in(row, "status"))
-    return RunState(word=word, uptime_s=integer(row, "uptime"))
+    # Only the monitor gives these values (``vmstatus`` in PVE/QemuServer.pm).
+    has_answered = not row.keys().isdisjoint({"running-qemu", "running-machine", "blockstat"})
+    return RunState(word=word, uptime_s=integer(row, "uptime"), is_from_monitor=has_answered)

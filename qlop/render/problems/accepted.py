@@ -81,6 +81,7 @@ def problem_document(problem: Problem) -> Document:
         "code": problem.code,
         "subjects": [*problem.subjects],
         "cause": problem.risk_cause or None,
+        "node": problem.node,
         "need": problem.need.value,
         "title": problem.title,
         "message": problem.message,

@@ -3,8 +3,15 @@
 from collections import Counter
 from dataclasses import replace
 
-from qlop.model.action.action import RebootGuest, ResumeGuest, RollbackSnapshot, StartGuest
+from qlop.model.action.action import (
+    RebootGuest,
+    ResumeGuest,
+    RollbackSnapshot,
+    ShutdownGuest,
+    StartGuest,
+)
 from qlop.model.action.action_id import approval_key
+from qlop.model.desired.change_policy import POWER
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.value_record import checksum
 from qlop.model.guest.wording import DIFFERS
@@ -30,6 +37,8 @@ from qlop.text.line import plain
 
 _AFTER_STOP = Delay.SLOW
 """People shut a guest down for some minutes to change its hardware, or to restore it."""
+_AFTER_START = Delay.WORKDAY
+"""People start a test VM for some hours, and shut it down again."""
 _RESTLESS = "restless/"
 FUSE_LENGTH_MAX = 600
 """A fuse may hold thousands of guests. The plan lists all of them."""
@@ -142,6 +151,12 @@ def _others(status: Status, name: str) -> str | None:
     )
 
 
+def _is_only_started(status: Status, name: str) -> bool:
+    """Return whether a start is all that people have done to a guest."""
+    guest = next((guest for guest in status.by_hand if guest.name == name), None)
+    return guest is not None and {change.field for change in guest.open} == {POWER}
+
+
 def approvals(status: Status) -> Problems:
     """Yield each request.
 
@@ -184,6 +199,8 @@ def _request(status: Status, planned: Planned, message: str, typed: str) -> Prob
         if isinstance(planned.action, StartGuest | ResumeGuest):
             title = f"{name} was stopped in PVE. Leave it off, or start it?"
             found = replace(found, delay=_AFTER_STOP)
+        elif isinstance(planned.action, ShutdownGuest) and _is_only_started(status, name):
+            found = replace(found, delay=_AFTER_START)
         return replace(
             found,
             key=f"approval/{name}/{checksum(others)}"

@@ -195,6 +195,8 @@ def _objections(
 def _doubt_of_origin(live: Fields, change: HandChange, key: str) -> str:
     if not change.is_certain:
         return "It can't be told from a commit."
+    if change.field == POWER:
+        return ""  # It has no origin, and is always a question.
     if change.origin is None:
         return "It is older than `byHand: keep`."
     if origin.wanted(live, change.field) not in {change.origin.agreed_with, *change.origin.sent}:

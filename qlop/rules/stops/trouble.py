@@ -1,18 +1,24 @@
 """Turn the answer of ``why_off`` into the trouble of a guest, if its stop was not intended."""
 
+from collections.abc import Iterable
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
+from qlop.model.action.traits import kept_running
 from qlop.model.guest.guest import Power
+from qlop.model.guest.option import is_windows
 from qlop.model.guest.trouble import Trouble
-from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.stops import power_tasks
 from qlop.rules.stops.why_off import Cause, Off, why_off
 
 LONG_AGO = timedelta(days=30)
 """A guest that qlop has never seen running is down only if it was started within this time."""
+IGNORED_AFTER = timedelta(minutes=15)
+"""A VM whose agent answers for so long after the timeout of a shutdown is not shutting down."""
 
 HALTS = {
     "io-error": Trouble.IO_ERROR,
@@ -59,6 +65,37 @@ def trouble_of(
     if power is Power.PAUSED:
         return _WITHOUT_TASK.get(state, Trouble.HALTED)
     return _of_stopped(source, guest, off, ran_at)
+
+
+def is_left_off(source: PlanInput, guest: ObservedGuest, left_off_at: datetime | None) -> bool:
+    """Return whether nobody has started a guest since its stop was found to be intended.
+
+    The tasks may no longer show that intention: a timed-out shutdown explains only an hour.
+    """
+    if left_off_at is None or guest.power is not Power.STOPPED or guest.ha_state == "error":
+        return False
+    if not isinstance(source.observed.guest_tasks.get(guest.vmid), Known):
+        return False
+    own = [task for task in source.observed.tasks if task.vmid == guest.vmid]
+    start = power_tasks.newest(own, power_tasks.STARTS)
+    return start is None or start.started_at < left_off_at
+
+
+def without_ignored_shutdowns(
+    guest: ObservedGuest, tasks: Iterable[ObservedTask], answered_at: datetime | None
+) -> tuple[ObservedTask, ...]:
+    """Return the tasks without the shutdowns that the VM has outlived. They explain no crash."""
+    options = guest.config.value.options if isinstance(guest.config, Known) else {}
+    # Windows installs its updates before it stops its services, so its agent proves nothing.
+    if answered_at is None or is_windows(options.get("ostype")):
+        return tuple(tasks)
+    kept = []
+    for task in tasks:
+        has_timed_out = task.verb in power_tasks.SHUTDOWNS and kept_running(task.exit_status)
+        is_outlived = answered_at - (task.ended_at or task.started_at) >= IGNORED_AFTER
+        if not (has_timed_out and is_outlived):
+            kept.append(task)
+    return tuple(kept)
 
 
 def _of_stopped(

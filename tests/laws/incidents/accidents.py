@@ -59,6 +59,17 @@ def stop(stage: Stage, names: Names, verb: str) -> None:
     _mend(stage, names)
 
 
+def pause_with_busy_monitor(stage: Stage, names: Names) -> None:
+    """PVE lists a VM as running if its monitor does not answer."""
+    names = _vms(stage, names)
+    _stop(stage, names, "pause")
+    stage.await_alarms()
+    stage.do("guest {} monitor busy", *names)
+    stage.wait(200)
+    stage.do("guest {} monitor free", *names)
+    _mend(stage, names)
+
+
 def crash_often(stage: Stage, names: Names) -> None:
     for _ in range(6):
         _stop(stage, names, "crash")
@@ -273,6 +284,7 @@ ACCIDENTS: dict[str, Callable[[Stage, Names], None]] = {
     "crash-in-gap": crash_in_gap,
     "sleep": partial(stop, verb="sleep"),
     "pause": partial(stop, verb="pause"),
+    "pause-with-busy-monitor": pause_with_busy_monitor,
     "prelaunch": partial(stop, verb="prelaunch"),
     "hang": hang,
     "failed-application": partial(hang, verb="crash-app"),

@@ -235,7 +235,7 @@ def _add_running_vm(world: World, guest: Guest, run: Run, row: Row, *, full: boo
         memhost=int(memory * share),
         **counters.totals(world, guest, run.work, world.now),
     )
-    if not full:
+    if not full or guest.is_monitor_busy:
         del row["diskread"], row["diskwrite"]
         return
     _add_details(world, guest, run, row, memory=memory, share=share)

@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import daemon_client, options, order_options
+from qlop.cli import daemon_client, options, order_options, terminal
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.order_options import EndOptions, OrderOptions
 from qlop.cli.terminal import CommandError
@@ -42,8 +42,12 @@ def accept(
     def new_head() -> Head:
         return {**order_options.head(given, default=timedelta(days=1)), "until": until}
 
-    orders = accepting.orders(names, _problems(given), new_head)
-    return order_options.give(orders, given, as_json=as_json)
+    problems = _problems(given)
+    orders = accepting.orders(names, problems, new_head)
+    exit_code = order_options.give(orders, given, as_json=as_json)
+    if note := accepting.guests_left_down(orders, problems):
+        terminal.show_note(note)
+    return exit_code
 
 
 def _problems(given: OrderOptions) -> list[Document]:

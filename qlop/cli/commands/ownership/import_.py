@@ -419,6 +419,12 @@ def summary_lines(
     if without_notes := [manifest.service for manifest in found.manifests if manifest.lacks_notes]:
         text = f"the notes of {first_names(without_notes, 5)}, which seem to contain a login"
         lines.append(line(Span("left out: ", Tone.WARN), text))
+    if stopped := [manifest.service for manifest in found.manifests if manifest.may_be_down]:
+        text = (
+            f"{first_names(stopped, 5)} should start at boot, but got `power: stopped`. If a guest"
+            " has crashed, start it, and write `power: running` before you adopt it."
+        )
+        lines.append(line(Span("not running: ", Tone.WARN), text))
     differing = [preview for preview in found.previews.values() if not preview.fits]
     lines += adoption_lines(differing)
     count = len(found.manifests)

@@ -61,7 +61,9 @@ class AgentWatch:
             if not known.is_running:
                 continue  # During a restore, the configuration of a VM has no agent.
             is_read = isinstance(guest.config, Known)
-            lacks_agent = isinstance(guest.config, Known) and not guest.config.value.has_agent
+            lacks_agent = (
+                isinstance(guest.config, Known) and not guest.config.value.runs_with_agent
+            )
             if lacks_agent:
                 known.has_answered = False
                 self._end_hang(guest, now)
@@ -110,7 +112,6 @@ class AgentWatch:
 
     async def read_next(self, source: PlanInput, now: datetime) -> bool:
         """Ask one agent. Return False if none is due."""
-        observed = source.observed
         self._prefers_silent = not self._prefers_silent
         for heap in (self._silent, self._turns)[:: 1 if self._prefers_silent else -1]:
             while heap and heap[0][0] <= now:
@@ -118,7 +119,7 @@ class AgentWatch:
                 agent = self._agents.get(vmid)
                 if agent is not None and agent.due == due:
                     agent.due = now + EVERY
-                    await self._check(observed.guests[vmid], agent, observed, now)
+                    await self._check(source.observed.guests[vmid], agent, source, now)
                     self._queue(vmid)
                     return True
         return False
@@ -129,8 +130,9 @@ class AgentWatch:
             heapq.heappush(self._silent if is_silent else self._turns, (agent.due, vmid))
 
     async def _check(
-        self, guest: ObservedGuest, agent: _Agent, observed: Observed, now: datetime
+        self, guest: ObservedGuest, agent: _Agent, source: PlanInput, now: datetime
     ) -> None:
+        observed = source.observed
         known = self.memory.guests[guest.vmid]
         if not observed.may_ask_agent(guest.vmid):
             self.silent.pop(guest.vmid, None)
@@ -142,6 +144,7 @@ class AgentWatch:
             if guest.vmid in self.silent and guest.vmid in self._unanswered:
                 self._unanswered[guest.vmid] = self.silent[guest.vmid], now
             known.has_answered = True
+            known.answered_at = now + source.cluster_ahead
             self._end_hang(guest, now)
         elif not known.has_answered or self.memory.is_accepted_silence(guest.vmid):
             agent.due = now + grown(EVERY, NEVER_ANSWERED_EVERY, agent.failures)

@@ -25,10 +25,26 @@ def follow(memory: Memory, guests: Mapping[VmId, ObservedGuest], now: datetime) 
     for vmid, guest in guests.items():
         if vmid not in memory.guests:
             memory.guests[vmid] = Remembered()
+        if guest.name not in {
+            "",
+            f"VM {vmid}",
+            f"CT{vmid}",
+        }:  # PVE's names for a guest without one.
+            memory.guests[vmid].name = guest.name
         if _learn_names(memory.guests[vmid], guest):
             new.append(memory.guests[vmid])
     if new:
         _inherit_agents(memory, new)
+
+
+def missing_names(memory: Memory, guests: Mapping[VmId, ObservedGuest]) -> dict[VmId, str]:
+    """Return the last known names of the guests that PVE lists without them."""
+    names = {}
+    for vmid, guest in guests.items():
+        name = memory.guests[vmid].name
+        if name and name != guest.name:
+            names[vmid] = name
+    return names
 
 
 def _is_another(guest: ObservedGuest, memory: Memory) -> bool:

@@ -22,9 +22,9 @@ def note(memory: Memory, guests: Collection[ObservedGuest], observed: Observed) 
             rights.sees_backups(one.vmid, name) for name in servers for one in guests
         ),
         Unseen.AGENTS: any(
-            config.has_agent and not observed.may_ask_agent(one.vmid) for one, config in read
+            config.runs_with_agent and not observed.may_ask_agent(one.vmid) for one, config in read
         ),
-        Unseen.WITHOUT_AGENT: not all(config.has_agent for _, config in read),
+        Unseen.WITHOUT_AGENT: not all(config.runs_with_agent for _, config in read),
     }
     if len(read) == len(guests) and not observed.disabled:
         memory.unseen.difference_update(found)

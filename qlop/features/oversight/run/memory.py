@@ -3,9 +3,10 @@
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
+from typing import Annotated
 
 import structlog
-from pydantic import TypeAdapter, ValidationError
+from pydantic import Field, TypeAdapter, ValidationError
 
 from qlop.model.features.oversight import Crash, DamagedPool, TroubledGuest, Unseen
 from qlop.model.guest.trouble import Trouble
@@ -21,11 +22,14 @@ class Remembered:
     """What qlop has seen of one guest."""
 
     hardware_id: str = ""
+    name: str = ""
     is_running: bool = False
     node: NodeName | None = None
     """Where it last ran."""
     ran_at: datetime | None = None
     """When a guest last ran. None while it runs, and after it was stopped on purpose."""
+    left_off_at: datetime | None = None
+    """When its present stop was found to be intended, by the cluster's clock."""
     pause: str = ""
     """Its state in QEMU when it last did not run. qlop may resume it before the examination."""
     runs_by_hand: bool = False
@@ -33,6 +37,8 @@ class Remembered:
     lacks_agent: bool = False
     """A person has accepted its silence for good. An acceptance with an end only postpones a hang."""
     has_answered: bool = False
+    answered_at: Annotated[datetime | None, Field(exclude=True)] = None
+    """The last answer of its agent, by the cluster's clock. It changes too often to be saved."""
     is_silent: bool = False
     """It has hung, and its agent has not answered since. A new start does not end that."""
     is_awaited: bool = False
@@ -90,7 +96,7 @@ class Memory:
             is_wished = bool(known.replica) and not known.runs_by_hand
             self.troubled[guest.vmid] = TroubledGuest(
                 vmid=guest.vmid,
-                name=guest.name or (before.name if before else ""),
+                name=known.name or guest.name or (before.name if before else ""),
                 kind=guest.kind,
                 node=guest.node,
                 trouble=trouble,

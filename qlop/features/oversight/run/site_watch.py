@@ -10,6 +10,7 @@ from qlop.features.oversight.run import identities, limits, wishes
 from qlop.features.oversight.run.agents import AgentWatch
 from qlop.features.oversight.run.blackouts import BlackoutWatch
 from qlop.features.oversight.run.crashes import CrashLog
+from qlop.features.oversight.run.doubtful_runs import DoubtfulRuns
 from qlop.features.oversight.run.memory import MemoryFile
 from qlop.features.oversight.run.pools import PoolWatch
 from qlop.features.oversight.run.stops import StopWatch
@@ -22,6 +23,7 @@ from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.orders.orders import Accept
 from qlop.model.plan.plan import PlanInput
+from qlop.model.status import last_names
 from qlop.model.status.guest_record import GuestRecords
 from qlop.model.status.status import Status
 from qlop.ports import Clock, PveApi
@@ -40,7 +42,8 @@ class SiteWatch:
         self._clock, self._file, self._caller = clock, file, caller
         self._memory = file.read()
         self._crashes = CrashLog(api, self._memory)
-        self._stops = StopWatch(api, self._memory, self._crashes)
+        self._doubts = DoubtfulRuns(api, self._memory)
+        self._stops = StopWatch(api, self._memory, self._crashes, self._doubts)
         self._agents = AgentWatch(api, self._memory)
         self._blackouts = BlackoutWatch(self._memory)
         self._pools = PoolWatch(api, self._memory)
@@ -49,6 +52,7 @@ class SiteWatch:
         self._noted: tuple[object, ...] = ()
         self._tasks: tuple[ObservedTask, ...] | None = None
         self._locked: list[ObservedGuest] = []
+        self._names: Mapping[VmId, str] = {}
         self._report = WatchReport()
 
     def added_to(self, status: Status, source: PlanInput) -> Status:
@@ -69,9 +73,11 @@ class SiteWatch:
             report,
             guests=tuple(guest for _, guest in sorted(memory.troubled.items())),
             silent=self._agents.awaited(),
+            names=self._names,
             pools=memory.pools,
             unseen=tuple(limit for limit in Unseen if limit in memory.unseen),
         )
+        status = last_names.in_status(status, self._names)
         if source.observed.complete and (memory.crashes or memory.troubled or status.unhealthy):
             records = GuestRecords(replace(status, watched=report))
             wishes.give_up_unwanted(memory, records)
@@ -88,11 +94,11 @@ class SiteWatch:
         self._pools.silent_nodes = [node.name for node in status.nodes if node.silent_service]
         ended = self._note_tasks(source)
         noted = observed.guests, observed.own_rights, status.subjects, len(observed.storages)
-        if noted != self._noted or any(self._stops.in_backup.values()):
+        if noted != self._noted or self._doubts.needs_look:
             self._note_guests(source, status)
         for task in ended:
             self._stops.note_ended(task, source)
-        self._forget_ended_tasks(observed)
+        self._note_running_tasks(observed)
         accepted = [order for order in status.orders if isinstance(order, Accept)]
         self._pools.accepted = accepted
         wishes.note_accepted(self._memory, accepted, source.now)
@@ -141,13 +147,17 @@ class SiteWatch:
             self._memory.guests[guest.vmid].is_silent = True
             self._memory.note(guest, Trouble.HUNG, since)
 
-    def _forget_ended_tasks(self, observed: Observed) -> None:
-        """Let no trouble blame a task that has ended."""
+    def _note_running_tasks(self, observed: Observed) -> None:
+        """Let no trouble blame a task that has ended, or call the lock of a running one stale."""
         if not observed.has_tasks:
             return
         for vmid, guest in self._memory.troubled.items():
-            if guest.task and not excuses.running_task(observed.guests[vmid], observed.tasks):
-                self._memory.troubled[vmid] = replace(guest, task="")
+            if not (guest.task or guest.lock):
+                continue
+            if excuses.running_task(observed.guests[vmid], observed.tasks):
+                self._memory.troubled[vmid] = replace(guest, is_busy=bool(guest.lock))
+            else:
+                self._memory.troubled[vmid] = replace(guest, task="", is_busy=False)
 
     def _note_guests(self, source: PlanInput, status: Status) -> None:
         memory = self._memory
@@ -155,6 +165,7 @@ class SiteWatch:
             vmid: guest for vmid, guest in source.observed.guests.items() if is_lasting(guest)
         }
         identities.follow(memory, guests, source.now)
+        self._names = identities.missing_names(memory, guests)
         for vmid, troubled in [*memory.troubled.items()]:
             memory.note(guests[vmid], troubled.trouble, troubled.since, troubled.task)
         wishes.note_starts_by_hand(memory, guests, status)
@@ -188,7 +199,8 @@ class SiteWatch:
         """Read until this is cancelled. Save regularly, and at the end."""
         try:
             async with asyncio.TaskGroup() as group:
-                for reader in (self._stops, self._crashes, self._agents, self._pools):
+                readers = self._stops, self._doubts, self._crashes, self._agents, self._pools
+                for reader in readers:
                     group.create_task(self._read_forever(reader.read_next))
                 while True:
                     await self._clock.sleep(SAVED_EVERY)

@@ -6,9 +6,10 @@ from datetime import datetime, timedelta
 
 from qlop.features.oversight.run import stop_reads
 from qlop.features.oversight.run.crashes import CrashLog
+from qlop.features.oversight.run.doubtful_runs import LIST_LAGS, DoubtfulRuns
 from qlop.features.oversight.run.memory import Memory
 from qlop.model.features.oversight import WatchReport
-from qlop.model.guest.guest import CREATION_LOCKS, Power
+from qlop.model.guest.guest import Power
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest, ObservedTask
@@ -19,11 +20,16 @@ from qlop.model.reading import Known
 from qlop.ports import PveApi
 from qlop.rules.changes.power import is_recovering
 from qlop.rules.stops import excuses, power_tasks
-from qlop.rules.stops.trouble import HALTS, after, trouble_of
+from qlop.rules.stops.trouble import (
+    HALTS,
+    after,
+    is_left_off,
+    trouble_of,
+    without_ignored_shutdowns,
+)
 
 SETTLES = timedelta(seconds=5)
 """A reboot from inside stops a guest for a moment, without a task."""
-_LIST_LAGS = timedelta(seconds=20)
 RETRY = timedelta(seconds=30)
 PATIENCE = timedelta(minutes=5)
 """After this time, a guest that has run is down even if the cause is unknown."""
@@ -48,8 +54,7 @@ class StopWatch:
     api: PveApi
     memory: Memory
     crashes: CrashLog
-    in_backup: dict[VmId, datetime | None] = field(default_factory=dict)
-    """The stopped VMs that may be listed as running for their backups, each with the end of its lock."""
+    doubts: DoubtfulRuns
     _open: dict[VmId, _Question] = field(default_factory=dict)
     _off: dict[VmId, tuple[object, ...]] = field(default_factory=dict)
     """The guests that do not run, each with the state for which it was examined."""
@@ -58,17 +63,15 @@ class StopWatch:
         """Note the power of all guests."""
         before = self._off
         self._off = {}
-        self.in_backup = {vmid: at for vmid, at in self.in_backup.items() if vmid in guests}
+        self.doubts.keep_only(guests)
         for vmid, guest in guests.items():
             known = self.memory.guests[vmid]
             if guest.power is Power.RUNNING:
                 known.node = guest.node
-                if not known.is_running and not self._only_seems_to_run(guest, source):
+                if not known.is_running and not self.doubts.only_seems_to_run(guest, source):
                     self._note_start(guest, source.now)
                 continue
-            self.in_backup.pop(vmid, None)
-            if guest.lock == "backup" and not known.is_running:
-                self.in_backup[vmid] = None
+            self.doubts.note_off(guest)
             known.pause = guest.pause
             if known.is_running:
                 known.is_running = False
@@ -87,39 +90,12 @@ class StopWatch:
                 self._question(guest, source)
         self._open = {vmid: question for vmid, question in self._open.items() if vmid in self._off}
 
-    def _only_seems_to_run(self, guest: ObservedGuest, source: PlanInput) -> bool:
-        """Return whether QEMU may only run for the backup of a stopped VM.
-
-        PVE lists that process as running while its monitor is busy (``vmstatus``, PVE/QemuServer.pm).
-        """
-        if guest.lock in CREATION_LOCKS:
-            return True  # PVE still lists the power of a deleted guest that had this VMID.
-        trouble = self.memory.trouble_of(guest.vmid)
-        was_interrupted = trouble in {None, Trouble.HUNG, Trouble.HELD_BY_TASK}
-        if was_interrupted and self.memory.guests[guest.vmid].ran_at is not None:
-            return False
-        if guest.lock == "backup":
-            self.in_backup[guest.vmid] = None
-        elif guest.vmid not in self.in_backup:
-            return False
-        else:
-            # The lock goes at once, and the listed power follows some seconds later.
-            unlocked_at = self.in_backup[guest.vmid] or source.now
-            self.in_backup[guest.vmid] = unlocked_at
-            if source.now - unlocked_at >= _LIST_LAGS:
-                return False
-        own = [task for task in source.observed.tasks if task.vmid == guest.vmid]
-        last = power_tasks.newest(own, power_tasks.SWITCHES)
-        if last is None or last.verb not in power_tasks.STARTS:
-            return True
-        return source.cluster_now - last.started_at > 2 * power_tasks.LAG
-
     def _note_start(self, guest: ObservedGuest, now: datetime) -> None:
         known = self.memory.guests[guest.vmid]
-        self.in_backup.pop(guest.vmid, None)
+        self.doubts.forget(guest.vmid)
         self.crashes.note_running(guest.vmid)
         known.is_running = True
-        known.ran_at = None
+        known.ran_at = known.left_off_at = None
         known.is_awaited = known.has_answered
         self.memory.note(guest, Trouble.HUNG if known.is_silent else None, now)
 
@@ -181,7 +157,7 @@ class StopWatch:
         if ran_at is None or guest.vmid in self.memory.troubled:
             return
         # In its first seconds, a node lists the power from before its boot.
-        if source.has_booted_since(guest.node, ran_at - _LIST_LAGS):
+        if source.has_booted_since(guest.node, ran_at - LIST_LAGS):
             self.memory.note(guest, Trouble.AFTER_NODE, question.since)
 
     def _awaits_start(self, guest: ObservedGuest, question: _Question, source: PlanInput) -> bool:
@@ -212,7 +188,8 @@ class StopWatch:
     async def _examine(
         self, source: PlanInput, guest: ObservedGuest, question: _Question, now: datetime
     ) -> None:
-        ran_at = self.memory.guests[guest.vmid].ran_at
+        known = self.memory.guests[guest.vmid]
+        ran_at = known.ran_at
         state = await stop_reads.run_state(self.api, guest)
         word = "stopped" if guest.power is Power.STOPPED else ""
         if isinstance(state, Known):
@@ -225,9 +202,15 @@ class StopWatch:
             question.excused_at = now
         elif word:
             tasks = await stop_reads.tasks_of(self.api, guest, source.observed)
+            if isinstance(tasks, Known):
+                tasks = Known(without_ignored_shutdowns(guest, tasks.value, known.answered_at))
             site = stop_reads.alone(source, guest, tasks)
             is_current = self._open.get(guest.vmid) is question
-            if is_current and not self._waits_for_task(site, guest, question, now):
+            if not is_current or self._waits_for_task(site, guest, question, now):
+                return
+            if is_left_off(site, guest, known.left_off_at):
+                self._conclude(source, guest, None, now)
+            else:
                 self._conclude(source, guest, trouble_of(site, guest, word, ran_at), now)
         elif guest.power is Power.PAUSED:
             self._conclude(source, guest, Trouble.UNEXPLAINED, now)
@@ -245,6 +228,8 @@ class StopWatch:
             return True  # The hold of that action has its own limit.
         ran_at = self.memory.guests[guest.vmid].ran_at
         was_off_before = ran_at is None or ran_at + power_tasks.LAG < task.started_at
+        if was_off_before and task.verb == "vzdump" and guest.vmid in self.memory.troubled:
+            return True  # The paused process of this backup is no new cause.
         if was_off_before or task.verb in RESTORES:
             return False
         self.memory.note(guest, Trouble.HELD_BY_TASK, question.since, task.verb)
@@ -266,6 +251,8 @@ class StopWatch:
         del self._open[guest.vmid]
         self.memory.note(guest, trouble, question.since)
         if trouble is None:
+            if known.ran_at is not None and guest.power is Power.STOPPED:
+                known.left_off_at = source.cluster_now
             known.ran_at = None
         elif known.ran_at is not None and before is not trouble:
             self.crashes.add(guest, trouble, known.ran_at - source.cluster_ahead, question.since)
@@ -274,7 +261,7 @@ class StopWatch:
 def _is_interrupted(guest: ObservedGuest, question: _Question, source: PlanInput) -> bool:
     """Return whether a task has stopped a guest, or has only just ended."""
     if question.is_interrupted:
-        question.listed_until = source.now + _LIST_LAGS
+        question.listed_until = source.now + LIST_LAGS
     question.is_interrupted = excuses.is_interrupted(guest, source)
     return question.is_interrupted or source.now < (question.listed_until or source.now)
 

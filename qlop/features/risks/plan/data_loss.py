@@ -75,6 +75,7 @@ class DataCheck:
     def add(self, guest: ObservedGuest) -> bool:
         """Add the risks of a running guest, and return whether it has a recent backup."""
         case = self._case(guest)
+        self._duties.note_running(guest)
         is_recent = max(case.newest.values(), default=_NEVER) >= case.since
         is_saved = is_recent if case.state in _UNDECIDED else case.state not in _BAD
         is_saved = is_saved and not self.storages.outdated
@@ -94,6 +95,7 @@ class DataCheck:
     def add_stopped(self, guest: ObservedGuest) -> None:
         """Add a stopped guest without any backup. Its data does not change, so any age will do."""
         case, kind = self._case(guest), RiskKind.STOPPED_WITHOUT_BACKUP
+        self._duties.note_stopped(guest)
         self._add_damage(case)
         if not case.newest and self._doubt(case, _NEVER):
             self._leave(case, kind)
@@ -301,7 +303,9 @@ class DataCheck:
             case.guest,
             kind,
             message,
-            f"Make one now, on {storage}:" if storage else _NO_STORAGE,
+            f"Make one now, on {storage}:"
+            if storage
+            else self._without_storage(case, _NO_STORAGE),
             commands=partial(commands.backup_now, storage) if storage else None,
             detail=detail,
             is_expected=is_expected,
@@ -312,7 +316,7 @@ class DataCheck:
         storage = self.storages.target(guest, case.places, is_shared=is_shared)
         is_expected = kind is RiskKind.NO_JOB and self._duties.is_new(guest)
         if storage is None:
-            remedy = _NO_SHARED if is_shared else _NO_STORAGE
+            remedy = self._without_storage(case, _NO_SHARED if is_shared else _NO_STORAGE)
         elif own := [one for one in case.duties if one.storage == storage]:
             remedy, steps = f"Make a backup on {storage}:", partial(commands.backup_now, storage)
             is_expected = all(self._duties.awaits_run(guest, one) for one in own)
@@ -326,6 +330,11 @@ class DataCheck:
             remedy = f"Add them to a job on {storage}, or create a job with this command. {commands.KEEPS}"
             steps = partial(commands.new_job, storage)
         self._found.add(guest, kind, message, remedy, commands=steps, is_expected=is_expected)
+
+    def _without_storage(self, case: _Case, remedy: str) -> str:
+        """Return the remedy for a guest whose node lists no storage for its backups."""
+        node = case.guest.node
+        return remedy if self._observed.is_online(node) else f"First bring {node} back."
 
     def _include_disks(self, guest: ObservedGuest) -> str:
         if guest.vmid in self._found.managed:

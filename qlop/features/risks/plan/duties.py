@@ -74,6 +74,19 @@ class Duties:
         seen.jobs = {(one.job, one.storage): since for one in found} | (seen.jobs or {})
         return found
 
+    def note_running(self, guest: ObservedGuest) -> None:
+        """Note that a guest runs. After a long stop it is like a new one: it may only be a test."""
+        seen = self._memory.guests[guest.vmid]
+        was_off_for_long = seen.ran_at is None or self._now - seen.ran_at > RUN_MAX
+        if seen.is_stopped and was_off_for_long:
+            seen.since = self._now
+        seen.ran_at = self._now
+        seen.is_stopped = False
+
+    def note_stopped(self, guest: ObservedGuest) -> None:
+        """Note that a guest is off on purpose."""
+        self._memory.guests[guest.vmid].is_stopped = True
+
     def is_new(self, guest: ObservedGuest) -> bool:
         """Return whether people have had less than a day to give a guest its backups."""
         since = self._memory.guests[guest.vmid].since

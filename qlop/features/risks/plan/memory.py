@@ -23,6 +23,9 @@ class SeenGuest:
     """A guest. A time is None if it was before the first report, and PVE does not show it."""
 
     since: datetime | None
+    ran_at: datetime | None = None
+    """The last report in which it ran."""
+    is_stopped: bool = False
     jobs: dict[tuple[str, StorageId | None], datetime | None] | None = None
     """Since when each job saves the guest on a storage. None until the jobs were read."""
     storages: set[StorageId] = field(default_factory=set)
