@@ -49,10 +49,10 @@ def guests_left_down(given: Iterable[Accept], problems: Iterable[Document]) -> s
         is_down = problem["code"] == Cause.ON_OFFLINE_NODE.value and not problem.get("accepted")
         if not is_down or f"node/{problem.get('node')}" not in nodes:
             continue
-        if not problem["risk"]:
+        if problem["risk"]:
+            acceptable.append(texts_in(problem["other_names"])[-1])  # Its VMID needs no quotes.
+        else:
             managed.append(_subject(problem))
-        elif _subject(problem) not in nodes:
-            acceptable.append(texts_in(problem["other_names"])[-1])
     sentences = []
     if acceptable:
         accept = command("qlop", "accept", *acceptable, STAYS_OFF, "-r", "WHY")
@@ -61,8 +61,8 @@ def guests_left_down(given: Iterable[Accept], problems: Iterable[Document]) -> s
         )
     if managed:
         sentences.append(
-            f"Managed guests stay down until the node is back: {first_names(managed, 8)}. Next time,"
-            " move them away first, with `qlop drain`."
+            f"These managed guests are reported until they work again: {first_names(managed, 8)}."
+            " `qlop status` says what to do."
         )
     return " ".join(sentences)
 

@@ -1,10 +1,13 @@
 """People and jobs work on a guest before or during its outage. Its one answer stays true."""
 
+from datetime import timedelta
+
 import pytest
 
 from pvesim.accidents import colleague
 from pvesim.accidents.colleague import Step
 from pvesim.backup import archives
+from qlop.features.risks.plan import duties
 from tests.inherited.answers import down_s, probe
 from tests.inherited.site import adopted, part, set_up, watched
 
@@ -179,3 +182,38 @@ def test_import_names_a_crashed_guest(tmp_path):
         said = " ".join(site.type("qlop import --all --cluster hospital --out .").split())
 
         assert "not running: mail should start at boot" in said
+
+
+def test_vm_whose_monitor_gets_stuck_before_the_verdict_is_still_told(tmp_path):
+    with watched(tmp_path, "erp-app") as site:
+        site.sleep_through(120)
+        site.do("guest 104 backup stall")
+        call(site, "/nodes/pve2/vzdump", vmid="104", storage="nas", mode="snapshot")
+        site.sleep_through(30)
+        site.do("guest 104 pause", wait_s=120)
+        site.do("guest 104 monitor busy", wait_s=1740)
+
+        assert site.guest("erp-app").run.paused
+        assert site.told("erp-app (104) does not answer")
+
+
+def test_busy_monitor_resolves_no_vm_that_waits_for_its_launch(tmp_path):
+    with watched(tmp_path, "pbx") as site:
+        site.do("guest 111 prelaunch", wait_s=200)
+        assert site.told("pbx (111) is not running")
+
+        site.do("guest 111 monitor busy", wait_s=200)
+
+        assert site.told("Resolved") == []
+
+
+def test_guest_without_backup_is_told_when_it_has_run_for_a_day_in_all(tmp_path, monkeypatch):
+    monkeypatch.setattr(duties, "TRIAL", timedelta(minutes=20))
+    with watched(tmp_path, "test", "wiki") as site:
+        site.sleep_through(120)
+        for told in (False, True):
+            site.in_gui("test", "POST", "/status/start")
+            site.sleep_through(1020)
+            assert bool(site.told("test (117): no recent backup")) is told
+            site.in_gui("test", "POST", "/status/shutdown")
+            site.sleep_through(120)

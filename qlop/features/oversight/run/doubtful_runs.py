@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 
 from qlop.features.oversight.run import stop_reads
 from qlop.features.oversight.run.memory import Memory
-from qlop.model.guest.guest import CREATION_LOCKS
+from qlop.model.guest.guest import CREATION_LOCKS, GuestKind
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest
@@ -21,6 +21,7 @@ from qlop.rules.stops import power_tasks
 
 LIST_LAGS = timedelta(seconds=20)
 RETRY = timedelta(seconds=15)
+_PAUSES = frozenset({Trouble.IO_ERROR, Trouble.HALTED, Trouble.PAUSED, Trouble.ASLEEP})
 
 
 @dataclass(slots=True)
@@ -32,7 +33,7 @@ class DoubtfulRuns:
     _in_backup: dict[VmId, datetime | None] = field(default_factory=dict)
     """The stopped VMs whose backups have begun, each with the end of its lock."""
     _due: dict[VmId, datetime] = field(default_factory=dict)
-    """When the monitor of each VM is asked that was last seen paused."""
+    """When the monitor of each paused VM is asked next."""
     _confirmed: set[VmId] = field(default_factory=set)
 
     @property
@@ -67,7 +68,10 @@ class DoubtfulRuns:
         return False
 
     def _may_be_paused(self, guest: ObservedGuest, source: PlanInput) -> bool:
-        if not self.memory.guests[guest.vmid].pause or guest.vmid in self._confirmed:
+        # Only a known outage goes on. Without one, the doubt would keep qlop from asking the agent.
+        is_paused = self.memory.trouble_of(guest.vmid) in _PAUSES and guest.kind is GuestKind.VM
+        if not is_paused or guest.vmid in self._confirmed:
+            self._due.pop(guest.vmid, None)
             return False
         self._due.setdefault(guest.vmid, source.now)
         return True

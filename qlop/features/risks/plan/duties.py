@@ -20,6 +20,8 @@ from qlop.rules.lost_answers import SKEW
 
 RUN_MAX = timedelta(days=1)
 """A run may take many hours. So a backup of this age is recent with any schedule."""
+TRIAL = timedelta(days=1)
+"""A guest that is usually off may run for so long in all before it needs backups, as for a test."""
 
 _AHEAD = timedelta(days=4 * 366)
 """A schedule without a run in this time has ended."""
@@ -75,22 +77,27 @@ class Duties:
         return found
 
     def note_running(self, guest: ObservedGuest) -> None:
-        """Note that a guest runs. After a long stop it is like a new one: it may only be a test."""
+        """Note that a guest runs."""
         seen = self._memory.guests[guest.vmid]
-        was_off_for_long = seen.ran_at is None or self._now - seen.ran_at > RUN_MAX
-        if seen.is_stopped and was_off_for_long:
-            seen.since = self._now
+        if seen.trial_left is not None and seen.ran_at is not None and not seen.is_stopped:
+            seen.trial_left -= self._now - seen.ran_at
         seen.ran_at = self._now
         seen.is_stopped = False
 
     def note_stopped(self, guest: ObservedGuest) -> None:
         """Note that a guest is off on purpose."""
-        self._memory.guests[guest.vmid].is_stopped = True
+        seen = self._memory.guests[guest.vmid]
+        seen.is_stopped = True
+        is_long = seen.ran_at is None or self._now - seen.ran_at > RUN_MAX
+        if is_long and seen.trial_left is None:
+            seen.trial_left = TRIAL
 
     def is_new(self, guest: ObservedGuest) -> bool:
         """Return whether people have had less than a day to give a guest its backups."""
-        since = self._memory.guests[guest.vmid].since
-        return since is not None and since > self._now - RUN_MAX
+        seen = self._memory.guests[guest.vmid]
+        if not seen.is_stopped and seen.trial_left is not None and seen.trial_left > timedelta():
+            return True
+        return seen.since is not None and seen.since > self._now - RUN_MAX
 
     def awaits_run(self, guest: ObservedGuest, duty: Duty) -> bool:
         """Return whether no run has ended since a job has a guest."""

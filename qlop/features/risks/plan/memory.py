@@ -1,7 +1,7 @@
 """What one report of risks hands to the next. PVE does not say since when a job has a guest."""
 
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from qlop.features.risks.plan.findings import Findings
 from qlop.model.features.backups import Holdings
@@ -26,6 +26,8 @@ class SeenGuest:
     ran_at: datetime | None = None
     """The last report in which it ran."""
     is_stopped: bool = False
+    trial_left: timedelta | None = None
+    """How much longer it may run without backups. None unless it was off for a long time."""
     jobs: dict[tuple[str, StorageId | None], datetime | None] | None = None
     """Since when each job saves the guest on a storage. None until the jobs were read."""
     storages: set[StorageId] = field(default_factory=set)
