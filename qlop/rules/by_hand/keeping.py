@@ -116,7 +116,9 @@ def _unshared(builder: PlanBuilder, live: Fields, found: Watched) -> set[str]:
     """Return the changed fields that all replicas get from one key, and that another one lacks."""
     desired, unshared = builder.source.desired, set[str]()
     changes = [change for change in found.open if not change.field.endswith(_OF_EACH_REPLICA)]
-    for name in desired.services[live.want.service].guests if changes else ():
+    if not changes:
+        return unshared
+    for name in desired.services[live.want.service].guests:
         want = desired.guests[name]
         guest = builder.ownership.owned.get(want.replica)
         if name == found.name or guest is None or not isinstance(guest.config, Known):

@@ -159,7 +159,9 @@ def _with_kept(builder: PlanBuilder, guest: ObservedGuest, record: ValueRecord) 
     So a revert of that commit takes the change in PVE back.
     """
     old, watched = removed_keys.record_of(config_of(guest)), builder.watched.get(guest.vmid)
-    for change in watched.changes if watched else ():
+    if watched is None:
+        return record
+    for change in watched.changes:
         is_kept = change.state is HandState.KEPT and change.field in record.keys() - old.keys()
         if is_kept and change.origin and change.origin.unnamed is not None:
             entry = replace(record[change.field], earlier=change.origin.unnamed)

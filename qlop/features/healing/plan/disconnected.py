@@ -38,8 +38,10 @@ def suspects(
 
 def kept_since(watched: Watched | None, failed_at: datetime) -> list[str]:
     """Return the NICs whose disconnection qlop itself has committed, if it can explain a failure."""
+    if watched is None:
+        return []
     slots = []
-    for change in watched.changes if watched is not None else ():
+    for change in watched.changes:
         slot, _, part = change.field.partition(".")
         is_own_commit = change.state is HandState.KEPT and change.origin and change.origin.sent
         if part == "link_down" and is_own_commit and failed_at < change.noticed_at + _NOTICED_IN:

@@ -61,7 +61,9 @@ def proving_records(records: Sequence[JournalRecord], history: History) -> froze
     """Return the indexes of the ``GuestsSeen`` that a compaction must keep for their proofs."""
     newest: dict[tuple[VmId, str], int] = {}
     for index, record in enumerate(records):
-        for guest in record.watched if isinstance(record, GuestsSeen) else ():
+        if not isinstance(record, GuestsSeen):
+            continue
+        for guest in record.watched:
             confirmed = history.confirmed_values.get(guest.vmid, frozenset())
             for proof in confirmed.intersection(_overwritten_values(guest)):
                 newest[guest.vmid, proof] = index
