@@ -178,3 +178,15 @@ def test_unclean_boot_is_sent_unless_its_outage_was(site):
         assert len(site.titles("Node pve3 booted without a shutdown")) == 1
 
     assert site.type("qlop history pve3").count("without a shutdown") == 2
+
+
+@pytest.mark.parametrize("off_s", [40, 43, 46])
+def test_starts_of_a_boot_are_no_crashes_while_pve_lists_the_old_power(tmp_path, off_s):
+    with watched(tmp_path, "billing", "pharmacy", "cctv", "zabbix", "unifi", "dns") as site:
+        site.do("node pve3 down", wait_s=off_s)
+        site.do("node pve3 up", wait_s=5)
+        site.ask_for_cycle()
+        site.sleep_through(150)
+
+        assert site.told("booted without a shutdown")
+        assert site.told("crashed, and works again") == []

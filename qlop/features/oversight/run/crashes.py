@@ -3,10 +3,12 @@
 PVE HA starts a crashed guest within seconds. Only its start task is left of that crash.
 """
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from qlop.features.oversight.run import stop_reads
+from qlop.features.oversight.run.boots import REPORT_AGE
 from qlop.features.oversight.run.memory import Memory, Restart
 from qlop.model.features.oversight import Crash
 from qlop.model.guest.trouble import SUDDEN_STOPS, Trouble
@@ -219,6 +221,8 @@ class CrashLog:
         if excuses.follows_restart(guest, read.value, start.started_at):
             return True
         earlier = tuple(task for task in read.value if _is_before(task, start))
+        if _is_first_since_boot(restart, earlier, source):
+            return True
         last = power_tasks.newest(earlier, power_tasks.SWITCHES)
         if last is not None and last.verb == "qmsuspend":
             return True  # A start also ends a hibernation.
@@ -233,6 +237,18 @@ class CrashLog:
             self.add(guest, trouble, restart.ran_at - ahead, start.started_at - ahead)
             self._note_starter(start, guest, source.caller)
         return trouble is not Trouble.UNEXPLAINED
+
+
+def _is_first_since_boot(
+    restart: Restart, earlier: Iterable[ObservedTask], source: PlanInput
+) -> bool:
+    """Return whether a guest only seemed to run: a booting node lists the power from before."""
+    if not source.has_booted_since(restart.node, restart.ran_at - power_tasks.LAG):
+        return False
+    last = power_tasks.newest(earlier, power_tasks.STARTS)
+    return last is None or bool(
+        source.has_booted_since(restart.node, last.started_at + REPORT_AGE)
+    )
 
 
 def _is_suspended(guest: GuestRecord, source: PlanInput) -> bool:
