@@ -1,9 +1,10 @@
 """Paste the block of ``qlop restore --node`` into a real bash, as root on a simulated node.
 
-A temporary folder mirrors ``/etc/pve``. At each ``mv`` and ``pvesr``, bash waits for pvesim.
+A temporary folder mirrors ``/etc/pve``. At each program of PVE, bash waits for pvesim.
 """
 
 import re
+import shlex
 import subprocess
 import tempfile
 from collections.abc import Callable
@@ -12,13 +13,16 @@ from pathlib import Path
 
 from pvesim.cluster import Cluster
 from pvesim.core.engine import World
-from pvesim.messages import ScriptError
+from pvesim.messages import ApiError, ScriptError
 from tests.simulated import node_commands
 
 _ASKS = "pvesim? "
 _PROGRAMS = f"""
-pvesim() {{ echo "{_ASKS}$*"; read -r status; return "$status"; }}
-pvesr() {{ pvesim pvesr "$@"; }}
+exec 3>&1
+pvesim() {{ echo "{_ASKS}${{*@Q}}" >&3; read -r status; return "$status"; }}
+for program in ha-manager pct pvesh pvesm pvesr pveum qm sleep; do
+  eval "$program() {{ pvesim $program \\"\\$@\\"; }}"
+done
 mv() {{ pvesim mv "$@" && command mv "$@"; }}
 sed() {{ command sed "$@" && ! grep -q ^lock: "$3" && pvesim qm unlock "$(basename "$3" .conf)"; }}
 date() {{ command date -d "@$(<now)" "$@"; }}
@@ -48,8 +52,12 @@ def paste(
     node: str = "pve1",
     *,
     after: Callable[[str], object] = lambda _: None,
+    wait: Callable[[float], object] | None = None,
 ) -> Pasted:
-    """Run ``text`` on ``node``. The block waits for ``after`` at each change that it has made."""
+    """Run ``text`` on ``node``. The block waits for ``after`` at each change that it has made.
+
+    ``wait`` lets seconds pass. A block that sleeps needs it.
+    """
     assert cluster.world.nodes[node].up, f"{node} has no power"
     output, commands = [], []
     with tempfile.TemporaryDirectory() as name:
@@ -68,10 +76,15 @@ def paste(
                 if not line.startswith(_ASKS):
                     output.append(line)
                     continue
-                command, status = line.removeprefix(_ASKS).strip(), 0
+                words = shlex.split(line.removeprefix(_ASKS))
+                command, status = shlex.join(words), 0
                 try:
-                    node_commands.run(cluster, command, node)
-                except ScriptError as error:
+                    if words[0] == "sleep":
+                        assert wait is not None, "the block sleeps"
+                        wait(float(words[1]))
+                    else:
+                        node_commands.run(cluster, command, node)
+                except (ApiError, ScriptError) as error:
                     output.append(f"{error}\n")
                     status = 1
                 else:

@@ -100,6 +100,8 @@ class KnownGuest:
     """None in records of older versions."""
     ran_after: str = ""
     """The ``Relocate`` order after which the guest has run on another node."""
+    disks_on: NodeName | None = None
+    """The failed node that has its local disks, after PVE HA has taken the guest from there."""
     keeps_onboot: bool = False
     """An older version has retired the guest, and it has not run since."""
 

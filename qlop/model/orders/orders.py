@@ -433,6 +433,12 @@ class Relocate(_Order):
     jobs: tuple[str, ...] = ()
     unsaved: tuple[str, ...] = ()
     """The slots with data that come back empty."""
+    kept: tuple[str, ...] | None = None
+    """The slots on shared storage that the restored guest takes over from this one."""
+    was_in_ha: bool | None = None
+    """Root's block has told PVE HA to ignore the guest."""
+    is_unmanaged: bool | None = None
+    """qlop never acts on the guest. The order only tracks its old disks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
