@@ -151,7 +151,12 @@ class Relocation:
     @property
     def is_as_agreed(self) -> bool:
         """Return whether the guest has moved, with the disks and the confirmation of its plan."""
-        return self.is_moved and self.is_confirmed and self.local_volumes == self.order.volumes
+        # Root's block removes the disks that a replica lacks, so the guest may have fewer.
+        has_agreed_disks = {*self.local_volumes} <= {*self.order.volumes}
+        if self.order.means is not Means.REPLICA:
+            # A guest whose disk has gone to shared storage must not be replaced by its backup.
+            has_agreed_disks = self.local_volumes == self.order.volumes
+        return self.is_moved and self.is_confirmed and has_agreed_disks
 
     @property
     def may_be_replaced(self) -> bool:
