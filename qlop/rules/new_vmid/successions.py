@@ -1,0 +1,96 @@
+"""Find the guests in use that had another VMID before. Only the cluster is read, not the journal."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from qlop.model.archives.archives import Archive
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.ids import GuestName, ReplicaId, VmId
+from qlop.model.messages.remedy import Command
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.questions import Questions
+from qlop.model.reading import Unknown
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.new_vmid.foreign_jobs import enabled_jobs
+from qlop.rules.ownership import ownership
+from qlop.rules.ownership.catalogue import Ours
+from qlop.rules.ownership.marks import mark_of
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Succession:
+    """A guest in use, and the guests that were in its place."""
+
+    want: DesiredGuest
+    guest: ObservedGuest
+    former: frozenset[VmId]
+    """Its earlier VMIDs, except those that other guests have now."""
+    olds: tuple[ObservedGuest, ...]
+    """The earlier guests that still exist, the oldest first."""
+    previous: ObservedGuest | None
+    """The one of them that was in use last."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Chore:
+    """Something in PVE that has not followed these guests, and the commands that make it follow."""
+
+    guests: tuple[GuestName, ...]
+    reason: str
+    commands: tuple[Command, ...]
+
+
+def find(builder: PlanBuilder) -> list[Succession]:
+    """Return the successions, in the order of their services."""
+    deleted = [*_deleted_in_jobs(builder)]
+    successions = []
+    for replica, guest in builder.ownership.owned.items():
+        want = builder.wanted.get(replica)
+        if want is None:
+            continue
+        olds = tuple(builder.ownership.predecessors.get(replica, ()))
+        vmids = {turn.vmid for turn in mark_of(guest).line} | {want.vmid or guest.vmid}
+        vmids |= {vmid for vmid, owner in deleted if owner == replica}
+        vmids.discard(guest.vmid)
+        if not (vmids or olds):
+            continue
+        succession = Succession(
+            want=want,
+            guest=guest,
+            former=frozenset(vmid for vmid in vmids if not is_reused(builder, replica, vmid)),
+            olds=olds,
+            previous=ownership.previous(builder.ownership, replica),
+        )
+        successions.append(succession)
+    return sorted(successions, key=lambda succession: succession.want.replica)
+
+
+def is_reused(builder: PlanBuilder, replica: ReplicaId, vmid: VmId) -> bool:
+    """Return whether a VMID belongs to a guest that is not known as one of this replica."""
+    return vmid in builder.source.observed.guests and builder.replicas.get(vmid) != replica
+
+
+def archives_of(builder: PlanBuilder, vmid: VmId) -> list[Archive]:
+    """Return the usable backups of a VMID on the storages that have answered, oldest first."""
+    archives = builder.source.observed.archives
+    if archives is None:
+        return []
+    return [backup for backup in archives.everywhere(vmid, None) if backup.is_usable]
+
+
+def _deleted_in_jobs(builder: PlanBuilder) -> Iterator[tuple[VmId, ReplicaId]]:
+    """Yield the deleted guests that a job still lists, and whose their last backup is.
+
+    A guest that was created empty, or claimed, has no former VMID in its owner mark.
+    """
+    jobs = enabled_jobs(builder)
+    if isinstance(jobs, Unknown) or not builder.ownership.owned:
+        return
+    listed = {vmid for job in jobs for vmid in job.vmids}
+    for vmid in sorted(listed - builder.source.observed.guests.keys()):
+        builder.ask(Questions(archives=True))
+        for last in archives_of(builder, vmid)[-1:]:
+            builder.ask(Questions(backup_contents=frozenset({last.volume})))
+            owner = builder.catalogue.owner(last.volume, vmid, last.notes)
+            if isinstance(owner, Ours):
+                yield vmid, owner.replica
