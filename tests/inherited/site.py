@@ -187,7 +187,12 @@ def _reading_only(spec: ClusterSpec) -> ClusterSpec:
 
 @contextlib.contextmanager
 def set_up(
-    root: Path, spec: ClusterSpec, *, privileges: Iterable[str] = (), reads_only: bool = False
+    root: Path,
+    spec: ClusterSpec,
+    *,
+    privileges: Iterable[str] = (),
+    reads_only: bool = False,
+    kind: type[InheritedSite] = InheritedSite,
 ) -> Iterator[InheritedSite]:
     """Yield qlop's machine with a token and an empty repository, on Monday at 01:00 UTC.
 
@@ -202,7 +207,7 @@ def set_up(
         if "/mapping/dir" in line and not reads_only:  # The lease.
             node_commands.run(cluster, line)
     cluster.advance(now)
-    site = InheritedSite(cluster, root)
+    site = kind(cluster, root)
     with site.opened(), pytest.MonkeyPatch.context() as patch:
         patch.setattr(Notifier.__init__, "__defaults__", (site.receive,))
         patch.setattr(GitWriter, "check", _without_time(GitWriter.check))

@@ -1,0 +1,65 @@
+"""What a person does about a dead node. Each command comes from an output of qlop."""
+
+import re
+
+from pvesim.backup import archives
+from pvesim.core.state import Kind
+from tests.laws.untidy.drawing import VICTIM
+from tests.laws.untidy.site import BLOCK, UntidySite
+from tests.laws.untidy.witness import name_of
+
+RESTORE = f"qlop restore --node {VICTIM}"
+FAILBACK = f"qlop failback {VICTIM}"
+
+_PROGRAM = r"(?:qm|qmrestore|pct|pvesh|pvesm|pvesr|pveum|ha-manager|mv) "
+_ROOT_LINE = re.compile(rf"^ +({_PROGRAM}.*)$", re.MULTILINE)
+_QUOTED = re.compile(rf"`({_PROGRAM}[^`]*)`")
+_FLAG = re.compile(r"`(--(?:from-replica|from-backup|keep-disks) ([\w-]+)[^`]*)`")
+
+
+def run(site: UntidySite, line: str) -> str:
+    """Run a command of qlop, and then each command for root that has a line of its own."""
+    shown = site.command(line)
+    text = BLOCK.sub("", shown)
+    for script in _ROOT_LINE.finditer(text):
+        site.paste(script[1], " ".join(text[: script.start()].splitlines()[-2:]))
+        site.wait(10)
+    return shown
+
+
+def proposed_flags(shown: str) -> str:
+    """Return the first flag that the plan names for each guest."""
+    flags: dict[str, str] = {}
+    for flag, name in _FLAG.findall(" ".join(shown.split())):
+        flags.setdefault(name, flag)
+    return " ".join(flags.values())
+
+
+def restore_in_pve(site: UntidySite, name: str) -> None:
+    """Restore an unmanaged guest with a new VMID, if the block has moved it without its disks."""
+    guests = [guest for guest in site.world.guests.values() if name_of(guest) == name]
+    old = guests[0]
+    backup = archives.newest(site.world, old.vmid)
+    if len(guests) > 1 or old.node == VICTIM or old.is_running or backup is None:
+        return
+    if old.config.get("onboot") == "1":
+        return
+    vmid = old.vmid + 400
+    script = f"qmrestore {backup.volid} {vmid}"
+    if old.kind is Kind.LXC:
+        storage = old.config["rootfs"].partition(":")[0]
+        script = f"pct restore {vmid} {backup.volid} --storage {storage}"
+    site.note(f"{old.node}# {script}")
+    site.as_root(script, old.node, wait_s=30)
+    if vmid not in site.world.guests:
+        return
+    if site.world.guests[vmid].config.get("ide2", "").startswith("local:iso/"):
+        site.as_root(f"qm set {vmid} --ide2 none,media=cdrom", old.node, wait_s=1)
+    site.as_root(f"{'pct' if old.kind is Kind.LXC else 'qm'} start {vmid}", old.node, wait_s=1)
+
+
+def follow(site: UntidySite, remedy: str) -> None:
+    """Run the commands for root in a remedy."""
+    for script in _QUOTED.finditer(remedy):
+        site.paste(script[1], remedy[: script.start()])
+        site.wait(10)
