@@ -133,7 +133,7 @@ def applies(order: orders.Order, planned: Planned) -> bool:  # noqa: C901 - a ca
             return is_named or planned.service in order.services
         case orders.BreakGlass():
             return order.scope.covers(action.subject, planned.service, nodes_of(action))
-        case orders.Relocate():
+        case orders.Relocate() | orders.ReturnHome():
             return order.vmid == action.vmid
         case orders.Drain():
             return order.node == action.node

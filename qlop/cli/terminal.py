@@ -104,13 +104,18 @@ def show_error(message: str, remedy: str = "") -> None:
 
 def is_confirmed(word: str, question: str, *, flag: str) -> bool:
     """Ask a person to type ``word``, and return whether they did. Scripts use ``flag`` instead."""
+    return chosen_word([word], question, flag=flag) is not None
+
+
+def chosen_word(words: list[str], question: str, *, flag: str) -> str | None:
+    """Ask a person to type one of ``words``, and return it. None for any other answer."""
     import typer
 
     if not sys.stdin.isatty():
         show_error("No terminal for the question.", f"in a script, add {flag}")
-        return False
+        return None
     question = output.fitted(sys.stdout, SITE_ZONE.shown(question))
     typed: str = typer.prompt(question, default="", show_default=False)
-    if typed not in {word, "", "n", "no"}:
-        show_note(f"Not confirmed: the answer must be `{word}`.")
-    return typed == word
+    if typed not in {*words, "", "n", "no"}:
+        show_note(f"Not confirmed: the answer must be `{'` or `'.join(words)}`.")
+    return typed if typed in words else None

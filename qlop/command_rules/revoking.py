@@ -10,7 +10,9 @@ from qlop.model.orders.orders import Order, OrderKind, ScopeKind, kind_of
 from qlop.model.subject import parse_subject
 from qlop.render.order import names_of, subject_of, what_text
 
-_ONLY_BY_ID = kind.Rename | kind.Adopt | kind.Claim | kind.CancelReturn | kind.Relocate
+_ONLY_BY_ID = (
+    kind.Rename | kind.Adopt | kind.Claim | kind.CancelReturn | kind.Relocate | kind.ReturnHome
+)
 """Orders that stay in force after their work is done. Nobody means them by a name."""
 
 

@@ -100,6 +100,7 @@ def _corrected(order: Order, runs: Sequence[Run], ahead: timedelta) -> Order:
             | kind.DeleteCopy() | kind.BackUp() | kind.Adopt() | kind.Release() | kind.Claim()
             | kind.NotOurs() | kind.Rename() | kind.RenameCluster() | kind.ConfirmMissing()
             | kind.Drain() | kind.CancelReturn() | kind.Revoke() | kind.NodeOff() | kind.Relocate()
+            | kind.ReturnHome()
         ):  # fmt: skip
             pass
         case _ as never:

@@ -235,6 +235,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     without_backups = left_behind.findings(builder)
     own_backups.ask_for_proofs(builder)
     moved_guest.watch(builder)
+    after_return = old_disks.findings(builder)
     question.ask(builder)
     builder.seen = detection.noted(builder, journal_gap.noted(builder, last_seen.changes(builder)))
     return replace(
@@ -246,7 +247,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
         access=proposed.access,
         built_at=built_at,
         left_behind=without_backups,
-        old_disks=old_disks.findings(builder),
+        old_disks=after_return,
     )
 
 

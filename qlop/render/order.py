@@ -67,7 +67,7 @@ def subject_of(order: Order) -> str:
             return _guest(order)
         case kind.Drain() | kind.CancelReturn() | kind.NodeOff():
             return order.node
-        case kind.Relocate():
+        case kind.Relocate() | kind.ReturnHome():
             return order.name
         case kind.RunLoadTest():
             return order.service
@@ -170,6 +170,10 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
             return f"node {node} is off"
         case kind.Relocate(name=name, node=node, target=target):
             return f"take {name} from the dead node {node} to {target}"
+        case kind.ReturnHome(name=name, node=node, is_confirmed=True):
+            return f"move {name} back to {node}"
+        case kind.ReturnHome(name=name, node=node):
+            return f"remember that {name} came from {node}"
         case kind.Revoke(order=revoked):
             return f"end order {revoked}"
         case _ as never:

@@ -70,6 +70,7 @@ JSON_KEYS = {
     "Restart": "id at by reason until service index name vmid reset",
     "Restore": """id at by reason until service index name volume storage missing_since replaces
         hardware_id generation""",
+    "ReturnHome": "id at by reason until vmid name hardware_id node since is_confirmed",
     "Revoke": "id at by reason until order",
     "RunLoadTest": "id at by reason until service",
     "Suspend": "id at by reason until scope",

@@ -30,6 +30,7 @@ from qlop.observer.observer import Observer
 from qlop.ports import PathProber, PortError
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.reads.booting_agents import BootingAgents
+from qlop.rules.dead_node import home_orders
 from qlop.secrets.store import SecretStore
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock, SystemIds
@@ -130,7 +131,9 @@ class Components:
         runner = self.cycle_runner
         if source is None or self.executor is None or not runner.is_leading():
             return
-        if ends := ended_acceptance.ends_of(relocation.ended(source), source.now):
+        reasons = relocation.ended(source) | home_orders.ended(source)
+        if reasons:
+            ends = [*home_orders.begun(source), *ended_acceptance.ends_of(reasons, source.now)]
             with contextlib.suppress(PortError):  # The next cycle tries again.
                 self.book.extend(ends)
                 if runner.trail is not None:

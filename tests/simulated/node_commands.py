@@ -1,5 +1,6 @@
 """Run commands of a node's shell as root on a simulated cluster, without a process."""
 
+import json
 import re
 import shlex
 from pathlib import PurePath
@@ -10,7 +11,7 @@ from pvesim.accidents.colleague import Step
 from pvesim.cluster import Cluster
 from pvesim.core.state import Kind
 from pvesim.guests import power
-from pvesim.messages import ApiError
+from pvesim.messages import ApiError, SimRequest
 from pvesim.serve import pveum
 
 QUIET = " 2>/dev/null"
@@ -30,6 +31,19 @@ def run(cluster: Cluster, script: str, node: str = "pve1") -> None:
             except ApiError:
                 if not command.endswith(QUIET):
                     raise
+
+
+def read(cluster: Cluster, words: list[str]) -> str:
+    """Return what ``pvesh get`` prints as JSON."""
+    method, path, params = pveum.parsed(words[1:])
+    assert params.pop("output-format") == "json"
+    ticket = colleague._log_in(cluster.world, colleague.ROOT)  # noqa: SLF001 - root needs no token
+    response = cluster.respond(
+        SimRequest(method=method, path=path, params=params, authorization=ticket)
+    )
+    if response.status != 200:
+        raise ApiError(response.reason)
+    return json.dumps(response.value(), separators=(",", ":"))
 
 
 def _guest_command(cluster: Cluster, node: str, words: list[str]) -> None:

@@ -1,4 +1,4 @@
-"""Paste the block of ``qlop restore --node`` into a real bash, as root on a simulated node.
+"""Paste a block that qlop has printed into a real bash, as root on a simulated node.
 
 A temporary folder mirrors ``/etc/pve``. At each program of PVE, bash waits for pvesim.
 """
@@ -19,7 +19,7 @@ from tests.simulated import node_commands
 _ASKS = "pvesim? "
 _PROGRAMS = f"""
 exec 3>&1
-pvesim() {{ echo "{_ASKS}${{*@Q}}" >&3; read -r status; return "$status"; }}
+pvesim() {{ echo "{_ASKS}${{*@Q}}" >&3; read -r status said; echo -n "$said"; return "$status"; }}
 for program in ha-manager pct pvesh pvesm pvesr pveum qm sleep; do
   eval "$program() {{ pvesim $program \\"\\$@\\"; }}"
 done
@@ -78,12 +78,15 @@ def paste(
                     continue
                 words = shlex.split(line.removeprefix(_ASKS))
                 command, status = shlex.join(words), 0
+                said, files = "", _files(cluster.world)
                 try:
                     if words[0] == "sleep":
                         assert wait is not None, "the block sleeps"
                         wait(float(words[1]))
+                    elif words[:2] == ["pvesh", "get"]:
+                        said = node_commands.read(cluster, words)
                     else:
-                        node_commands.run(cluster, command, node)
+                        _run(cluster, command, node, wait)
                 except (ApiError, ScriptError) as error:
                     output.append(f"{error}\n")
                     status = 1
@@ -91,9 +94,34 @@ def paste(
                     commands.append(command)
                     after(command)
                 _publish(cluster.world, node, folder)
-                print(status, file=bash.stdin, flush=True)
+                if words[0] != "mv":
+                    _update(folder, files, _files(cluster.world))
+                print(status, said, file=bash.stdin, flush=True)
         saved = {file.name: file.read_text() for file in folder.glob("root/*/*")}
     return Pasted(bash.returncode, "".join(output), commands, saved)
+
+
+def _run(
+    cluster: Cluster, command: str, node: str, wait: Callable[[float], object] | None
+) -> None:
+    """Run a command. The programs of PVE return only at the end of their task."""
+    earlier = set(cluster.world.tasks)
+    node_commands.run(cluster, command, node)
+    for upid in cluster.world.tasks.keys() - earlier:
+        while wait is not None and cluster.world.tasks[upid].end_at is None:
+            wait(2)
+
+
+def _files(world: World) -> dict[str, str]:
+    return {guest.conf_path: guest.text() for guest in world.guests.values()}
+
+
+def _update(folder: Path, before: dict[str, str], after: dict[str, str]) -> None:
+    """Let the mirror follow what a command has changed."""
+    for path in before.keys() - after.keys():
+        (folder / "etc/pve" / path).unlink(missing_ok=True)
+    for path, text in after.items() - before.items():
+        (folder / "etc/pve" / path).write_text(text)
 
 
 def relative(text: str) -> str:

@@ -77,6 +77,7 @@ GROUPS = {
         "restart": ("features.healing.restart.restart", "Restart a guest or service"),
         "keep": ("orders.keep.keep", "Keep changes from the GUI, or a removed guest"),
         "recreate": ("recovery.recreate.recreate", "Create an empty guest for a missing one"),
+        "failback": ("recovery.failback.failback", "Give a repaired node its guests back"),
         "confirm-missing": ("recovery.confirm_missing.confirm_missing", "Confirm the list of missing guests"),
         "dump": ("features.dumps.dumps.dump", "Take a dump of databases now"),
         "restore-dump": ("features.dumps.restore_dump.restore_dump", "Restore databases from a dump"),

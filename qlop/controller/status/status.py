@@ -126,7 +126,7 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901, PLR0912 - 
             kind.Suspend() | kind.Freeze() | kind.BreakGlass() | kind.Acknowledge() | kind.Drain()
             | kind.Undelete() | kind.UndoRestore() | kind.MakeCopy() | kind.NotOurs()
             | kind.Rename() | kind.RenameCluster() | kind.Rebalance() | kind.Revoke()
-            | kind.Accept() | kind.NodeOff() | kind.Relocate()
+            | kind.Accept() | kind.NodeOff() | kind.Relocate() | kind.ReturnHome()
         ):  # fmt: skip
             return False
         case _ as never:

@@ -55,6 +55,7 @@ class Orders:
     accepted: tuple[kind.Accept, ...] = ()
     nodes_off: tuple[kind.NodeOff, ...] = ()
     relocations: Mapping[VmId, kind.Relocate] = field(default_factory=dict)
+    returns: Mapping[VmId, kind.ReturnHome] = field(default_factory=dict)
 
     def ignore_unreadable(self, replica: tuple[ServiceName, int]) -> bool:
         """Return whether a person lets a missing guest be created while a storage is silent."""
@@ -108,6 +109,7 @@ class Orders:
             self.accepted,
             self.nodes_off,
             self.relocations.values(),
+            self.returns.values(),
         )
         yield from chain.from_iterable(kinds)
         if self.confirmed is not None:
@@ -198,6 +200,7 @@ def orders_of(orders: Iterable[Order]) -> Orders:
         not_ours=not_ours,
         nodes_off=tuple(order for order in given if isinstance(order, kind.NodeOff)),
         relocations={order.vmid: order for order in given if isinstance(order, kind.Relocate)},
+        returns={order.vmid: order for order in given if isinstance(order, kind.ReturnHome)},
         accepted=tuple(order for order in given if isinstance(order, kind.Accept)),
         rebalances=tuple(order for order in given if isinstance(order, kind.Rebalance)),
         drains=tuple(order for order in given if isinstance(order, kind.Drain)),

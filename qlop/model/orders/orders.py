@@ -63,6 +63,7 @@ class OrderKind(Enum):
     REBALANCE = "rebalance"
     NODE_OFF = "node-off"
     RELOCATE = "relocate"
+    RETURN_HOME = "return-home"
     ACCEPT = "accept"
     REVOKE = "revoke"
 
@@ -442,6 +443,19 @@ class Relocate(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ReturnHome(_Order):
+    """Remember that a guest, or the one before it, left the failed ``node`` at ``since``."""
+
+    vmid: VmId
+    name: str
+    hardware_id: str
+    node: NodeName
+    since: datetime
+    is_confirmed: bool = False
+    """A person lets the guest move back, as soon as the node has no old data of it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Accept(_Order):
     """Accept a risk of a guest, a storage or the cluster. It stays visible, and is silent."""
 
@@ -487,6 +501,7 @@ Order = (
     | Rebalance
     | NodeOff
     | Relocate
+    | ReturnHome
     | Accept
     | Revoke
 )
@@ -518,6 +533,7 @@ KINDS: Mapping[type[Order], OrderKind] = {
     Rebalance: OrderKind.REBALANCE,
     NodeOff: OrderKind.NODE_OFF,
     Relocate: OrderKind.RELOCATE,
+    ReturnHome: OrderKind.RETURN_HOME,
     Accept: OrderKind.ACCEPT,
     Revoke: OrderKind.REVOKE,
 }

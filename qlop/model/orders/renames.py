@@ -22,6 +22,7 @@ from qlop.model.orders.orders import (
     Rename,
     RenameCluster,
     ReplicaOrder,
+    ReturnHome,
     Revoke,
     RunLoadTest,
     ScopeKind,
@@ -133,7 +134,7 @@ def _renamed(order: Order, rename: Rename) -> Order:
             return replace(order, service=rename.new, name=name)
         case Accept(subject=subject):
             return replace(order, subject=new_guest(rename, subject))
-        case Relocate():
+        case Relocate() | ReturnHome():
             return replace(order, name=new_guest(rename, order.name))
         case RunLoadTest(service=rename.old):
             return replace(order, service=rename.new)

@@ -12,14 +12,15 @@ from typing import Final
 
 from qlop.model.action.action import MarkForReplacement
 from qlop.model.action.verb import Verb
-from qlop.model.guest import start_needs
 from qlop.model.guest.guest import Power
 from qlop.model.guest.lineage import Lineage
 from qlop.model.guest.means import Means
 from qlop.model.history.records import History
-from qlop.model.ids import NodeName, OrderId, StorageId, VmId
+from qlop.model.ids import NodeName, OrderId, VmId
+from qlop.model.observed import listed_volumes
+from qlop.model.observed.ha_objects import IGNORED
 from qlop.model.observed.replication import ReplicationJob
-from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.vmid_uses import VolumePlace
 from qlop.model.orders.active_orders import Orders, in_force
 from qlop.model.orders.orders import NO_END, NodeOff, Order, Relocate, Restore
@@ -67,6 +68,19 @@ def unproven(orders: Orders, history: History) -> Iterator[VmId]:
 
 def _is_out_of_use(vmid: VmId, line: Lineage) -> bool:
     return any(turn.vmid != vmid for turn in line[-1:])
+
+
+def twins_of(guest: ObservedGuest, observed: Observed) -> list[ObservedGuest]:
+    """Return the other guests that share a MAC address with a guest, as after a restore in PVE."""
+    macs = _macs(guest)
+    others = (other for other in observed.guests.values() if other.vmid != guest.vmid)
+    return [other for other in others if macs & _macs(other)]
+
+
+def _macs(guest: ObservedGuest) -> set[str]:
+    if guest.template or not isinstance(guest.config, Known):
+        return set()
+    return {nic.mac for nic in guest.config.value.nics.values() if nic.mac}
 
 
 def is_retired(source: PlanInput, guest: ObservedGuest) -> bool:
@@ -125,7 +139,30 @@ class Relocation:
         guest, known = self.guest, self.source.history.last_known.get(self.order.vmid)
         mark = guest.config.value.mark if guest and isinstance(guest.config, Known) else None
         line = mark.line if mark is not None else known.line if known is not None else ()
-        return guest is None or _is_out_of_use(guest.vmid, line)
+        return guest is None or _is_out_of_use(guest.vmid, line) or bool(self.restored_by_hand)
+
+    @property
+    def is_unmanaged(self) -> bool:
+        """Return whether only people act on the guest. Orders up to 1.3 do not say so."""
+        guest = self.guest
+        if self.order.means is Means.UNKNOWN and guest and isinstance(guest.config, Known):
+            return guest.config.value.mark is None
+        return bool(self.order.is_unmanaged)
+
+    @property
+    def restored_by_hand(self) -> list[ObservedGuest]:
+        """Return the guests that may have taken the place of an unmanaged one without disks."""
+        guest = self.guest
+        if guest is None or not self.is_unmanaged or self.has_run:
+            return []
+        if self.order.means in {Means.SHARED, Means.REPLICA} or not self.local_volumes:
+            return []
+        return twins_of(guest, self.source.observed)
+
+    @property
+    def awaits_ha(self) -> bool:
+        """Return whether PVE HA still ignores the guest, as root has told it."""
+        return bool(self.order.was_in_ha and self.guest and self.guest.ha_state == IGNORED)
 
     @property
     def has_run(self) -> bool:
@@ -133,6 +170,8 @@ class Relocation:
         guest, known = self.guest, self.source.history.last_known.get(self.order.vmid)
         if guest is None or not self.is_moved:
             return False
+        if self.order.is_unmanaged and self.order.means in {Means.SHARED, Means.REPLICA}:
+            return True  # Root's block has started it, and maybe no daemon has seen that.
         return guest.power is Power.RUNNING or bool(known and known.ran_after == self.order.id)
 
     @property
@@ -162,7 +201,9 @@ class Relocation:
     def may_be_replaced(self) -> bool:
         """Return whether a new guest may take over now."""
         is_ordered = self.order.means in {Means.BACKUP, Means.MANIFEST}
-        return is_ordered and self.is_as_agreed and self.awaits_start
+        return (
+            is_ordered and not self.order.is_unmanaged and self.is_as_agreed and self.awaits_start
+        )
 
     @property
     def is_node_back(self) -> bool:
@@ -218,8 +259,7 @@ class Relocation:
         """Return where each old disk is."""
         vmid, node = self.order.vmid, self.order.node
         return {
-            one: VolumePlace(vmid=vmid, node=node, storage=StorageId(one.partition(":")[0]))
-            for one in self.order.volumes
+            volume: listed_volumes.place_of(volume, vmid, node) for volume in self.order.volumes
         }
 
     @property
@@ -228,8 +268,7 @@ class Relocation:
         return tuple(
             volume
             for volume, place in self.places.items()
-            if not isinstance(listed := self.source.observed.target_volumes.get(place), Known)
-            or start_needs.is_among(volume, [one.volume for one in listed.value])
+            if listed_volumes.has(self.source.observed, place, volume) is not False
         )
 
     @property
@@ -250,10 +289,14 @@ class Relocation:
         order = self.order
         has_left = order.node not in self.source.observed.nodes
         if self.guest is None:
+            if self.is_node_back and listed_volumes.are_hidden(self.source.observed, order.vmid):
+                return True  # This token will never see that the disks are gone.
             return has_left or order.vmid in self.source.observed.guests or not self.old_volumes
         if self.was_migrated or (has_left and self.has_run):
             return True
         if self.is_replaced and order.means is not Means.SHARED:
+            return False
+        if self.awaits_ha:
             return False
         if not self.is_moved:
             is_old = self.source.now >= order.at + BLOCK_LASTS

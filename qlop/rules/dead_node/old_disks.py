@@ -4,29 +4,28 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from qlop.model.desired.source_name import may_return_to
-from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.finding import (
     MOVE_BACK,
     NEVER_OFF,
     OLD_DISKS,
     OVERWRITES,
-    REPLICATION_OFF,
     Finding,
     titled_warning,
 )
 from qlop.model.messages.remedy import Command, Remedy, command
 from qlop.model.observed.replication import ReplicationJob
-from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.relocation import Relocation, relocation_of, relocations
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.dead_node import moved_guest
+from qlop.rules.dead_node import moved_guest, returning
+from qlop.rules.dead_node.returning import Returning
 from qlop.rules.ownership import ownership
-from qlop.rules.ownership.marks import mark_of
+from qlop.rules.ownership.marks import config_of, mark_of
 
-_RESCUE: Final = "docs/emergencies.md#when-the-node-returns"
+RESCUE: Final = "docs/emergencies.md#when-the-node-returns"
 
 
 def kept_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
@@ -39,13 +38,14 @@ def kept_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     node, disks = found.order.node, ", ".join(found.local_volumes)
     remedy = f"Leave it until {node} is back. qlop then shows how to rescue or to free the disks."
     message = f"The guest stays off, and is kept for its old disks on {node}: {disks}."
-    message += _only_copy(found)
+    message = f"{message} {_only_copy_text(_unsaved(found))}".rstrip()
     if found.has_lost_disks:  # PVE can't destroy a container whose volume is missing.
         message = f"The guest stays off. Its disks were on {node}, and are gone."
         remove = command("rm", found.way_back(guest).file)
         remedy = Remedy("To remove it, run as root on a node: ", remove, ".")
     elif found.is_node_back:
-        remedy = _choices(builder, found, guest)
+        undo = undo_remedy(returning.of_relocation(builder, found))
+        remedy = Remedy("To free the disks, run ", _failback(node), ". " if undo else ".", undo)
     return Held(reason=Hold.ORPHANED, message=message, remedy=remedy, is_intended=True)
 
 
@@ -63,7 +63,7 @@ def replication_hold(builder: PlanBuilder, vmid: VmId) -> Held | None:
         reason=Hold.NODE_RETURNED if found.is_node_back else Hold.NODE_OFFLINE,
         message=f"The replication of guest {vmid} stays as it is, because {node} has data that no"
         " other node has.",
-        remedy=f"While {node} is online, `qlop status` shows how to rescue or to give up that data.",
+        remedy=f"When {node} is online, `qlop failback {node}` lets you give up that data.",
         is_intended=True,
     )
 
@@ -105,16 +105,20 @@ def move_refusal(builder: PlanBuilder, guest: ObservedGuest, node: NodeName) -> 
         return "may have newer data of the guest, because the replication to it is disabled"
     if found is None or not found.is_moved or node != found.order.node:
         return ""
-    return "has an old copy of the guest, which the move would overwrite (see `qlop status`)"
+    return f"has an old copy of the guest, which the move would overwrite (see `qlop failback {node}`)"
 
 
 def findings(builder: PlanBuilder) -> tuple[Finding, ...]:
     """Return what a person has to decide after the return of a node."""
     back = [one for one in relocations(builder.source) if one.is_node_back]
     twins = [one for one in back if one.is_moved and one.has_node_booted is False]
-    others = (one for one in back if not (one.is_moved and one.has_node_booted is False))
-    old = filter(None, (_finding(builder, one) for one in others))
-    return (*_at_risk(builder), *_never_off(twins), *_without_disks(back), *old)
+    waiting: dict[NodeName, list[Returning]] = {}
+    for entry in returning.find(builder):
+        waiting.setdefault(entry.node, []).append(entry)
+    for twin in twins:
+        waiting.pop(twin.order.node, None)
+    returned = (_returned(node, entries) for node, entries in sorted(waiting.items()))
+    return (*_at_risk(builder), *_never_off(twins), *returned)
 
 
 def _at_risk(builder: PlanBuilder) -> Iterator[Finding]:
@@ -137,23 +141,6 @@ def _defuse(job: ReplicationJob) -> Command:
     return command("pvesr", *words)
 
 
-def _without_disks(back: list[Relocation]) -> Iterator[Finding]:
-    """Yield that guests stay down after the return. Their outage was reported with another remedy."""
-    waiting = [
-        one for one in back if one.awaits_start and one.has_node_booted and one.local_volumes
-    ]
-    for node in sorted({one.order.node for one in waiting}):
-        names = ", ".join(one.order.name for one in waiting if one.order.node == node)
-        yield titled_warning(
-            MOVE_BACK,
-            subject=node,
-            cause=node,
-            title=f"Node {node} is back, but some of its guests wait for you",
-            detail=f"{names}.",
-            hint="`qlop status --all` has the command for each of them.",
-        )
-
-
 def _never_off(twins: list[Relocation]) -> Iterator[Finding]:
     for node in sorted({one.order.node for one in twins}):
         own = [one for one in twins if one.order.node == node]
@@ -168,84 +155,86 @@ def _never_off(twins: list[Relocation]) -> Iterator[Finding]:
         )
 
 
-def _finding(builder: PlanBuilder, found: Relocation) -> Finding | None:
-    order, guest = found.order, found.guest
-    enable = _listed(command("pvesr", "enable", one) for one in found.disabled_jobs)
-    is_in_use = found.has_run or not found.is_replaced
-    if enable and is_in_use and (found.has_lost_disks or not found.is_moved):
-        return titled_warning(
-            REPLICATION_OFF,
-            subject=order.name,
-            cause=order.node,
-            title=f"The replication of {order.name} is still disabled",
-            detail=f"{order.node} is back, and the job would overwrite no newer data.",
-            hint=Remedy("Run on a node: ", enable, "."),
+def _returned(node: NodeName, entries: list[Returning]) -> Finding:
+    """Return the one warning of a node. It lasts until the last guest is as before."""
+    down = [entry.name for entry in entries if entry.lacks_disks]
+    facts = []
+    if down:
+        facts.append(f"{', '.join(down)} can start on the old disks, and lose nothing.")
+    if away := [entry.name for entry in entries if entry.goes_home]:
+        facts.append(f"{', '.join(away)} can move back.")
+    if names := [entry.name for entry in entries if entry.disabled_jobs]:
+        facts.append(f"The replication of {', '.join(names)} is still disabled.")
+    if names := [entry.name for entry in entries if entry.awaits_ha]:
+        facts.append(f"PVE HA still ignores {', '.join(names)}.")
+    if names := [entry.name for entry in entries if entry.old_drives]:
+        facts.append(f"The node has an old cloud-init drive of {', '.join(names)}.")
+
+    hint = Remedy("Run ", _failback(node), ". It shows its plan, and asks.")
+    if kept := [entry for entry in entries if entry.old_data]:
+        facts.append(
+            f"Node {node} has the old disks of {', '.join(entry.name for entry in kept)}, with the"
+            " last data from before it failed."
         )
-    disks = found.old_volumes
-    if not disks or (is_in_use and not found.has_run):
-        return None
-    if guest is None or (is_in_use and not enable):
-        free = _listed(command("pvesm", "free", one) for one in disks)
-        hint = Remedy(f"To free them, run on {order.node}: ", free, ". ", _keep(found))
-    elif is_in_use:
-        hint = Remedy(
-            f"Until then, do not migrate the guest to {order.node}. To overwrite the disks, and to"
-            " replicate again, run on a node: ",
-            enable,
-            ".",
-        )
-    else:
-        hint = Remedy(
-            _choices(builder, found, guest), *(() if found.is_moved else (" ", _keep(found)))
-        )
-        # Its disks on a shared storage are newer than the backup too, and go with the guest.
-        disks = guest.config.value.disk_volumes if isinstance(guest.config, Known) else disks
+        facts += [f"{entry.name}: {only_copies(entry)}" for entry in kept if only_copies(entry)]
+        hint = Remedy(hint, f" To rescue the old data first, see {RESCUE}.")
+    if names := [entry.name for entry in kept if entry.disabled_jobs]:
+        hint = Remedy(hint, f" Do not migrate or replicate {', '.join(names)} to {node} yourself.")
     return titled_warning(
-        OLD_DISKS,
-        subject=order.name,
-        cause=f"{order.vmid}/{order.node}",
-        title=f"Node {order.node} has the old disks of {order.name} ({order.vmid})",
-        detail=f"{', '.join(disks)}, with the last data from before the node failed.{_only_copy(found)}",
-        hint=Remedy(f"To rescue this data, see {_RESCUE}. ", hint),
+        # The outage of a guest without its disks was reported with another remedy.
+        MOVE_BACK if down else OLD_DISKS,
+        subject=node,
+        cause=node,
+        title=f"Node {node} is back, and its guests wait for you",
+        detail=" ".join(facts),
+        hint=hint,
     )
 
 
-def _only_copy(found: Relocation) -> str:
-    have = found.guest.config if found.guest is not None else None
-    unsaved = found.order.unsaved
-    slots = ", ".join(
-        one for one in unsaved if not isinstance(have, Known) or one in have.value.disks
-    )
-    return slots and f" They are the ONLY COPY of {slots}, which the new guest did not get."
+def only_copies(entry: Returning) -> str:
+    """Return a warning if the old disks have data that the guest in use never got."""
+    slots = [*entry.unused]
+    if entry.relocation is not None:
+        slots += _unsaved(entry.relocation)
+    if entry.old is not None:
+        slots += config_of(entry.old).unused
+    return _only_copy_text(slots)
 
 
-def _choices(builder: PlanBuilder, found: Relocation, guest: ObservedGuest) -> Remedy:
-    """Return what a person can do with a replaced guest. It needs its disks for each choice."""
-    order, replica = found.order, builder.replicas.get(guest.vmid)
-    first = Remedy("First run as root on a node: ", found.way_back(guest).command, ". ")
-    undo = command("qlop", "restore", order.name, "--undo")
-    back = Remedy(" To use them again, and give up the data since the restore: ", undo, ".")
-    is_last = replica is not None and ownership.previous(builder.ownership, replica) is guest
+def _unsaved(relocation: Relocation) -> list[str]:
+    guest = relocation.guest
+    unsaved = {*relocation.order.unsaved}
+    if guest is None or relocation.has_run or not isinstance(guest.config, Known):
+        return sorted(unsaved)
+    if relocation.is_unmanaged:
+        unsaved.update(BackupContent(kind=guest.kind, config=guest.config.value).left_out)
+    return sorted(unsaved.intersection(guest.config.value.disks))
+
+
+def _only_copy_text(slots: list[str]) -> str:
+    if not slots:
+        return ""
+    return f"They are the ONLY COPY of {', '.join(slots)}, which the new guest did not get."
+
+
+def undo_remedy(entry: Returning) -> str:
+    """Return how the old guest gets into use again, empty if it can't."""
+    old = entry.old
+    if old is None or entry.want is None:
+        return ""
+    is_last = ownership.previous(entry.builder.ownership, entry.want.replica) is old
+    if not (is_last and may_return_to(mark_of(old))):
+        return ""
+    steps = [command("qlop", "restore", entry.name, "--undo")]
+    if old.node != entry.node:
+        steps.insert(0, _failback(entry.node, "--rescue", entry.name))
     return Remedy(
-        first if found.is_moved else "",
-        f"To free the disks, run on {order.node}: ",
-        _free(guest),
-        ".",
-        back if is_last and may_return_to(mark_of(guest)) else "",
+        "To use them again, and give up the data since the restore: ", _listed(steps), "."
     )
 
 
-def _free(guest: ObservedGuest) -> Remedy:
-    tool = "qm" if guest.kind is GuestKind.VM else "pct"
-    options = guest.config.value.options if isinstance(guest.config, Known) else {}
-    allow = [command(tool, "set", guest.vmid, "--protection", 0)]
-    destroy = command(tool, "destroy", guest.vmid, "--purge")
-    return _listed([*(allow if options.get("protection") == "1" else ()), destroy])
-
-
-def _keep(found: Relocation) -> Remedy:
-    how = "leave the guest to policy.prune" if found.guest and found.is_replaced else "forget them"
-    return Remedy(f"To {how}: ", command("qlop", "revoke", found.order.id), ".")
+def _failback(*words: str) -> Command:
+    return command("qlop", "failback", *words)
 
 
 def _listed(commands: Iterable[Command]) -> Remedy:

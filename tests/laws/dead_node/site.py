@@ -137,6 +137,9 @@ class Site(Machine):
         command = f"restore --node pve3 --node-is-off {self.disks.options}"
         return self.qlop(command if waits else f"{command} --no-wait", pastes=waits)
 
+    def failback(self, options: str = "") -> str:
+        return self.qlop(f"failback pve3 --yes {options}", pastes=True, patience_s=1800)
+
     def let_pass(self, seconds: float) -> None:
         super().let_pass(seconds)
         if self._awaits_block and "( node=" in (screen := sys.stdout.getvalue()):
@@ -148,7 +151,8 @@ class Site(Machine):
     def paste(self, screen: str) -> None:
         self.cluster.advance(self.now().timestamp())
         self._step("before the paste")
-        pasted = paste(self.cluster, block_in(screen), after=self._step)
+        node = re.search(r"Paste this as root on (\w+)", screen)[1]
+        pasted = paste(self.cluster, block_in(screen), node, after=self._step, wait=self.wait)
         self.story += pasted.output
 
     def _step(self, name: str) -> None:

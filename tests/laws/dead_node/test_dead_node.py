@@ -15,8 +15,8 @@ from tests.simulated.prober import SimProber
 
 pytestmark = [pytest.mark.parametrize("kind", KINDS), pytest.mark.parametrize("disks", DISKS)]
 
-HARMLESS = r"mv |(?:qm|pct) unlock "
-FREEING = r"(?:qm|pct) (?:set|destroy) |pvesm free |pvesr enable "
+HARMLESS = r"(?:qm|pct) unlock "
+FREEING = "--free-old-disks --allow-restarts"
 
 
 @pytest.fixture
@@ -38,6 +38,8 @@ def follow(site, pattern):
     status = " ".join(site.qlop("status").split())
     for command in dict.fromkeys(re.findall(f"`((?:{pattern})[^`]*)`", status)):
         site.as_root(command, "pve3" if site.world.nodes["pve3"].up else "pve1")
+    if "`qlop failback pve3`" in status:
+        site.failback()
     site.qlop("apply")
 
 
@@ -78,12 +80,17 @@ def test_one_command_keeps_its_promise_and_the_old_disks_stay_until_they_are_fre
     for _ in range(2):
         site.wait(2 * DAY_S), site.qlop("apply")
     live_on(site)
-    assert ("old disks" in site.qlop("status")) == (disks != "shared"), site.story
+    assert ("old disks" in " ".join(site.qlop("status").split())) == (disks != "shared"), (
+        site.story
+    )
 
     site.cluster.written = {one for one in site.cluster.written if one.endswith(":since")}
-    follow(site, FREEING)
+    site.failback(FREEING)
+    assert (site.code, [guest.node for guest in site.cluster.serving()]) == (0, ["pve3"]), (
+        site.story
+    )
     site.wait(3600), site.qlop("apply")
-    assert ("old disks" in site.qlop("status"), site.code) == (False, 0), site.story
+    assert ("failback" in site.qlop("status"), site.code) == (False, 0), site.story
     assert site.cluster.serves("since"), site.story
 
 
@@ -147,7 +154,7 @@ def test_a_lost_journal_loses_no_disk(failed):
     live_on(site)
     if site.disks is DISKS["replica"]:
         site.cluster.written.clear()
-        follow(site, FREEING)
+        follow(site, "pvesr enable ")
         site.wait(3600), site.qlop("apply")
         assert (site.code, site.cluster.serves("since")) == (0, True), site.story
 
@@ -205,6 +212,6 @@ def test_running_cycles_do_the_rest_and_see_the_node_return(failed):
     site.wait(DAY_S)
     assert site.cluster.serves("since"), site.story
     if site.disks.promise == "backup":
-        follow(site, HARMLESS)
+        site.failback("--rescue db")
         site.qlop("restore db --undo --yes --wait"), site.qlop("apply"), site.wait(3600)
         assert site.cluster.serves("last"), site.story

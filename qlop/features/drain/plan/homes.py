@@ -12,6 +12,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import power
+from qlop.rules.dead_node import returning
 from qlop.rules.ownership import ha
 from qlop.rules.placement import choose_node
 
@@ -29,6 +30,7 @@ def open_moves(builder: PlanBuilder) -> list[Move]:
     """
     source, drained = builder.source, builder.capacity.drained
     homes = _valid_homes(builder)
+    _add_failbacks(builder, homes)
     guests = (
         one
         for one in source.observed.guests.values()
@@ -104,6 +106,25 @@ def _valid_homes(builder: PlanBuilder) -> dict[VmId, Home]:
         elif not source.observed.skipped:
             builder.journal_notes.append(replace(home, at=source.now, node=None))
     return valid
+
+
+def _add_failbacks(builder: PlanBuilder, homes: dict[VmId, Home]) -> None:
+    """Record the homes of the guests that a person lets return to a repaired node."""
+    if not builder.orders.returns:
+        return
+    for entry in returning.find(builder):
+        order, want = entry.order, entry.want
+        if order is None or want is None or order.vmid in homes or not entry.is_on_its_way:
+            continue
+        homes[order.vmid] = Home(
+            at=builder.source.now,
+            name=want.name,
+            service=want.service,
+            vmid=order.vmid,
+            hardware_id=order.hardware_id,
+            node=order.node,
+        )
+        builder.journal_notes.append(homes[order.vmid])
 
 
 def _leave(builder: PlanBuilder, move: Move, home: Home | None) -> None:

@@ -33,7 +33,9 @@ SHUTDOWN_TIMEOUT = timedelta(seconds=180)
 
 def plan_moves(builder: PlanBuilder) -> list[Move]:
     """Add the migrations to the plan, and return all guests that have not arrived yet."""
-    if not (builder.capacity.drained or builder.source.history.drains.homes):
+    if not (
+        builder.capacity.drained or builder.source.history.drains.homes or builder.orders.returns
+    ):
         return []
     moves = homes.open_moves(builder)
     for move in moves:
@@ -112,6 +114,8 @@ def _plan(builder: PlanBuilder, move: Move, target: NodeName) -> None:
         if move.is_return
         else f"node {move.drain} is being drained"
     )
+    if move.is_return and move.guest.vmid in builder.orders.returns:
+        reason = f"it returns to {move.drain}, which works again"
     step = migration_to(builder, move, target, reason)
     if not move.may_move:
         move.held = _unmanaged_hold(step)

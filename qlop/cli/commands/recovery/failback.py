@@ -1,0 +1,235 @@
+"""``qlop failback``: give a repaired node its guests back, and free their old disks."""
+
+import sys
+from dataclasses import dataclass, replace
+from typing import Annotated
+
+import typer
+
+from qlop.cli import options, order_options, read_cluster, terminal
+from qlop.cli.commands.features.drain.drain import STAY_FOR
+from qlop.cli.commands.features.drain.progress import Consent
+from qlop.cli.commands.recovery import follow_failback
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.recovery.follow_order import INTERRUPTED
+from qlop.cli.terminal import CommandError
+from qlop.controller.cycle import CycleResult
+from qlop.controller.failback import failback_plan
+from qlop.controller.failback.failback_plan import Wishes
+from qlop.controller.failback.progress import Progress
+from qlop.controller.prediction.preview import problem_of
+from qlop.model.ids import NodeName
+from qlop.model.plan.failback import Failback
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.relocation import BLOCK_LASTS
+from qlop.render import failback_block
+from qlop.render.failback import guest_document, plan_lines
+from qlop.text.json_value import Plain
+from qlop.text.line import Span, Tone, line
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FailbackOptions:
+    """What is done, and what a script confirms."""
+
+    skip: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--skip",
+            metavar="NAME",
+            help="Leave this guest or service for later. May be given several times.",
+        ),
+    ] = None
+    rescue: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--rescue",
+            metavar="NAME",
+            help="Only join the old guest with its disks, so that you can copy its data or undo"
+            " the restore. Nothing is freed. May be given several times.",
+        ),
+    ] = None
+    stay: Annotated[
+        bool, typer.Option("--stay", help="Leave all working guests where they are, for good.")
+    ] = False
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Show what would be done, and change nothing.")
+    ] = False
+    no_wait: Annotated[
+        bool,
+        typer.Option(
+            "--no-wait",
+            help="Print the block, and do not wait. Moves that need an approval then wait until"
+            " you run this command again.",
+        ),
+    ] = False
+    yes: Annotated[
+        bool,
+        typer.Option(
+            "--yes", "-y", help="Do not ask. No data is freed, and no guest is restarted."
+        ),
+    ] = False
+    frees: Annotated[
+        bool,
+        typer.Option(
+            "--free-old-disks",
+            help="With --yes: delete or overwrite the last data from before the failure.",
+        ),
+    ] = False
+    restarts: Annotated[
+        bool,
+        typer.Option("--allow-restarts", help="With --yes: restart containers to move them."),
+    ] = False
+
+
+def failback(
+    node: Annotated[str, typer.Argument(help="The node that had failed, and is online again.")],
+    *,
+    chosen: FailbackOptions,
+    given: OrderOptions,
+    as_json: options.Json = False,
+) -> int:
+    """Give a repaired node its guests back, and free their old disks.
+
+    The command shows its plan, asks, and prints at most one block for root. The old disks have the
+    last data from before the failure. They are freed only if you confirm that, and if the guest in
+    use has a sound backup. After an interruption, run the same command again.
+
+    Exit codes: 0 all is done, 2 a dry run has steps, 3 guests are left for later, 1 error.
+    """
+    wishes = Wishes(
+        node=NodeName(node),
+        skip=frozenset(chosen.skip or ()),
+        rescue=frozenset(chosen.rescue or ()),
+        stays=chosen.stay,
+        frees=chosen.frees or not chosen.yes,
+        restarts=chosen.restarts or not chosen.yes,
+    )
+    source = _read(wishes, given)
+    if refusal := failback_plan.refusal(source, wishes):
+        raise CommandError(*refusal)
+    plan = failback_plan.plan(source, wishes)
+    if plan.guests:
+        (terminal.show_on_stderr if as_json else terminal.show)(plan_lines(plan))
+    if chosen.dry_run:
+        return _end_dry_run(plan, as_json=as_json)
+    if plan.ready and not chosen.yes:
+        wishes = _confirmed(plan, wishes)
+        plan = failback_plan.plan(source, wishes)
+
+    orders = failback_plan.orders(
+        source, wishes, lambda: order_options.head(given, default=STAY_FOR)
+    )
+    if orders:
+        order_options.deliver(orders, given)
+    # The hour begins with the reading, because the answer may have taken long.
+    block = failback_block.block(plan, source.cluster_now + BLOCK_LASTS)
+    _show_block(node, block, waits=not chosen.no_wait, as_json=as_json)
+    document: dict[str, Plain] = {**_document(plan), "block": block}
+    if chosen.no_wait and plan.ready:
+        if as_json:
+            terminal.show_json(document)
+        else:
+            terminal.say(f"To finish, and to see the result, run `qlop failback {node}` again.")
+        return options.CONVERGED
+
+    try:
+        left = _follow(source, plan, wishes, given, may_ask=not (chosen.yes or as_json))
+    except KeyboardInterrupt:
+        terminal.show_note("Stopped waiting. To continue, run the same command again.")
+        return INTERRUPTED
+    if as_json:
+        document["left"] = [{"name": name, "message": why} for name, why in left.items()]
+        terminal.show_json(document)
+    else:
+        _show_result(plan, wishes, left)
+    return options.HELD if left else options.CONVERGED
+
+
+def _read(wishes: Wishes, given: OrderOptions) -> PlanInput:
+    settings = options.settings_of(given.config, given.overrides)
+
+    def check(seen: CycleResult) -> None:
+        if problem := problem_of(seen):
+            raise CommandError(problem)
+
+    def source_of(seen: CycleResult) -> PlanInput:
+        assert seen.source is not None, "the cluster was read"
+        return seen.source
+
+    return source_of(
+        read_cluster.read_more(
+            settings, check, lambda seen: failback_plan.questions(source_of(seen), wishes)
+        )
+    )
+
+
+def _document(plan: Failback) -> dict[str, Plain]:
+    return {"node": plan.node, "plan": [guest_document(guest) for guest in plan.guests]}
+
+
+def _end_dry_run(plan: Failback, *, as_json: bool) -> int:
+    if as_json:
+        terminal.show_json(_document(plan))
+    elif not plan.guests:
+        terminal.say(f"Nothing is left to do for {plan.node}.")
+    if plan.ready != plan.guests:
+        return options.HELD
+    return options.CHANGES if plan.guests else options.CONVERGED
+
+
+def _confirmed(plan: Failback, wishes: Wishes) -> Wishes:
+    """Ask once, and return what the answer allows. Only its own word frees data.
+
+    Raises:
+        CommandError: if the person allows nothing.
+    """
+    if not any(guest.frees for guest in plan.guests):
+        if not terminal.is_confirmed("yes", 'Type "yes" to continue', flag="--yes"):
+            raise CommandError("Nothing was changed.")
+        return replace(wishes, frees=False)
+    word = "free old disks"
+    question = f'Type "{word}" to do all this, or "keep" to do only what deletes nothing'
+    answer = terminal.chosen_word([word, "keep"], question, flag="--yes --free-old-disks")
+    if answer is None:
+        raise CommandError("Nothing was changed.")
+    return replace(wishes, frees=answer == word)
+
+
+def _show_block(node: str, block: str, *, waits: bool, as_json: bool) -> None:
+    """Show the commands for root. No line is wrapped, so that they can be copied."""
+    if not block:
+        return
+    then = "qlop waits, and then does the rest." if waits else "It is valid for an hour."
+    stream = sys.stderr if as_json else sys.stdout
+    stream.write(f"Paste this as root on {node}. {then}\n\n{block}\n\n")
+    stream.flush()
+
+
+def _follow(
+    source: PlanInput, plan: Failback, wishes: Wishes, given: OrderOptions, *, may_ask: bool
+) -> dict[str, str]:
+    def look() -> Progress:
+        now = _read(wishes, given)
+        if not now.observed.is_online(plan.node):
+            raise CommandError(f"Node {plan.node} is offline again.", "see `qlop status`")
+        return Progress(agreed=plan, rest=failback_plan.plan(now, wishes), source=now)
+
+    confirmed = set()
+    for guest in plan.ready:
+        if guest.vmid is not None and guest.migration is not None:
+            confirmed.add((guest.vmid, guest.migration.value))
+    consent = Consent(given=given, may_ask=may_ask, confirmed=frozenset(confirmed))
+    return follow_failback.follow(Progress(agreed=plan, rest=plan, source=source), look, consent)
+
+
+def _show_result(plan: Failback, wishes: Wishes, left: dict[str, str]) -> None:
+    if done := [guest.name for guest in plan.ready if guest.name not in left]:
+        terminal.say(Span(f"Done: {', '.join(done)}.", Tone.GOOD))
+    if left and plan.ready:
+        terminal.say(Span("Left for later:", Tone.WARN))
+        terminal.show(line(f"  {name}: {why}") for name, why in left.items())
+    if left or wishes.rescue:
+        terminal.say(f"To do the rest later, run `qlop failback {plan.node}`.")
+    else:
+        terminal.say(f"Nothing is left to do for {plan.node}.")

@@ -1,0 +1,103 @@
+"""Wait for root's block, and then for the moves home. Without a daemon, make these moves."""
+
+import asyncio
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from qlop.cli import daemon_client, options, terminal
+from qlop.cli.commands.features.drain import progress as drain_progress
+from qlop.cli.commands.features.drain.progress import Consent
+from qlop.controller.cycle import CycleResult
+from qlop.controller.failback.progress import Progress, shown_part
+from qlop.model.features.drain import NodeDrain
+from qlop.model.plan.failback import Failback
+from qlop.model.plan.relocation import BLOCK_LASTS
+from qlop.wiring import for_commands
+
+POLL_S: Final = 15.0
+"""Each look reads the whole cluster."""
+PATIENCE_S: Final = 180.0
+"""Without any progress for this long, the block has ended, or a guest does not start."""
+
+
+def follow(first: Progress, look: Callable[[], Progress], consent: Consent) -> dict[str, str]:
+    """Wait until nothing makes progress any more. Return why each guest is not as before."""
+    now = _await_root(first, look)
+    deadline = None
+    drain = None
+    while not now.is_done:
+        if now.source.desired.guests:  # Beside a watcher, root does everything.
+            drain = _await_moves(now.agreed, consent)
+        deadline = deadline or time.monotonic() + PATIENCE_S
+        time.sleep(POLL_S)
+        now = look()
+        if drain is not None or time.monotonic() > deadline:
+            break
+
+    left = now.left()
+    if drain is not None:
+        for move in drain.guests:
+            if move.name in left:
+                left[move.name] = f"{move.message} {move.remedy}".strip()
+    return left
+
+
+def _await_root(now: Progress, look: Callable[[], Progress]) -> Progress:
+    deadline = time.monotonic() + BLOCK_LASTS.total_seconds()
+    while now.awaits_root and time.monotonic() < deadline:
+        time.sleep(POLL_S)
+        before = now
+        now = look()
+        for name in sorted(before.awaits_root - now.awaits_root - now.left().keys()):
+            terminal.show_note(f"{name}: done.")
+        if now.awaits_root != before.awaits_root:
+            deadline = time.monotonic() + PATIENCE_S
+        if now.is_busy:
+            deadline = max(deadline, time.monotonic() + PATIENCE_S)
+    return now
+
+
+def _await_moves(agreed: Failback, consent: Consent) -> NodeDrain | None:
+    """Return the guests that can't move, None if there are none."""
+    given = consent.given
+    if daemon_client.ask(options.socket_of(given.config, given.overrides), "time-zone") is None:
+        return asyncio.run(_carry_out(agreed, consent))
+    if not drain_progress.daemon_status(given).drains:
+        return None
+    return drain_progress.follow(agreed.node, consent, is_quiet=not consent.may_ask)
+
+
+async def _carry_out(agreed: Failback, consent: Consent) -> NodeDrain | None:
+    """Run cycles that change only what the plan has shown."""
+    settings = options.settings_of(consent.given.config, consent.given.overrides)
+    errors: list[Exception] = []
+    drain = None
+    active_at = time.monotonic()
+    async with for_commands.read_write(settings, lambda _: None) as parts:
+
+        def on_cycle(result: CycleResult, _: float) -> None:
+            nonlocal drain, active_at
+            status = result.status
+            drain = next((node for node in status.drains if node.node == agreed.node), None)
+            history = parts.cycle_runner.history()
+            has_work = result.plan is not None and bool(shown_part(agreed, result.plan).actions)
+            if drain is not None and consent.approve(drain, [ask.action for ask in status.asks]):
+                parts.triggers.request_cycle()
+            elif history.inflight or history.objects_in_flight:
+                active_at = time.monotonic()
+            elif time.monotonic() > active_at + PATIENCE_S or (
+                not has_work and (drain is None or drain.is_blocked)
+            ):
+                parts.stop()
+
+        def on_error(error: Exception) -> None:
+            errors.append(error)
+            parts.stop()
+
+        parts.cycle_runner.allow = partial(shown_part, agreed)
+        await parts.run(on_cycle=on_cycle, on_error=on_error)
+    if errors:
+        raise errors[0]
+    return drain

@@ -1,0 +1,246 @@
+"""Decide what ``qlop failback`` does for each guest, and which orders it gives."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+
+from qlop.controller.failback import obstacles, root_work
+from qlop.model.guest.guest import MigrationMode, Power
+from qlop.model.ids import NodeName
+from qlop.model.observed.state import BackupContent, ObservedGuest
+from qlop.model.orders.orders import NO_END, CancelReturn, Head, Order, Revoke
+from qlop.model.plan.failback import Failback, GuestReturn
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.relocation import relocations
+from qlop.model.reading import Known
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import migration
+from qlop.rules.dead_node import home_orders, moved_guest, old_disks, returning
+from qlop.rules.dead_node.returning import Returning
+from qlop.rules.new_vmid import chores
+from qlop.rules.ownership.marks import config_of
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Wishes:
+    """What a person has asked for. ``skip`` and ``rescue`` have names or VMIDs."""
+
+    node: NodeName
+    skip: frozenset[str] = frozenset()
+    rescue: frozenset[str] = frozenset()
+    stays: bool = False
+    frees: bool = True
+    restarts: bool = True
+
+
+def plan(source: PlanInput, wishes: Wishes) -> Failback:
+    """Return the steps for each guest of a node that is not as before."""
+    return _plan(PlanBuilder(source), wishes)
+
+
+def questions(source: PlanInput, wishes: Wishes) -> Questions:
+    """Return what the plan has to know."""
+    builder = PlanBuilder(source)
+    moved_guest.watch(builder)
+    _plan(builder, wishes)
+    return builder.questions.joined(chores.QUESTIONS)
+
+
+def refusal(source: PlanInput, wishes: Wishes) -> tuple[str, str] | None:
+    """Return why nothing can be done for a node now, and the remedy."""
+    node = wishes.node
+    if node not in source.observed.nodes:
+        return f"Node {node} not found.", f"known: {', '.join(sorted(source.observed.nodes))}"
+    if not source.observed.is_online(node):
+        return f"Node {node} is offline.", f"Boot it. If it is dead: `qlop restore --node {node}`"
+    for moved in relocations(source):
+        if moved.order.node != node or not moved.is_moved:
+            continue
+        if moved.has_node_booted is None:
+            return (
+                f"Node {node} has not reported yet whether it was off.",
+                "Try again in a minute.",
+            )
+        if not moved.has_node_booted:
+            return f"Guests of {node} may run twice.", moved_guest.reboot_remedy(moved)
+
+    entries = _entries(PlanBuilder(source), node)
+    known = {name for entry in entries for name in _names(entry)}
+    if entries and (unknown := sorted((wishes.skip | wishes.rescue) - known)):
+        names = ", ".join(entry.name for entry in entries)
+        return f"Guest {unknown[0]} does not return to {node}.", f"These do: {names}"
+    return None
+
+
+def orders(source: PlanInput, wishes: Wishes, sign: Callable[[], Head]) -> list[Order]:
+    """Return the orders that an earlier run has not given. A guest moves only after root's work."""
+    if wishes.stays:
+        return [CancelReturn(**sign(), node=wishes.node)]
+    given: list[Order] = []
+    for entry in _entries(PlanBuilder(source), wishes.node):
+        if wishes.rescue or not entry.goes_home:
+            continue
+        moves = _guest(entry, wishes).migration is not None
+        earlier = entry.order
+        if moves == bool(earlier and earlier.is_confirmed):
+            continue
+        if earlier is not None:
+            given.append(Revoke(**sign(), order=earlier.id))
+        given.append(home_orders.order_for(entry, {**sign(), "until": NO_END}, is_confirmed=moves))
+    return given
+
+
+def _entries(builder: PlanBuilder, node: NodeName) -> list[Returning]:
+    return [entry for entry in returning.find(builder) if entry.node == node]
+
+
+def _names(entry: Returning) -> set[str]:
+    names = {entry.name}
+    for guest in filter(None, (entry.guest, entry.old)):
+        names |= {guest.name, str(guest.vmid)}
+    if entry.want is not None:
+        names.add(entry.want.service)
+    return names
+
+
+def _plan(builder: PlanBuilder, wishes: Wishes) -> Failback:
+    entries = _entries(builder, wishes.node)
+    if wishes.rescue:
+        guests = [_rescue(entry) for entry in entries if _names(entry) & wishes.rescue]
+    else:
+        guests = [_guest(entry, wishes) for entry in entries]
+    guests = [guest for guest in guests if guest.steps or guest.obstacle]
+    guests += _unreadable(builder.source, wishes.node)
+    destroys = any(guest.destroys_guest for guest in guests)
+    return Failback(
+        node=wishes.node,
+        guests=tuple(guests),
+        chores=tuple(chores.commands(builder)) if destroys else (),
+    )
+
+
+def _unreadable(source: PlanInput, node: NodeName) -> Iterator[GuestReturn]:
+    """Yield the guests that can't be planned, so that they are not reported as done."""
+    names = {}
+    for order in (*source.orders.relocations.values(), *source.orders.returns.values()):
+        if order.node == node:
+            names[order.vmid] = order.name
+    for vmid, name in sorted(names.items()):
+        guest = source.observed.guests.get(vmid)
+        if guest is not None and not isinstance(guest.config, Known):
+            obstacle = f"Guest {vmid} can't be read. Check node {guest.node}."
+            yield GuestReturn(name=name, vmid=vmid, obstacle=obstacle)
+
+
+def _guest(entry: Returning, wishes: Wishes) -> GuestReturn:
+    guest = entry.guest
+    row = GuestReturn(name=entry.name, vmid=guest.vmid if guest else None)
+    obstacle = _obstacle(entry, wishes)
+    if obstacle or guest is None:
+        return replace(row, obstacle=obstacle)
+    if entry.lacks_disks:
+        should_run = entry.want is not None and entry.want.power is Power.RUNNING
+        return replace(
+            row,
+            steps=("go back to its own disks, and lose nothing",),
+            starts=should_run or root_work.was_kept_off(entry),
+            repair=root_work.rejoin(entry, guest),
+        )
+
+    if entry.old is not None:
+        row = replace(row, repair=root_work.removal(entry, entry.old, guest), destroys_guest=True)
+    else:
+        row = replace(row, repair=root_work.clean_up(entry, guest))
+    row = replace(row, steps=tuple(_repair_steps(entry)))
+    if entry.old_data:
+        row = replace(
+            row,
+            frees=entry.old_data,
+            saved_at=obstacles.saved_at(entry, guest),
+            warnings=tuple(_warnings(entry, guest)),
+        )
+    if wishes.stays or not entry.goes_home:
+        return row
+    return _with_move(row, entry, guest, wishes)
+
+
+def _obstacle(entry: Returning, wishes: Wishes) -> str:
+    if _names(entry) & wishes.skip:
+        return "You have skipped it."
+    if entry.guest is not None and entry.lacks_disks:
+        return obstacles.against_rejoin(entry, entry.guest)
+    if not (entry.old_data or entry.old):
+        return ""
+    if obstacle := obstacles.against_freeing(entry):
+        return obstacle
+    return "" if wishes.frees else "Its old disks are kept, so it stays where it is."
+
+
+def _repair_steps(entry: Returning) -> Iterator[str]:
+    if entry.old is not None:
+        yield f"destroy the old guest {entry.old.vmid}"
+    elif entry.old_data:
+        yield "give up its old disks"
+    if entry.old_drives:
+        yield "free its old cloud-init drive, which has no data"
+    if entry.disabled_jobs:
+        yield f"enable replication ({', '.join(entry.disabled_jobs)})"
+    if entry.awaits_ha:
+        yield "give it back to PVE HA"
+
+
+def _warnings(entry: Returning, guest: ObservedGuest) -> Iterator[str]:
+    if only_copy := old_disks.only_copies(entry):
+        yield only_copy
+    if unsaved := BackupContent(kind=guest.kind, config=config_of(guest)).left_out:
+        yield f"The backups of guest {guest.vmid} leave out {', '.join(unsaved)}."
+    if entry.old is not None and entry.want is None:
+        yield (
+            f"PVE removes guest {entry.old.vmid} from backup jobs, permissions and HA rules."
+            f" Add guest {guest.vmid} to them first."
+        )
+    if undo := old_disks.undo_remedy(entry):
+        yield undo
+
+
+def _with_move(
+    row: GuestReturn, entry: Returning, guest: ObservedGuest, wishes: Wishes
+) -> GuestReturn:
+    mode = migration.mode_of(guest)
+    obstacle = ""
+    if mode is MigrationMode.RESTART and not wishes.restarts:
+        obstacle = "Its move needs a restart. To allow that, add `--allow-restarts`."
+    if entry.node in entry.builder.capacity.drained:
+        obstacle = f"Node {entry.node} is drained. End its maintenance first."
+    if obstacle:
+        return row if row.steps else replace(row, obstacle=obstacle)
+    how = {
+        MigrationMode.ONLINE: "live",
+        MigrationMode.OFFLINE: "stopped",
+        MigrationMode.RESTART: "WITH A RESTART, which interrupts its users",
+    }[mode]
+    if mode is MigrationMode.RESTART and config_of(guest).pending:
+        how += f" and applies pending changes of {', '.join(sorted(config_of(guest).pending))}"
+    return replace(
+        row,
+        steps=(*row.steps, f"move from {guest.node} to {entry.node}, {how}"),
+        migration=mode,
+        starts=guest.power is Power.RUNNING,
+        move=root_work.move(guest) if entry.is_moved_by_root else None,
+    )
+
+
+def _rescue(entry: Returning) -> GuestReturn:
+    old = entry.old
+    row = GuestReturn(name=entry.name, vmid=entry.guest.vmid if entry.guest else None)
+    if old is None:
+        return replace(row, obstacle=f"It has no old guest. See {old_disks.RESCUE}.")
+    if old.node == entry.node:
+        return row
+    if obstacle := obstacles.against_change(old):
+        return replace(row, obstacle=obstacle)
+    return replace(
+        row,
+        steps=(f"join the old guest {old.vmid} with its disks; do not start it",),
+        repair=root_work.rescue(entry, old),
+    )

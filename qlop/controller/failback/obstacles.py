@@ -1,0 +1,153 @@
+"""Say why a guest is left for later, because its return could lose data or run it twice."""
+
+from datetime import datetime
+
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
+from qlop.model.guest.program import program_of
+from qlop.model.observed import listed_volumes
+from qlop.model.observed.job_coverage import storages_of_jobs
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.config_move import ConfigMove
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.relocation import twins_of
+from qlop.model.reading import Known
+from qlop.rules.data import judged_backup
+from qlop.rules.dead_node.returning import Returning
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions.readiness import readiness_of
+
+
+def against_rejoin(entry: Returning, guest: ObservedGuest) -> str:
+    """Return why a guest must not start on its old disks."""
+    observed = entry.builder.source.observed
+    others = [twin for twin in twins_of(guest, observed) if twin.power is not Power.STOPPED]
+    if entry.want is None:
+        # A restore with "Unique" has another MAC address, and an offline node shows none.
+        for other in observed.guests.values():
+            if other.vmid != guest.vmid and other.name == guest.name:
+                others.append(other)
+            elif not isinstance(other.config, Known):
+                return (
+                    f"Guest {other.vmid} can't be read, and may run in its place."
+                    f" Check node {other.node}."
+                )
+    if others:
+        return (
+            f"Guest {others[0].vmid} may have taken its place. If so, give that guest the MAC"
+            f" address of guest {guest.vmid}. Otherwise give it another name and MAC address."
+        )
+    local = observed.local_among(config_of(guest).disk_volumes)
+    if entry.want is None and all(entry.has(guest.node, guest.vmid, disk) for disk in local):
+        move = ConfigMove(vmid=guest.vmid, kind=guest.kind, node=guest.node, target=entry.node)
+        return (
+            f"{guest.node} has its disks too, and they may be newer. If you use them, start the"
+            f" guest there. Otherwise run on a node: `{move.command.text}`."
+        )
+    return against_change(guest)
+
+
+def against_change(guest: ObservedGuest) -> str:
+    """Return why root can't move or destroy a guest that should be off."""
+    if guest.power is Power.RUNNING:
+        return f"The old guest {guest.vmid} is running. Shut it down in PVE."
+    if guest.lock:
+        return (
+            f"Guest {guest.vmid} is locked ({guest.lock}). If no task is running, run on"
+            f" {guest.node}: `{program_of(guest.kind)} unlock {guest.vmid}`."
+        )
+    return ""
+
+
+def against_freeing(entry: Returning) -> str:
+    """Return why the old data of a guest must stay."""
+    guest = entry.guest
+    if guest is None:
+        forget = (
+            f" To keep the old disks: `qlop revoke {entry.relocation.order.id}`."
+            if entry.relocation
+            else ""
+        )
+        return f"qlop can't tell which guest has taken its place. Start that guest, and no other copy.{forget}"
+    if obstacle := _still_needed(entry):
+        return obstacle
+    want = entry.want
+    if want is not None and want.power is Power.RUNNING:
+        is_failing = readiness_of(entry.builder, want)[0] is Condition.UNHEALTHY
+        if is_failing or guest.power is not Power.RUNNING:
+            return f"Guest {guest.vmid} does not work. See `qlop explain {want.name}`."
+    if saved_at(entry, guest) is None:
+        return (
+            f"Guest {guest.vmid} has no sound backup since it took over."
+            f" {_backup_remedy(entry, guest)}"
+        )
+    return ""
+
+
+def _still_needed(entry: Returning) -> str:
+    observed = entry.builder.source.observed
+    if entry.relocation and not isinstance(observed.replication, Known):
+        return "Its replication jobs can't be read. Check `pvesr list` on a node."
+    # PVE deletes a volume with its owner, also if somebody has attached it to another guest.
+    shared = {*entry.old_data} - {*observed.local_among(entry.old_data)}
+    for other in observed.guests.values():
+        if other is entry.old or not isinstance(other.config, Known):
+            continue
+        visible = {*entry.old_data} if other.node == entry.node else shared
+        if used := sorted(visible.intersection(other.config.value.volumes)):
+            return (
+                f"Guest {other.vmid} uses the old disk {used[0]}. Give it a copy of its own in"
+                " PVE: Hardware > Disk Action > Move Storage, with Delete source."
+            )
+    if entry.old is None or entry.relocation is None:
+        return ""
+    for slot in entry.relocation.order.kept or ():
+        if slot in config_of(entry.old).disks:
+            return f"Its disk {slot} is still with the old guest. See `qlop explain {entry.name}`."
+    return against_change(entry.old)
+
+
+def saved_at(entry: Returning, guest: ObservedGuest) -> datetime | None:
+    """Ask for the backups of the guest in use. Return the newest sound one since it took over."""
+    builder = entry.builder
+    source = builder.source
+    since = entry.since + source.cluster_ahead
+    if (mark := config_of(guest).mark) and mark.line:
+        since = max(since, mark.line[-1].since or since)
+
+    builder.ask(Questions(archives=True))
+    for judged in judged_backup.by_hardware(source, guest):
+        backup = judged.backup
+        if backup.taken_at <= since:
+            break
+        builder.ask(Questions(backup_contents=frozenset({backup.volume})))
+        if judged.counts and judged_backup.record(builder, guest.vmid, backup).is_sound:
+            return backup.taken_at
+
+    # A read-only token sees only the times of backups.
+    hidden = source.observed.hidden_backups
+    if hidden is None or not listed_volumes.are_hidden(source.observed, guest.vmid):
+        return None
+    times = [newest[guest.vmid] for newest in hidden.newest.values() if guest.vmid in newest]
+    return max((at for at in times if at > since and not source.is_future(at)), default=None)
+
+
+def _backup_remedy(entry: Returning, guest: ObservedGuest) -> str:
+    source = entry.builder.source
+    want = entry.want
+    if want is not None and source.desired.services[want.service].backup is not None:
+        return f"Run `qlop backup {want.name}`."
+    on_node = (
+        storage for storage in source.observed.storages.values() if storage.node == guest.node
+    )
+    usable = [storage for storage in on_node if storage.active and "backup" in storage.content]
+    if not usable:
+        return f"Add a storage for backups to {guest.node}, and back the guest up."
+    in_jobs = storages_of_jobs(source.observed)
+    best = max(usable, key=lambda storage: (storage.storage in in_jobs, storage.shared)).storage
+    if want is not None:
+        return f"Run `qlop backup {want.name} --storage {best}`."
+    return (
+        f"Run on a node: `pvesh create /nodes/{guest.node}/vzdump --vmid {guest.vmid}"
+        f" --storage {best} --remove 0`."
+    )

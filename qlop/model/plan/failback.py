@@ -1,0 +1,64 @@
+"""Describe what ``qlop failback`` does for the guests of a node that is back."""
+
+from dataclasses import dataclass
+from datetime import datetime
+
+from qlop.model.guest.guest import GuestKind, MigrationMode
+from qlop.model.ids import NodeName, VmId
+from qlop.model.messages.remedy import Command
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RootWork:
+    """Commands for root that run only while a guest is on ``node``, and is still the same one.
+
+    ``proof`` is the digest of its configuration, or a text in it. Without ``node``, they run only
+    while no guest has the VMID. A command can be a function of ``render.failback_block``.
+    """
+
+    vmid: VmId
+    kind: GuestKind
+    node: NodeName | None
+    proof: str
+    commands: tuple[Command, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GuestReturn:
+    """The steps for one guest. With an ``obstacle``, it is left for later."""
+
+    name: str
+    vmid: VmId | None
+    """That of the guest in use."""
+    steps: tuple[str, ...] = ()
+    frees: tuple[str, ...] = ()
+    """The volumes whose data is deleted or overwritten."""
+    saved_at: datetime | None = None
+    """The backup of the guest in use that allows this."""
+    warnings: tuple[str, ...] = ()
+    migration: MigrationMode | None = None
+    starts: bool = False
+    obstacle: str = ""
+    repair: RootWork | None = None
+    move: RootWork | None = None
+    """None if qlop migrates the guest itself."""
+    destroys_guest: bool = False
+
+    @property
+    def needs_root(self) -> bool:
+        """Return whether the block has commands for the guest."""
+        return self.repair is not None or self.move is not None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Failback:
+    """The plan for a node. ``chores`` give the settings of old guests to their successors."""
+
+    node: NodeName
+    guests: tuple[GuestReturn, ...]
+    chores: tuple[Command, ...] = ()
+
+    @property
+    def ready(self) -> tuple[GuestReturn, ...]:
+        """Return the guests that are not left for later."""
+        return tuple(guest for guest in self.guests if not guest.obstacle)

@@ -1,0 +1,45 @@
+"""Show the plan of ``qlop failback``."""
+
+from qlop.model.plan.failback import Failback, GuestReturn
+from qlop.model.times.local_time import utc_text
+from qlop.text.json_value import Plain, json_value
+from qlop.text.line import Line, Span, Tone, line
+
+
+def plan_lines(plan: Failback) -> list[Line]:
+    """Return the steps of each guest, with the data that they delete."""
+    lines = [line(f"Node {plan.node} is back.")]
+    for guest in plan.guests:
+        name = Span(f"  {guest.name}: ", Tone.STRONG)
+        if guest.obstacle:
+            lines.append(line(name, Span("left for later. ", Tone.WARN), guest.obstacle))
+            continue
+        lines.append(line(name, "; ".join(guest.steps)))
+        if guest.saved_at is not None:
+            loss = Span(f"    DELETES the old data in {', '.join(guest.frees)}.", Tone.WARN)
+            saved = f" Guest {guest.vmid} has a backup of {utc_text(guest.saved_at)}."
+            lines.append(line(loss, saved))
+        lines += [line(Span(f"    {warning}", Tone.WARN)) for warning in guest.warnings]
+    if plan.chores:
+        lines.append(
+            line("The new guests first get the jobs, permissions and HA of the old ones.")
+        )
+    if any(guest.frees for guest in plan.guests):
+        warning = "The old disks have the last data from before the failure, which no backup has."
+        rescue = " To rescue it first, see docs/emergencies.md#when-the-node-returns."
+        lines.append(line(Span(warning, Tone.WARN), rescue))
+    return lines
+
+
+def guest_document(guest: GuestReturn) -> Plain:
+    """Return the plan of a guest for JSON."""
+    return {
+        "name": guest.name,
+        "vmid": guest.vmid,
+        "steps": json_value(guest.steps),
+        "frees": json_value(guest.frees),
+        "saved_at": json_value(guest.saved_at),
+        "warnings": json_value(guest.warnings),
+        "migration": json_value(guest.migration),
+        "obstacle": guest.obstacle,
+    }

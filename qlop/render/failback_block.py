@@ -1,0 +1,111 @@
+"""Write the shell commands with which root gives a repaired node its guests back.
+
+The rules of ``move_block`` apply. ``guest`` selects the guest for the functions after it, and fails
+if that is no longer the one of the plan. PVE's digest is the SHA-1 of the configuration file.
+PVE HA leaves the state ``error`` only through ``disabled``, and acts every ten seconds.
+"""
+
+import re
+import shlex
+from collections.abc import Iterator
+from datetime import datetime
+
+from qlop.model.guest.guest import GuestKind
+from qlop.model.plan.failback import Failback, RootWork
+
+_FUNCTIONS = r"""
+stop() { echo "Stopped: $1" >&2; exit 1; }
+no() { echo "$id: $1" >&2; return 1; }
+check() {
+  grep -q "\"nodename\": \"$node\"" /etc/pve/.members || stop "paste this on $node."
+  grep -q '"quorate": 1 ' /etc/pve/.members || stop "this node has no quorum."
+}
+guest() {
+  check; id=$1 at=$3 api=/nodes/$3/${2%-server}/$1 folder=$2 file=/etc/pve/nodes/$3/$2/$1.conf
+  [ -e $file ] || { no "has left $at already."; return; }
+  grep -q '^lock:' $file && { failed+=" $id"; no "is locked."; return; }
+  { sha1sum <$file; grep -v '^#' $file; } | grep -qiF "$4" || { failed+=" $id"; no "has changed."; }
+}
+gone() { check; id=$1; if ls /etc/pve/nodes/*/*/$id.conf 2>/dev/null; then no "is in use again."; fi; }
+exists() { grep -qsiF "$2" /etc/pve/nodes/*/*/$1.conf || no "its successor $1 is gone."; }
+off() { pvesh get $api/status/current --output-format json | grep -q '"status": *"stopped"' || no "is not off."; }
+has() {
+  list=$(pvesh get /nodes/$1/storage/${2%%:*}/content --vmid $id --output-format json) || stop "can't list $2."
+  grep -qF "\"$2\"" <<<"$list"
+}
+needs() { has $node $1 || no "$node lacks $1."; }
+free() { if has $1 $2; then pvesh delete /nodes/$1/storage/${2%%:*}/content/$2; fi; }
+configure() { pvesh set $api/config "$@"; }
+unused() { grep -qxF "$1: $2" $file || return 0; has $at $2 || { free $node $2 && configure --delete $1; }; }
+release() { ha-manager set $1 --state disabled && sleep 30 && ha-manager set $1 --state ignored && sleep 30; }
+home() { check; mv $file /etc/pve/nodes/$node/$folder/; }
+migrate() { pvesh create $api/migrate --target $node "$@"; }
+"""
+
+_BEGIN = """check; [ "$(date +%s)" -le $expires ] || stop "this block is too old. Run qlop failback again.\""""
+
+_END = """
+[ -z "$failed" ] || stop "could not finish$failed. Run qlop failback again."
+echo "Done."
+"""
+
+
+def block(plan: Failback, until: datetime) -> str:
+    """Return the block, empty if root has nothing to do. It refuses to begin after ``until``."""
+    if not any(guest.needs_root for guest in plan.guests):
+        return ""
+    body = "\n".join((_BEGIN, *_work(plan), _END.strip()))
+    head = f"( node={shlex.quote(plan.node)} expires={int(until.timestamp())} failed="
+    return "\n".join((head, *_functions_for(body), body, ")"))
+
+
+def _work(plan: Failback) -> Iterator[str]:
+    removals = []
+    commands = [*plan.chores]
+    for guest in plan.guests:
+        if guest.repair is None:
+            continue
+        commands += guest.repair.commands
+        if guest.destroys_guest:
+            removals.append(guest.repair)
+        else:
+            yield _line(guest.repair)
+
+    if plan.chores:
+        # PVE forgets these settings with the old guests. A second paste must not repeat them.
+        yield f"if {' || '.join(map(_guard, removals))}; then"
+        for chore in plan.chores:
+            yield f'  {chore.text} || stop "run qlop failback again."'
+        yield "fi"
+    yield from map(_line, removals)
+
+    moves = [guest.move for guest in plan.guests if guest.move]
+    if moves:
+        # A migration would overwrite the old disks that a failed step has left.
+        yield _END.strip().splitlines()[0]
+    if moves and any(step.words[0] == "ha-manager" for step in commands):
+        yield "sleep 30"  # PVE HA drops a request for a guest that it is just taking over.
+    yield from map(_line, moves)
+
+
+def _line(work: RootWork) -> str:
+    commands = " && ".join(step.text for step in work.commands)
+    return f'{_guard(work)} && {{\n  {commands} || failed+=" $id"; }}'
+
+
+def _guard(work: RootWork) -> str:
+    if work.node is None:
+        return f"gone {work.vmid}"
+    folder = "qemu-server" if work.kind is GuestKind.VM else "lxc"
+    return shlex.join(("guest", str(work.vmid), folder, work.node, work.proof))
+
+
+def _functions_for(body: str) -> list[str]:
+    """Return only the functions that are used, so that a person has less to read."""
+    used: list[str] = []
+    for function in reversed(re.split(r"\n(?=\w+\(\))", _FUNCTIONS.strip())):
+        name = function.partition("(")[0]
+        code = re.sub(r'(stop|no) "[^"]*"', r"\1", "\n".join((body, *used)))
+        if re.search(rf"(^|\s){name}[\s;]", code):
+            used.insert(0, function)
+    return used

@@ -1,0 +1,251 @@
+"""Find the guests that are not as before, although their failed node is back."""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from datetime import datetime
+from functools import cached_property
+
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.device import is_cloud_init_drive
+from qlop.model.guest.guest import Power
+from qlop.model.ids import GuestName, NodeName, VmId
+from qlop.model.observed import listed_volumes
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders.orders import ReturnHome
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.relocation import Relocation
+from qlop.model.reading import Known
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import power
+from qlop.rules.ownership import ha
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.placement import choose_node
+
+
+@dataclass(frozen=True, kw_only=True)
+class Returning:
+    """A guest that left the failed ``node`` at ``since``, and what is left to do for it."""
+
+    builder: PlanBuilder
+    name: str
+    node: NodeName
+    since: datetime
+    guest: ObservedGuest | None
+    """The guest in use, with a known configuration. None if it is gone, or not certain."""
+    relocation: Relocation | None = None
+    """None if no old data has to be protected."""
+    lacks_disks: bool = False
+    """Only its configuration has left the node, and nothing has run in its place."""
+
+    @property
+    def old(self) -> ObservedGuest | None:
+        """Return the guest that was replaced."""
+        moved = self.relocation
+        if moved is None or moved.has_run or not moved.is_replaced:
+            return None
+        return moved.guest
+
+    @property
+    def want(self) -> DesiredGuest | None:
+        """Return the manifest of the guest in use."""
+        replica = self.builder.replicas.get(self.guest.vmid) if self.guest else None
+        return self.builder.wanted.get(replica) if replica else None
+
+    @property
+    def order(self) -> ReturnHome | None:
+        """Return the order that remembers the home of the guest in use."""
+        order = self.builder.orders.returns.get(self.guest.vmid) if self.guest else None
+        return order if order and order.node == self.node else None
+
+    @property
+    def is_away(self) -> bool:
+        """Return whether the guest in use has its disks on another node."""
+        return self.guest is not None and self.guest.node != self.node and not self.lacks_disks
+
+    @property
+    def goes_home(self) -> bool:
+        """Return whether the guest is away, and neither a person nor its manifest keeps it there."""
+        for cancel in self.builder.orders.cancelled_returns:
+            if cancel.node == self.node and cancel.at >= self.since:
+                return False
+        if self.want is not None and not choose_node.is_allowed(self.want, self.node):
+            return False
+        return self.is_away
+
+    @property
+    def is_moved_by_root(self) -> bool:
+        """Return whether qlop may not migrate the guest: it is unmanaged, or in people's PVE HA."""
+        if self.guest is None or self.want is None:
+            return True
+        if self.old and self.old.ha_state and not ha.is_own(self.builder, self.old):
+            return True
+        is_in_ha = power.is_ha_managed(self.guest) or self.awaits_ha
+        return is_in_ha and not ha.is_own(self.builder, self.guest)
+
+    @property
+    def awaits_ha(self) -> bool:
+        """Return whether PVE HA still ignores the guest in use, as root has told it."""
+        return self.relocation is not None and self.old is None and self.relocation.awaits_ha
+
+    @property
+    def disabled_jobs(self) -> tuple[str, ...]:
+        """Return the replication jobs of the guest in use that root has disabled."""
+        if self.relocation is None or self.relocation.guest is None or self.old:
+            return ()
+        return self.relocation.disabled_jobs
+
+    @cached_property
+    def unused(self) -> dict[str, str]:
+        """Return the detached disks that have not come along, by slot. They stop a migration."""
+        if self.guest is None or not self.is_away or self.old:
+            return {}
+        left = {}
+        for slot, volume in sorted(config_of(self.guest).unused.items()):
+            is_local = self.builder.source.observed.local_among([volume])
+            if is_local and not self.has(self.guest.node, self.guest.vmid, volume):
+                left[slot] = volume
+        return left
+
+    @cached_property
+    def old_drives(self) -> tuple[str, ...]:
+        """Return the cloud-init drive that the node may still have. It stops a migration too."""
+        if self.guest is None or not self.is_away or self.old:
+            return ()
+        drives = filter(is_cloud_init_drive, config_of(self.guest).disks.values())
+        local = self.builder.source.observed.local_among(drive.volume for drive in drives)
+        return self.maybe_on(self.node, self.guest.vmid, local)
+
+    @cached_property
+    def old_data(self) -> tuple[str, ...]:
+        """Return the volumes with the last data from before the failure."""
+        if self.old is not None:
+            # Its disks on a shared storage are newer than the backup too, and go with the guest.
+            have = config_of(self.old)
+            return (*have.disk_volumes, *have.unused.values())
+        moved = self.relocation
+        if moved is not None and (moved.has_run or moved.guest is None):
+            return tuple(sorted({*moved.old_volumes, *self.unused.values()}))
+        return tuple(self.unused.values())
+
+    @property
+    def has_leftovers(self) -> bool:
+        """Return whether root has something to do, apart from a migration."""
+        has_volumes = bool(self.old or self.old_data or self.old_drives)
+        return has_volumes or self.lacks_disks or self.awaits_ha or bool(self.disabled_jobs)
+
+    @property
+    def is_on_its_way(self) -> bool:
+        """Return whether qlop now moves the guest home, as after a drain."""
+        if self.order is None or not self.order.is_confirmed or self.relocation:
+            return False
+        return self.goes_home and not (self.has_leftovers or self.is_moved_by_root)
+
+    @property
+    def is_open(self) -> bool:
+        """Return whether anything is left to do."""
+        return self.has_leftovers or self.goes_home
+
+    def has(self, node: NodeName, vmid: VmId, volume: str) -> bool | None:
+        """Ask whether a node has a volume, and return the answer. None if it is unknown."""
+        place = listed_volumes.place_of(volume, vmid, node)
+        self.builder.ask(Questions(target_volumes=frozenset({place})))
+        return listed_volumes.has(self.builder.source.observed, place, volume)
+
+    def maybe_on(self, node: NodeName, vmid: VmId, volumes: Iterable[str]) -> tuple[str, ...]:
+        """Return the volumes that a node has, or may have."""
+        return tuple(volume for volume in volumes if self.has(node, vmid, volume) is not False)
+
+
+def find(builder: PlanBuilder) -> list[Returning]:
+    """Return the guests of all nodes that are back, by name. Those that may run twice are left out."""
+    source = builder.source
+    guests = []
+    for order in builder.orders.relocations.values():
+        relocation = Relocation(source, order)
+        if relocation.is_node_back and _can_return(relocation):
+            guests.append(of_relocation(builder, relocation))
+    guests += _left_by_ha(builder)
+
+    covered = {entry.guest.vmid for entry in guests if entry.guest}
+    covered |= builder.orders.relocations.keys()
+    for home in builder.orders.returns.values():
+        if home.vmid not in covered and source.observed.is_online(home.node):
+            guests.append(of_order(builder, home))
+    return sorted((entry for entry in guests if entry.is_open), key=lambda entry: entry.name)
+
+
+def _can_return(relocation: Relocation) -> bool:
+    guest = relocation.guest
+    if guest is None:
+        return True
+    if not isinstance(guest.config, Known) or relocation.was_migrated:
+        return False
+    if not relocation.is_moved:
+        return True
+    # A guest whose disks are gone has a hold with another remedy.
+    has_disks = relocation.has_run or not relocation.has_lost_disks
+    return has_disks and bool(relocation.has_node_booted)
+
+
+def of_relocation(builder: PlanBuilder, relocation: Relocation) -> Returning:
+    """Return the guest of an order of ``qlop restore --node``."""
+    guest = relocation.guest
+    if relocation.is_replaced and not relocation.has_run:
+        guest = _successor(builder, relocation)
+    return Returning(
+        builder=builder,
+        name=relocation.order.name,
+        node=relocation.order.node,
+        since=relocation.order.at,
+        guest=guest if guest and isinstance(guest.config, Known) else None,
+        relocation=None if relocation.is_over else relocation,
+        lacks_disks=relocation.awaits_start and bool(relocation.local_volumes),
+    )
+
+
+def _successor(builder: PlanBuilder, relocation: Relocation) -> ObservedGuest | None:
+    if relocation.is_unmanaged:
+        running = [twin for twin in relocation.restored_by_hand if twin.power is Power.RUNNING]
+        return running[0] if len(running) == 1 else None
+    if relocation.guest is not None:
+        replica = builder.replicas.get(relocation.guest.vmid)
+        return builder.ownership.owned.get(replica) if replica else None
+    want = builder.source.desired.guests.get(GuestName(relocation.order.name))
+    return builder.ownership.owned.get(want.replica) if want else None
+
+
+def of_order(builder: PlanBuilder, order: ReturnHome) -> Returning:
+    """Return a guest of which only the home is remembered."""
+    guest = builder.source.observed.guests.get(order.vmid)
+    if guest is not None:
+        is_read = isinstance(guest.config, Known)
+        if not is_read or config_of(guest).hardware_id != order.hardware_id:
+            guest = None
+    return Returning(
+        builder=builder, name=order.name, node=order.node, since=order.since, guest=guest
+    )
+
+
+def _left_by_ha(builder: PlanBuilder) -> Iterator[Returning]:
+    """Yield the guests that PVE HA has taken from their disks, and for which no order was given."""
+    source = builder.source
+    for vmid, known in source.history.last_known.items():
+        if known.disks_on is None or vmid in builder.orders.relocations:
+            continue
+        guest = source.observed.guests.get(vmid)
+        if guest is None or not isinstance(guest.config, Known) or guest.power is Power.RUNNING:
+            continue
+        if guest.node == known.disks_on or not source.observed.is_online(known.disks_on):
+            continue
+        entry = Returning(
+            builder=builder,
+            name=known.name,
+            node=known.disks_on,
+            since=source.now,
+            guest=guest,
+            lacks_disks=True,
+        )
+        local = source.observed.local_among(guest.config.value.disk_volumes)
+        # With all its disks, it may have run from a replica, and would lose its new data.
+        if not all(entry.has(guest.node, vmid, volume) for volume in local):
+            yield entry
