@@ -56,6 +56,7 @@ from qlop.safety.audit import checked
 
 if TYPE_CHECKING:  # Commands that only read start faster without this.
     from qlop.audit_trail.decisions import DecisionTrail
+    from qlop.controller.watched_hardware import WatchedHardware
     from qlop.executor.executor import Executor
 
 QUESTION_ROUNDS = 3
@@ -152,6 +153,7 @@ class CycleRunner:
     features: CycleFeatures = field(default_factory=CycleFeatures)
     watching: WatchStatus | None = None
     """With it, a cycle only observes and publishes."""
+    watched_hardware: "WatchedHardware | None" = None
     last: CycleResult | None = None
     waiting_marks: WaitingMarks | None = None
     """The rest of the last plan, if it only writes owner marks."""
@@ -191,7 +193,7 @@ class CycleRunner:
             source = await self._observe(active, active.desired, now, questions, executor)
             plan = self._plan(source)
         found = proven(self._status(source, plan, cycle, active), now)
-        found = self.features.with_risks(found, source)
+        found = self.features.with_risks(found, source, plan)
         unseen = self._unseen.overdue(source, found.subjects, found.seen.interrupted)
         found = replace(found, unseen=unseen)
         found = replace(found, waits=self._waits.waits(found))
@@ -219,10 +221,12 @@ class CycleRunner:
 
     async def _watch(self, statuses: WatchStatus, now: datetime, cycle: CycleId) -> CycleResult:
         """Return the result of a cycle without manifests and without a plan."""
-        observed = await self.observer.observe(self.features.reads_of_watcher())
+        observed = await self.observer.observe(self._reads_of_watcher())
         clock = self.cluster_clock
         source = site_without_manifests(observed, now, clock.ahead if clock else timedelta())
         source = replace(source, orders=self.order_watch.read(), caller=self.caller)
+        if self.watched_hardware is not None:
+            source = self.watched_hardware.follow(replace(source, machine=self.machine))
         found = statuses.build(source, cycle, self.last.status if self.last is not None else None)
         found = replace(
             found,
@@ -236,6 +240,11 @@ class CycleRunner:
         found = self.features.with_risks(proven(found, now), source)
         found = replace(found, waits=self._waits.waits(found))
         return CycleResult(status=found, plan=None, source=source)
+
+    def _reads_of_watcher(self) -> WantedReads:
+        last = self.last.source if self.last is not None else None
+        moved = relocation.unproven(self.order_watch.known, last.history if last else History())
+        return replace(self.features.reads_of_watcher(), power_of=frozenset(moved))
 
     async def _without_manifests(
         self, active: ActiveManifests, now: datetime, cycle: CycleId

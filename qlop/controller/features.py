@@ -18,8 +18,10 @@ from qlop.features.dumps.plan import choose
 from qlop.features.firewall.plan.lost_change import settle_rules
 from qlop.features.load_tests.run.runner import LoadTestRunner, failed_tests
 from qlop.features.restore_tests.plan.restore_proof import failed_restore_tests
+from qlop.features.risks.plan.outside_backups import OutsideBackups
 from qlop.features.risks.plan.report import without_manifests
 from qlop.features.risks.run.check import RiskCheck
+from qlop.features.risks.run.kept_rehearsal import Rehearse
 from qlop.features.survive.plan.outlook_check import OutlookCheck
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.model.desired.state import Desired
@@ -45,6 +47,9 @@ predicted_failures = node_failures
 site_without_manifests = without_manifests
 """Returns the data of a cycle that only watches."""
 
+outside_backups = OutsideBackups
+"""Finds the backups of the unmanaged guests of a dead node."""
+
 with_newer_data = choose.added
 """Adds what the restore of a site loads into a guest after its backup."""
 
@@ -63,6 +68,8 @@ class CycleFeatures:
     """None in commands: only the daemon has this part."""
     risks: RiskCheck | None = None
     """None unless ``report_risks`` was called."""
+    rehearse: Rehearse = lambda _source, _plan: {}
+    """Plans the failure of each node, for the risks."""
     add_watched: Callable[[Status, PlanInput], Status] = lambda status, _: status
     """Adds the unmanaged guests that are down. Only the daemon follows them."""
     is_preview: bool = False
@@ -78,7 +85,7 @@ class CycleFeatures:
 
     def report_risks(self) -> None:
         """Add the risks of all guests to each status, also without manifests."""
-        self.risks = RiskCheck()
+        self.risks = RiskCheck(self.rehearse)
 
     def reads_without_manifests(self) -> WantedReads | None:
         """Return what the status needs if there are no manifests, None if it needs nothing."""
@@ -97,12 +104,14 @@ class CycleFeatures:
         """Return the status of a cycle without manifests, with the risks of all guests."""
         return self.with_risks(status, without_manifests(observed, status.at, ahead))
 
-    def with_risks(self, status: Status, source: PlanInput) -> Status:
+    def with_risks(self, status: Status, source: PlanInput, plan: Plan | None = None) -> Status:
         """Return a finished status with the risks of all guests, if they are wanted."""
         status = self.add_watched(status, source)
         source = last_names.in_source(self.damage.added_to(source), status.seen.names)
-        status = self.next_start.added_to(status, source) if self.risks else status
-        return replace(status, risks=self.risks.current(source, status)) if self.risks else status
+        if self.risks is None:
+            return status
+        status = self.next_start.added_to(status, source)
+        return replace(status, risks=self.risks.current(source, status, plan))
 
     def with_reads(self, wanted: WantedReads, desired: Desired, now: datetime) -> WantedReads:
         """Return ``wanted`` with the data that only the status needs."""

@@ -1,11 +1,13 @@
 """Record when a node goes offline, with the times of the replicas that only this node knew."""
 
+from collections.abc import Mapping
 from datetime import datetime, timedelta
 
+from qlop.model.guest.guest import Power
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.offline_node import LastCopy, OfflineNode
-from qlop.model.observed.state import Observed
+from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 
@@ -20,6 +22,8 @@ class OfflineNodeWatch:
         self._jobs: object = None
         self._copies: dict[tuple[VmId, NodeName], LastCopy] = {}
         self._online_at: dict[NodeName, datetime] = {}
+        self._guests: Mapping[VmId, ObservedGuest] = {}
+        self._running: set[VmId] = set()
         self._offline: dict[NodeName, OfflineNode] = {}
         """The first sight of each outage. A standby or a full disk delays its record."""
 
@@ -27,6 +31,7 @@ class OfflineNodeWatch:
         """Return what the journal lacks. Call this in each cycle."""
         observed, recorded = source.observed, source.history.offline_nodes
         self._read_copies(observed)
+        self._read_power(observed)
         for name, node in observed.nodes.items():
             if node.online:
                 self._online_at[name] = source.now
@@ -60,9 +65,22 @@ class OfflineNodeWatch:
             if copy := read if job.has_state else before.get(key):
                 self._copies[key] = copy
 
+    def _read_power(self, observed: Observed) -> None:
+        """Note which guests run. A guest with an unknown power keeps its last one."""
+        if observed.guests is self._guests:
+            return
+        self._guests = observed.guests
+        for vmid, guest in observed.guests.items():
+            if guest.power in {Power.RUNNING, Power.PAUSED}:
+                self._running.add(vmid)
+            elif guest.power is not Power.UNKNOWN:
+                self._running.discard(vmid)
+
     def _entry(self, node: NodeName, source: PlanInput) -> OfflineNode:
         guests, online_at = source.observed.guests, self._online_at.get(node)
+        on_node = {vmid for vmid, guest in guests.items() if guest.node == node}
         return OfflineNode(
+            running=tuple(sorted(on_node & self._running)) if online_at else None,
             node=node,
             since=source.now,
             is_exact=online_at is not None and source.now - online_at <= EXACT_WITHIN,

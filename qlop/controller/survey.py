@@ -16,11 +16,14 @@ async def read(runner: CycleRunner, zone: str) -> CycleResult:
     runner.features.report_risks()
     wanted = runner.features.reads_without_manifests()
     assert wanted is not None, "the risks are wanted"
-    wanted = replace(wanted, questions=wanted.questions.joined(runner.also_read))
+    orders = runner.order_watch.read()
+    questions = wanted.questions.joined(runner.also_read)
+    wanted = replace(wanted, questions=questions, power_of=frozenset(orders.relocations))
     observed = await runner.observer.observe(wanted)
 
     ahead = runner.cluster_clock.ahead if runner.cluster_clock else timedelta()
     source = site_without_manifests(observed, runner.clock.now(), ahead)
+    source = replace(source, orders=orders, machine=runner.machine)
     cluster = source.desired.cluster
     cluster = replace(cluster, policy=replace(cluster.policy, timezone=zone))
     source = replace(source, desired=replace(source.desired, cluster=cluster))

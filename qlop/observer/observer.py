@@ -293,6 +293,8 @@ class Observer:
         version = await api_reads.ask(self._api, read_calls.version(), parse.parse_version)
         if isinstance(version, Known):
             self.remark = versions.remark_on(version.value)
+            if self._rights is not None:
+                self._rights = replace(self._rights, version=version.value)
 
 
 def _rows(listings: Listings, gaps: list[str]) -> list[dict[str, Json]] | None:

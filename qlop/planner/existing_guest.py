@@ -49,7 +49,7 @@ from qlop.rules.config import (
 )
 from qlop.rules.creation import choose_vmid, first_boot, swapped_guest
 from qlop.rules.data.disk_data import DiskData
-from qlop.rules.dead_node import moved_guest
+from qlop.rules.dead_node import missing_cds, moved_guest
 from qlop.rules.existence import converted_guest, interrupted_creation
 from qlop.rules.ownership.marks import config_of, is_pending, mark_of
 from qlop.rules.ownership.ownership import generations, previous
@@ -102,8 +102,9 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     step = handover.update_active(builder, want, guest)
     if step is not None:
         return Proposal(steps=(step,))
-    if held := moved_guest.start_hold(builder, guest):
-        return _without_disks(builder, want, guest, held)
+    want = missing_cds.left_out(builder, want, guest)
+    if (proposal := _after_dead_node(builder, want, guest)) is not None:
+        return proposal
     proposal = undo.plan_undo(builder, want, guest, have)
     if proposal is not None:
         return _until_replaced(builder, want, guest, have, proposal)
@@ -133,13 +134,24 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     return _changes(builder, want, guest, have)
 
 
+def _after_dead_node(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> Proposal | None:
+    """Return what comes before the start of a guest from a dead node, None if it can start."""
+    if held := moved_guest.start_hold(builder, guest):
+        return _without_disks(builder, want, guest, held)
+    if ejection := missing_cds.ejection(builder, want, guest):
+        return Proposal(steps=(ejection,))
+    return None
+
+
 def _without_disks(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, held: Held
 ) -> Proposal:
     """Return the ordered replacement of a guest from a dead node. The guest itself stays off."""
     if moved_guest.twin_hold(builder, guest) is not None:
         return Proposal(held=held)
-    have, new = config_of(guest), moved_guest.successor_of(want, guest)
+    have, new = config_of(guest), moved_guest.successor_of(builder, want, guest)
     if swapped_guest.is_ordered(want) or moved_guest.is_rebuilt(builder, guest):
         found = replace_guest.continue_replacement(
             builder, new, guest, have

@@ -6,9 +6,11 @@ of a backup that died with the node is removed, as PVE does at each boot.
 """
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from datetime import datetime
 
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import NodeName
 from qlop.model.plan.config_move import ConfigMove
 
 _FUNCTIONS = r"""
@@ -22,16 +24,38 @@ check() {
   has "\"$node\":" && { has "\"$node\":[^}]*\"online\": 0" || stop "$node is online."; }
   [ "$(date +%s)" -le $expires ] || stop "this block is too old. Run qlop restore again."
 }
-move() {
-  check; file=/etc/pve/nodes/$node/$1/$2.conf
-  [ -e $file ] || { echo "$2 has left $node already."; return; }
+fail() { failed+=" $id"; return 1; }
+run() { check; "$@" || fail; }
+guest() {
+  check; from=$1 kind=$2 id=$3 file=/etc/pve/nodes/$1/$2/$3.conf
+  [ -e $file ] || { echo "$id has left $from already."; return 1; }
   cp $file $saved/ || stop "can't save $file."
-  for job in "${@:4}"; do pvesr disable $job || { failed+=" $2"; return; }; done
+}
+move() {
   check; grep -qx 'lock: backup' $file && sed -i '/^lock: backup$/d' $file
-  mv $file /etc/pve/nodes/$3/$1/ && echo "$2 is on $3 now." || failed+=" $2"
+  mv $file /etc/pve/nodes/$1/$kind/ && echo "$id is on $1 now." || fail
 }
 check; saved=$(mktemp -d /root/qlop-$node-XXXXXX) || stop "can't save the files."
 if [ -e $jobs ]; then cp $jobs $saved/ || stop "can't save $jobs."; fi
+"""
+
+_IS_OFF = r"""
+is_off() {
+  pvesh get /nodes/$from/${kind%-server}/$id/status/current --output-format json |
+    grep -q '"status": *"stopped"' || { echo "$id may be running on $from."; fail; }
+}
+"""
+
+# In the state `error`, PVE accepts only `disabled` (`check_service_state`, API2/HA/Resources.pm).
+# Its manager looks every ten seconds, and may start or move the guest until then.
+_LEAVE_HA = r"""
+leave_ha() {
+  echo "Taking $1 from PVE HA, which needs up to a minute."
+  for try in {1..12}; do
+    ha-manager set $1 --state ignored 2>/dev/null && { sleep 12; return; }
+    ha-manager set $1 --state disabled; sleep 5
+  done; fail
+}
 """
 
 _END = """
@@ -40,19 +64,39 @@ echo "Done. Copies of the files are in $saved."
 """
 
 
-def block(moves: Sequence[ConfigMove], until: datetime) -> str:
-    """Return the block for moves from one node. It refuses after ``until``, by the cluster's clock."""
-    (node,) = {move.node for move in moves}
+def block(node: NodeName, moves: Sequence[ConfigMove], until: datetime) -> str:
+    """Return the block for a dead node. It refuses after ``until``, by the cluster's clock."""
     values = f"node={shlex.quote(node)} expires={int(until.timestamp())}"
-    return "\n".join(
-        (
-            f"( {values} jobs=/etc/pve/replication.cfg failed=",
-            _FUNCTIONS.strip(),
-            *(
-                shlex.join(("move", move.folder, str(move.vmid), move.target, *move.jobs))
-                for move in moves
-            ),
-            _END.strip(),
-            ")",
-        )
-    )
+    lines = [f"( {values} jobs=/etc/pve/replication.cfg failed=", _FUNCTIONS.strip()]
+    if any(_leaves_working_node(node, move) for move in moves):
+        lines.append(_IS_OFF.strip())
+    if any(move.leaves_ha for move in moves):
+        lines.append(_LEAVE_HA.strip())
+    # No guest waits for the slow steps of another one.
+    quick_first = sorted(moves, key=lambda move: (bool(move.after), move.leaves_ha))
+    lines += (" && ".join(_steps(node, move)) for move in quick_first)
+    return "\n".join((*lines, _END.strip(), ")"))
+
+
+def _steps(dead: NodeName, move: ConfigMove) -> Iterator[str]:
+    if move.node == move.target == dead:
+        yield f"id={move.vmid}"  # PVE HA moves it at any moment.
+    else:
+        yield shlex.join(("guest", move.node, move.folder, str(move.vmid)))
+    if move.leaves_ha:
+        yield f"leave_ha {'vm' if move.kind is GuestKind.VM else 'ct'}:{move.vmid}"
+    for job in move.jobs:
+        yield shlex.join(("run", "pvesr", "disable", job))
+    for step in move.before:
+        yield f"run {step.text}"
+    if _leaves_working_node(dead, move):
+        yield "is_off"
+    if move.node != move.target:
+        yield shlex.join(("move", move.target))
+    for step in move.after:
+        yield f"run {step.text}"
+
+
+def _leaves_working_node(dead: NodeName, move: ConfigMove) -> bool:
+    """Return whether somebody could have started the guest. It would then run on both nodes."""
+    return move.node not in {dead, move.target}

@@ -98,7 +98,8 @@ JSON_KEYS = {
     "CloneSource": "template full storage is_built follows version",
     "ClusterRow": "name ring state messages reported_at commit subject has_passed ready page_url",
     "Comeback": """name way backup taken_at size_bytes node storages storage queues dump dump_at
-        restores_dump hold note dumps dumps_left_out newer_rows vmid unsaved""",
+        restores_dump hold note dumps dumps_left_out newer_rows vmid unsaved kept copies cds""",
+    "DataCopy": "way place taken_at slots lacks fault",
     "Commit": "id author at subject",
     "Cron": "text minutes hours days months weekdays either_day",
     "CronWindow": "name cron duration zone",
@@ -122,7 +123,7 @@ JSON_KEYS = {
     "GuestBackups": "guest backups unread unreadable hint",
     "GuestConfig": """digest options disks nics unused pending mark hardware_id running_nics
         running_options pending_new witness=hardware_id""",
-    "GuestLoss": "name vmid node loses since detail is_restorable",
+    "GuestLoss": "name vmid node loses since detail is_restorable is_recovered_by_ha obstacle",
     "GuestMove": """name vmid is_managed state mode target copy_bytes message remedy hold approval
         pending pending_digest""",
     "GuestProgress": "stage message exists restoring_since is_error is_back need",

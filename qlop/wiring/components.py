@@ -129,7 +129,11 @@ class Components:
     def _end_orders(self, source: PlanInput | None) -> None:
         """End the orders about a dead node, so that they do not count at its next failure."""
         runner = self.cycle_runner
-        if source is None or self.executor is None or not runner.is_leading():
+        if source is None or not runner.is_leading():
+            return
+        # Beside a managing daemon, a watcher knows too little about the guests of these orders.
+        is_only_watcher = runner.watching is not None and not self.settings.journal.exists()
+        if self.executor is None and not is_only_watcher:
             return
         reasons = relocation.ended(source) | home_orders.ended(source)
         if reasons:

@@ -16,6 +16,7 @@ from qlop.controller.features import CycleFeatures
 from qlop.controller.loop import Triggers
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
+from qlop.controller.site_restore.rehearsal import rehearse
 from qlop.features.backups.run.past_damage import PastDamage
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.survive.run.failover_watch import FailoverWatch
@@ -125,6 +126,7 @@ def assemble(
         use_secrets=secrets.use,
         also_read=Questions(node_limits=True),
         features=CycleFeatures(
+            rehearse=rehearse,
             maintenance=MaintenanceFile(settings.maintenance_file),
             failovers=FailoverWatch(settings.journal.with_name("copies.json")),
             damage=PastDamage(

@@ -7,10 +7,11 @@ from pathlib import Path
 from qlop.controller.loop import DEFAULT_INTERVAL
 from qlop.controller.manifests.active import KnownManifests
 from qlop.controller.status.watch_status import NO_MANIFESTS, WatchStatus
+from qlop.controller.watched_hardware import FILE_NAME, WatchedHardware
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
 from qlop.journal.orderbook import SqliteOrderBook
-from qlop.model.orders.orders import Accept, Order, Revoke
+from qlop.model.orders.orders import Accept, NodeOff, Order, Relocate, Revoke
 from qlop.model.status.event import Event
 from qlop.model.status.status import ONLY_WATCHES
 from qlop.ports import ErrorKind, PortError
@@ -38,15 +39,21 @@ def state_file(settings: Settings, name: str, *, watches: bool) -> Path:
 
 
 def check_orders(orders: Iterable[Order], book: SqliteOrderBook) -> None:
-    """Allow only that a risk is accepted, or no longer. A later daemon would carry out the rest.
+    """Allow only orders that make qlop change nothing. A later daemon would carry out the rest.
 
     Raises:
         PortError: for any other order.
     """
-    accepted = {one.id for one in book.records() if isinstance(one, Accept)}
-    for one in orders:
-        if not (isinstance(one, Accept) or (isinstance(one, Revoke) and one.order in accepted)):
+    passive = {order.id for order in book.records() if _is_passive(order)}
+    for order in orders:
+        if not (_is_passive(order) or (isinstance(order, Revoke) and order.order in passive)):
             raise PortError(ErrorKind.DENIED, ONLY_WATCHES)
+
+
+def _is_passive(order: Order) -> bool:
+    if isinstance(order, Relocate):
+        return bool(order.is_unmanaged)
+    return isinstance(order, Accept | NodeOff)
 
 
 @contextmanager
@@ -58,4 +65,7 @@ def components(
         ledger, manifests = Ledger(MemoryJournal(())), KnownManifests(NO_MANIFESTS)
         parts = assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
         parts.cycle_runner.watching = WatchStatus(own_zone())
+        parts.cycle_runner.watched_hardware = WatchedHardware(
+            settings.journal.with_name(FILE_NAME)
+        )
         yield parts

@@ -25,7 +25,7 @@ MOVES = (
     ConfigMove(vmid=100, kind=GuestKind.VM, node="pve3", target="pve1", jobs=("100-0", "100-1")),
     ConfigMove(vmid=101, kind=GuestKind.CONTAINER, node="pve3", target="pve30"),
 )
-BLOCK = block(MOVES, BEGAN + timedelta(hours=1))
+BLOCK = block("pve3", MOVES, BEGAN + timedelta(hours=1))
 CHANGES = [
     "pvesr disable 100-0",
     "pvesr disable 100-1",
@@ -101,7 +101,7 @@ def test_a_guest_stays_if_its_job_is_not_disabled(cluster):
 
 def typed(folder):
     """Type the block for the container into an interactive shell, which must survive it."""
-    text = relative(block(MOVES[1:], datetime(2999, 1, 1, tzinfo=UTC)))
+    text = relative(block("pve3", MOVES[1:], datetime(2999, 1, 1, tzinfo=UTC)))
     assert not {"!", "\t"} & {*text}
     return subprocess.run(
         ["bash", "--norc", "-i"],

@@ -2,18 +2,23 @@
 
 import sys
 from collections.abc import Collection
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final
 
 from qlop.cli import terminal
 from qlop.cli.recovery import node_signs
 from qlop.cli.terminal import CommandError
-from qlop.controller.site_restore import other_guests
+from qlop.controller.site_restore import root_work
 from qlop.controller.site_restore.node_plan import NodePlan
+from qlop.model.ids import GuestName
+from qlop.model.messages.remedy import command
+from qlop.model.plan.config_move import ConfigMove
 from qlop.model.plan.relocation import BLOCK_LASTS
+from qlop.model.plan.site_restore import Way
 from qlop.render import dead_node, move_block
 from qlop.settings.settings import Settings
-from qlop.text.json_value import Plain
+from qlop.text.json_value import Plain, json_value
 from qlop.text.line import Line, Span, Tone, line
 
 FLAG: Final = "--node-is-off"
@@ -27,14 +32,20 @@ def plan_lines(plan: NodePlan, settings: Settings, reused: Collection[str]) -> l
     """
     signs = check_silence(plan, settings, reused)
     others = [
-        line(Span(f"{one.name} ({one.vmid})", Tone.WARN), f" is not in this plan. {one.note}")
-        for one in other_guests.find(plan)
+        replace(row, name=GuestName(f"{plan.stranded[row.name].title} ({row.vmid})"))
+        for row in plan.others
     ]
-    return [
+    lines = [
         dead_node.silence_line(plan.source, plan.node, signs.unasked, signs.refusing),
-        *dead_node.plan_lines(plan.guests, plan.source, plan.node),
-        *others,
+        *dead_node.plan_lines([*plan.guests, *others], plan.source, plan.node),
     ]
+    if not plan.guests and not others:
+        return [*lines, line(f"No guest waits for {plan.node}.")]
+    if any(move.jobs for move in root_work.pending(plan)):
+        lines.append(
+            line("The block disables the replication jobs that could overwrite newer data.")
+        )
+    return [*lines, dead_node.memory_line(plan.source.desired)]
 
 
 def check_silence(plan: NodePlan, settings: Settings, reused: Collection[str]) -> node_signs.Signs:
@@ -70,34 +81,57 @@ def confirm(plan: NodePlan) -> None:
 def block_of(plan: NodePlan) -> str:
     """Return the commands for root, empty if all configurations have moved."""
     until = datetime.now(UTC) + plan.source.cluster_ahead + BLOCK_LASTS
-    return move_block.block(plan.pending, until) if plan.pending else ""
+    moves = root_work.pending(plan)
+    return move_block.block(plan.node, moves, until) if moves else ""
 
 
 def show_commands(plan: NodePlan, block: str, *, wait: bool, as_json: bool) -> None:
-    """Show the commands for root. No line is wrapped, so that they can be copied."""
-    texts = [
-        f"If you need {one.name} ({one.vmid}), run as root on {one.target} while {plan.node} is"
-        f" off:\n  {' && '.join(step.text for step in one.commands)}"
-        for one in other_guests.find(plan)
-        if one.commands
-    ]
-    if block:
-        then = "qlop waits, and then does the rest." if wait else "It is valid for an hour."
-        texts.append(f"Paste this as root on {plan.pending[0].target}. {then}\n\n{block}\n")
+    """Show the block for root. No line is wrapped, so that it can be copied."""
+    if not block:
+        return
+    observed = plan.source.observed
+    node = min(filter(observed.is_online, observed.nodes))
+    then = "qlop waits, and then does the rest." if wait else "It is valid for an hour."
     stream = sys.stderr if as_json else sys.stdout
-    stream.writelines(f"{text}\n" for text in texts)
+    stream.write(f"Paste this as root on {node}. {then}\n\n{block}\n\n")
     stream.flush()
 
 
+def others_lines(plan: NodePlan) -> list[Line]:
+    """Return what is left to do for the unmanaged guests. qlop does not wait for them."""
+    lines = []
+    for row in plan.others:
+        name = Span(f"{plan.stranded[row.name].title} ({row.vmid})", Tone.WARN)
+        if row.hold or row.way in {Way.LOST, Way.MOVE}:
+            lines.append(line(name, f" is not back. {row.note}"))
+        elif row.chore:
+            lines.append(line(name, f" is not back. {row.chore}"))
+    if not all(row.stays for row in plan.others):
+        lines.append(line("`qlop status` shows whether the unmanaged guests work."))
+    return lines
+
+
 def others_document(plan: NodePlan) -> list[Plain]:
-    """Return the guests that are not in the plan, for JSON."""
+    """Return the unmanaged guests, for JSON. The block has their ``commands`` too, with its checks."""
+    moves = {move.vmid: move for move in root_work.pending(plan)}
     return [
         {
-            "vmid": one.vmid,
-            "name": one.name,
-            "note": one.note,
-            "node": one.target,
-            "commands": [step.text for step in one.commands],
+            "vmid": row.vmid,
+            "name": plan.stranded[row.name].known.name or "unknown",
+            "note": row.note,
+            "node": row.node,
+            "way": row.way.value,
+            "copies": json_value(row.copies),
+            "commands": _bare_commands(moves[row.vmid]) if row.vmid in moves else [],
         }
-        for one in other_guests.find(plan)
+        for row in plan.others
     ]
+
+
+def _bare_commands(move: ConfigMove) -> list[Plain]:
+    if move.leaves_ha:
+        return []  # Only the block can wait for PVE HA.
+    steps = [*(command("pvesr", "disable", job) for job in move.jobs), *move.before]
+    if move.node != move.target:
+        steps.append(move.command)
+    return [step.text for step in (*steps, *move.after)]

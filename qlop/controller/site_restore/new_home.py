@@ -1,217 +1,186 @@
 """Choose the node for a guest of a dead node, and reserve its room there."""
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
-from datetime import datetime
+from collections.abc import Sequence
+from dataclasses import replace
 
+from qlop.controller.site_restore.site_plan import with_hold
+from qlop.controller.site_restore.stranded import Stranded
 from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.guest import start_needs
-from qlop.model.guest.means import Means
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName
-from qlop.model.observed.last_known import KnownHardware
-from qlop.model.observed.state import ObservedGuest
-from qlop.model.observed.vmid_uses import VolumePlace
-from qlop.model.plan.questions import Questions
-from qlop.model.plan.relocation import MIGRATIONS, relocation_of
-from qlop.model.reading import Known
+from qlop.model.plan.site_restore import Comeback
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.config import can_start
 from qlop.rules.creation import creation_actions, restored_options
-from qlop.rules.dead_node import means
+from qlop.rules.dead_node import means, missing_cds
 from qlop.rules.placement import choose_node
 
 
-@dataclass(frozen=True, slots=True)
-class Home:
-    """A node for a guest, and what a person has to do there."""
-
-    node: NodeName
-    note: str = ""
-    queues: tuple[str, ...] = ()
+def starts_unchanged(builder: PlanBuilder, stranded: Stranded, node: NodeName) -> bool:
+    """Return whether a node has all that a guest needs, apart from its local disks and memory."""
+    hardware = stranded.hardware
+    needs = replace(_needs(stranded), storages=hardware.storages, volumes=hardware.files)
+    return not hardware.ties and can_start.refusal(needs, node, builder.capacity) is None
 
 
-@dataclass(frozen=True, slots=True)
-class Copies:
-    """The usable replicas of a guest with their times, the newest first, and why others are not."""
-
-    times: dict[NodeName, datetime | None]
-    faults: tuple[str, ...]
-
-
-def copies(
-    builder: PlanBuilder, guest: ObservedGuest, dead: NodeName, hardware: KnownHardware
-) -> Copies:
-    """Ask for the volumes on the targets of the guest's jobs, and return its replicas."""
-    observed, lost = builder.source.observed, builder.source.history.offline_nodes.get(dead)
-    last = {one.target: one for one in (lost.copies if lost else ()) if one.vmid == guest.vmid}
-    times, faults = dict[NodeName, datetime | None](), list[str]()
-    earlier = relocation_of(builder.source, guest.vmid)
-    is_own = earlier and (earlier.order.node, earlier.order.means) == (dead, Means.REPLICA)
-    is_own = is_own and earlier and (earlier.is_moved or earlier.is_confirmed)
-    for node, job in sorted(means.replicas(guest.vmid, dead, hardware, observed).items()):
-        if fault := _fault(builder, guest, dead, node, means.local_volumes(hardware, observed)):
-            faults.append(f"Its replica on {node} is not used, because {fault}.")
-        elif node in last and last[node].synced_at is None:
-            faults.append(
-                f"Its replica on {node} is not used, because its job had never succeeded."
-            )
-        elif not (job.is_enabled or is_own or node in last):
-            faults.append(f"Its replica on {node} is not used, because its job is disabled.")
-        else:
-            times[node] = last[node].synced_at if node in last else None
-    newest = sorted(times.items(), key=lambda one: -one[1].timestamp() if one[1] else 0)
-    return Copies(dict(newest), tuple(faults))
-
-
-def _fault(
-    builder: PlanBuilder,
-    guest: ObservedGuest,
-    dead: NodeName,
-    node: NodeName,
-    disks: Sequence[str],
-) -> str:
-    observed = builder.source.observed
-    if guest.node not in {dead, node}:
-        return f"its configuration has moved to {guest.node}"
-    if not observed.is_online(node):
-        return "that node is offline"
-    tasks = (one for one in observed.tasks if one.vmid == guest.vmid and not one.exit_status)
-    if guest.lock == "migrate" or any(one.verb in MIGRATIONS for one in tasks):
-        return "an interrupted migration may have written into it"
-    places = {
-        one: VolumePlace(vmid=guest.vmid, node=node, storage=means.storage_of(one))
-        for one in disks
-    }
-    builder.ask(Questions(target_volumes=frozenset(places.values())))
-    for volume, place in places.items():
-        listed = observed.target_volumes.get(place)
-        # An unread list is no reason to lose more data. Without the volume, only the start fails.
-        if isinstance(listed, Known) and not start_needs.is_among(
-            volume, [one.volume for one in listed.value]
-        ):
-            return f"it lacks {volume}"
-    return ""
-
-
-def needs_of(hardware: KnownHardware, dead: NodeName) -> StartNeeds:
-    """Return what a node must have for a guest. A person can remove its CDs and devices."""
-    storages = sorted({*map(means.storage_of, hardware.volumes)})
+def _needs(stranded: Stranded) -> StartNeeds:
+    """Return what a node must have for a guest. Its CDs and devices can be removed."""
+    hardware = stranded.hardware
     return StartNeeds(
-        home=dead, storages=storages, nics=[{"bridge": one} for one in hardware.bridges]
+        home=stranded.dead,
+        storages=sorted({*map(means.storage_of, hardware.volumes)}),
+        nics=[{"bridge": bridge} for bridge in hardware.bridges],
     )
 
 
+def memory_of(stranded: Stranded) -> int:
+    """Return the memory of the first start. Less in a manifest is a later change."""
+    declared = stranded.want.memory_bytes if stranded.want is not None else 0
+    return max(declared, stranded.hardware.memory_bytes or stranded.guest.memory_bytes)
+
+
+def reserve(builder: PlanBuilder, stranded: Stranded, node: NodeName, size: int) -> None:
+    """Count a guest as running on a node."""
+    if stranded.want is None:
+        builder.capacity.reserve_memory(node, size)
+    else:
+        builder.capacity.add_guest(node, stranded.want.service, size)
+
+
 def for_start(
-    builder: PlanBuilder,
-    want: DesiredGuest,
-    guest: ObservedGuest,
-    hardware: KnownHardware | None,
-    among: Sequence[NodeName],
-) -> Home | Held:
-    """Return the node on which a guest starts as it is. ``among`` has its replicas, the best first."""
-    source, capacity, known = builder.source, builder.capacity, hardware or KnownHardware()
-    want = _as_it_was(want, hardware)
-    size, declared = creation_actions.memory_needed(want), can_start.declared(want)
-    declared = replace(declared, home=guest.node)
-    files = StartNeeds(home=guest.node, storages=known.storages, volumes=known.files)
-    first = among or [job.target for job in means.jobs_of(guest.vmid, source.observed)]
-
-    def choose(*needs: StartNeeds) -> NodeName | Held:
-        def refuses(node: NodeName) -> choose_node.Refusal:
-            if among and node not in among:
-                return Hold.NO_NODE, "has no replica"
-            return next(
-                filter(None, (can_start.refusal(one, node, capacity) for one in needs)), None
-            )
-
-        return choose_node.choose(
-            _preferring(builder, want, guest, first),
-            source.desired.cluster,
-            source.observed,
-            capacity,
-            refuses=refuses,
-            memory_bytes=size,
-        )
-
-    own = needs_of(known, guest.node)
-    node = choose(own, declared, files)
-    node = choose(own, replace(declared, volumes=())) if isinstance(node, Held) else node
+    builder: PlanBuilder, stranded: Stranded, row: Comeback, among: Sequence[NodeName], size: int
+) -> Comeback:
+    """Return the row of a guest that starts as it is. ``among`` has its replicas, the best first."""
+    hardware = stranded.hardware
+    files = StartNeeds(home=stranded.dead, storages=hardware.storages, volumes=hardware.files)
+    node = _choose(builder, stranded, among, size, files)
     if isinstance(node, Held):
-        return _without_room(node)
-    capacity.add_guest(node, want.service, size)
-    notes = [*_failing_start(builder, files, node)]
-    if known.ties:
-        notes.append(
-            f"It uses devices or folders of {guest.node}: {', '.join(known.ties)}. Provide them on"
-            f" {node} before you paste the commands, or add `--skip {want.name}`."
+        node = _choose(builder, stranded, among, size, StartNeeds(home=stranded.dead))
+    if isinstance(node, Held):
+        return with_hold(row, _with_remedy(node))
+    reserve(builder, stranded, node, size)
+    cds = tuple(cd.slot for cd in hardware.cds if missing_cds.is_missing(builder, cd.volume, node))
+    row = _with_files(builder, replace(row, node=node, cds=cds), hardware.files)
+    if not hardware.ties:
+        return row
+    return row.needing(
+        f"It uses devices or folders of {stranded.dead}: {', '.join(hardware.ties)}. Provide them"
+        f" on {node} before you paste the commands, or add `--skip {stranded.name}`."
+    )
+
+
+def _choose(
+    builder: PlanBuilder,
+    stranded: Stranded,
+    among: Sequence[NodeName],
+    size: int,
+    more: StartNeeds,
+) -> NodeName | Held:
+    source, capacity, want = builder.source, builder.capacity, stranded.want
+    needs = [_needs(stranded), more]
+    if want is not None:
+        needs.append(replace(can_start.declared(want), home=stranded.dead, volumes=()))
+
+    def refuses(node: NodeName) -> choose_node.Refusal:
+        for need in needs:
+            if obstacle := can_start.refusal(need, node, capacity):
+                return obstacle
+        return None
+
+    # A guest with unknown disks may turn out to have a replica.
+    first = _first_nodes(stranded, among or _job_targets(builder, stranded))
+    if want is None:
+        nodes = among or sorted(source.observed.nodes.keys() - {stranded.dead})
+        return choose_node.for_unmanaged(
+            nodes, first, capacity, refuses=refuses, memory_bytes=size
         )
-    return Home(node, " ".join(notes))
+    return choose_node.choose(
+        _placed(builder, stranded, first, among),
+        source.desired.cluster,
+        source.observed,
+        capacity,
+        refuses=refuses,
+        memory_bytes=size,
+    )
+
+
+def _job_targets(builder: PlanBuilder, stranded: Stranded) -> list[NodeName]:
+    return sorted(means.replica_nodes(stranded.guest.vmid, stranded.dead, builder.source.observed))
 
 
 def for_restore(
-    builder: PlanBuilder,
-    want: DesiredGuest,
-    guest: ObservedGuest,
-    hardware: KnownHardware | None,
-    backup: BackupSource,
-) -> Home | Held:
-    """Return the node for the guest that a backup becomes."""
+    builder: PlanBuilder, stranded: Stranded, row: Comeback, backup: BackupSource
+) -> Comeback:
+    """Return the row of a managed guest with the node on which its backup is restored."""
     source, content = builder.source, restored_options.content_of(builder, backup.volume)
     if isinstance(content, Held):
-        return content
-    want = _as_it_was(want, hardware)
+        return with_hold(row, content)
+    want = _placed(builder, stranded, _first_nodes(stranded, ()), ())
     request = creation_actions.CreationRequest(
         cluster=source.desired.cluster.name,
-        guest=replace(_preferring(builder, want, guest, ()), source=backup, kind=content.kind),
-        vmid=guest.vmid,
+        guest=replace(want, source=backup, kind=content.kind, memory_bytes=memory_of(stranded)),
+        vmid=stranded.guest.vmid,
         observed=source.observed,
         templates=builder.templates,
         capacity=builder.capacity,
     )
     node = creation_actions.place(request, source.desired.cluster, lambda _: None)
     if isinstance(node, Held):
-        return _without_room(node, node.remedy)
-    found = creation_actions.propose_creation(request, node)
-    if found.held is not None:  # Its commands need the new VMID.
-        return Home(node, f"{found.held.message} qlop shows the commands after the move.")
+        return with_hold(row, _with_remedy(node))
+    row = replace(row, node=node)
+    creation = creation_actions.propose_creation(request, node)
+    if creation.held is not None:  # Its commands need the new VMID.
+        return row.needing(f"{creation.held.message} qlop shows root's command after the move.")
     saved = content.config
     files = start_needs.of_hardware(content.kind, saved.options, [*saved.disks.values()]).volumes
-    note = " ".join(_failing_start(builder, StartNeeds(home=guest.node, volumes=files), node))
-    return Home(
-        node, note, tuple(one for one in found.steps[0].queues if one.startswith("storage:"))
-    )
+    queues = tuple(queue for queue in creation.steps[0].queues if queue.startswith("storage:"))
+    row = _with_files(builder, replace(row, queues=queues), files)
+    if ties := ", ".join(stranded.hardware.ties):
+        return row.needing(f"It uses devices of {stranded.dead}: {ties}. Provide them on {node}.")
+    return row
 
 
-def _as_it_was(want: DesiredGuest, hardware: KnownHardware | None) -> DesiredGuest:
-    """Return a guest with the memory of its first start. A smaller one is a later change."""
-    return replace(
-        want, memory_bytes=max(want.memory_bytes, hardware.memory_bytes if hardware else 0)
-    )
+def _with_remedy(held: Held) -> Held:
+    """Return a lack of memory with the remedy for an emergency."""
+    if held.reason is not Hold.NO_CAPACITY or choose_node.MEMORY_LEFT not in held.message:
+        return held
+    remedy = "To free memory, shut down less important guests, or leave them out with `--skip`."
+    if "--ignore-disk-size" in held.remedy:
+        remedy = f"{held.remedy} {remedy}"
+    return replace(held, remedy=remedy)
 
 
-def _without_room(held: Held, more: str = "") -> Held:
-    remedy = (
-        "To free memory, write `power: stopped` for less important guests and approve that, or use"
-        f" `--skip`. A shutdown in the GUI frees none. Then run this command again. {more}"
-    )
-    return replace(held, remedy=remedy.strip()) if held.reason is Hold.NO_CAPACITY else held
+def _with_files(builder: PlanBuilder, row: Comeback, files: Sequence[str]) -> Comeback:
+    """Return a row that names the ISO files and snippets which its node lacks."""
+    node = row.node
+    assert node is not None, "the guest has a node"
+    cds = [file for file in files if missing_cds.is_missing(builder, file, node)]
+    if cds:
+        row = row.noting(f"It starts without the CD {', '.join(cds)}, which {node} lacks.")
+    rest = StartNeeds(home=node, volumes=[file for file in files if file not in cds])
+    if obstacle := can_start.refusal(rest, node, builder.capacity):
+        return row.needing(f"Its start fails as long as {node} {obstacle.text}. {obstacle.remedy}")
+    return row
 
 
-def _failing_start(builder: PlanBuilder, files: StartNeeds, node: NodeName) -> Iterator[str]:
-    if found := can_start.refusal(files, node, builder.capacity):
-        yield (
-            f"Its first start will fail, because {node} {found.text}. {found.remedy} You can do that"
-            f" in the GUI when the guest is on {node}, and qlop then starts it."
-        )
+def _first_nodes(stranded: Stranded, nodes: Sequence[NodeName]) -> tuple[NodeName, ...]:
+    """Return the nodes to prefer. A printed block stays right, so its node is the first."""
+    if stranded.earlier is None:
+        return tuple(nodes)
+    return (stranded.earlier.target, *nodes)
 
 
-def _preferring(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, nodes: Sequence[NodeName]
+def _placed(
+    builder: PlanBuilder, stranded: Stranded, first: tuple[NodeName, ...], only: Sequence[NodeName]
 ) -> DesiredGuest:
-    """Return a guest that prefers these nodes. A printed block stays right, so its node is first."""
-    earlier = relocation_of(builder.source, guest.vmid)
-    first = (*([earlier.order.target] if earlier and earlier.is_confirmed else []), *nodes)
-    placement = replace(want.placement, preferred=first, spread=False) if first else want.placement
+    """Return a managed guest that prefers the nodes ``first``. If there are ``only``, it needs one."""
+    want = stranded.want
+    assert want is not None, "the guest is managed"
+    nodes = only or builder.source.desired.cluster.nodes
+    allowed = [node for node in nodes if choose_node.is_allowed(want, node)]
+    placement = replace(want.placement, allowed=frozenset(allowed) - {stranded.dead})
+    if first:
+        placement = replace(placement, preferred=first, spread=False)
     return replace(want, placement=placement)

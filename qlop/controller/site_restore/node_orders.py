@@ -4,16 +4,20 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Final, TypeVar
 
-from qlop.controller.site_restore import other_guests
-from qlop.controller.site_restore.node_plan import NodePlan, Stranded
+from qlop.controller.site_restore import root_work
+from qlop.controller.site_restore.node_plan import NodePlan
+from qlop.controller.site_restore.stranded import Stranded
 from qlop.model.guest.means import Means
 from qlop.model.orders.orders import NO_END, Head, NodeOff, Order, Relocate, Restore, Revoke
 from qlop.model.plan import relocation
 from qlop.model.plan.site_restore import Comeback, Way, with_dumps
+from qlop.rules.changes import power
 
 _MEANS: Final = {
     Way.SHARED: Means.SHARED,
     Way.REPLICA: Means.REPLICA,
+    Way.HA: Means.REPLICA,
+    Way.OFF: Means.BACKUP,
     Way.MOVE: Means.UNKNOWN,
     Way.RESTORE: Means.BACKUP,
     Way.BUILD: Means.MANIFEST,
@@ -29,53 +33,62 @@ def orders(plan: NodePlan, sign: Callable[[], Head]) -> list[Order]:
     def endless() -> Head:
         return {**sign(), "until": NO_END}
 
+    in_block = {move.vmid for move in root_work.pending(plan)}
     for order in _relocations(plan, endless):
         given = relocation.relocation_of(source, order.vmid)
-        if given and given.is_moved and given.is_confirmed and _is_same(given.order, order):
+        is_done = given is not None and given.is_moved and order.vmid not in in_block
+        if given and is_done and given.is_confirmed and _is_same(given.order, order):
             continue
         old = source.orders.relocations.get(order.vmid)
         found += (*([Revoke(**sign(), order=old.id)] if old is not None else []), order)
-    for row in plan.guests:
-        if one := plan.stranded_as(row.name):
-            found += _swap(plan, row, one, sign)
+    for row, stranded in plan.rows():
+        if stranded.want is not None:
+            found += _swap(plan, row, stranded, sign)
     is_confirmed = relocation.is_off(source, plan.node)
-    if not is_confirmed and (found or any(one.commands for one in other_guests.find(plan))):
+    if not is_confirmed and found:
         stale = (Revoke(**sign(), order=one) for one in relocation.ended(source))
         return [*stale, NodeOff(**endless(), node=plan.node), *found]
     return found
 
 
 def _relocations(plan: NodePlan, sign: Callable[[], Head]) -> Iterator[Relocate]:
-    for row, one, move in plan.moves():
-        yield Relocate(
-            **sign(),
-            vmid=move.vmid,
-            name=row.name,
-            hardware_id=one.known.hardware_id,
-            node=plan.node,
-            target=move.target,
-            means=_MEANS[row.way],
-            volumes=plan.local_volumes(one),
-            jobs=move.jobs,
-            unsaved=row.unsaved,
-        )
-    for row in plan.guests:  # Somebody may still paste an earlier block.
-        given = plan.source.orders.relocations.get(row.vmid) if row.vmid else None
-        if given is not None and row.way is Way.LEFT and given.means is not Means.UNKNOWN:
+    for row, stranded in plan.rows():
+        given = plan.source.orders.relocations.get(stranded.guest.vmid)
+        if row.way is Way.LEFT and given is not None and given.means is not Means.UNKNOWN:
+            # Somebody may still paste an earlier block.
             yield replace(given, **sign(), means=Means.UNKNOWN)
-    for other in other_guests.find(plan):  # After its move, it may turn out to be a managed guest.
-        given_one = relocation.relocation_of(plan.source, other.vmid)
-        is_given = given_one is not None and given_one.is_confirmed
-        if other.target and not (is_given or other.vmid in plan.source.history.last_known):
-            yield Relocate(
-                **sign(),
-                vmid=other.vmid,
-                name=f"guest {other.vmid}",
-                hardware_id="",
-                node=plan.node,
-                target=other.target,
-                means=Means.UNKNOWN,
-            )
+        if row.stays:
+            continue
+        order = _relocation(plan, row, stranded, sign)
+        if order.jobs or row.way is not Way.HA:
+            yield order
+
+
+def _relocation(
+    plan: NodePlan, row: Comeback, stranded: Stranded, sign: Callable[[], Head]
+) -> Relocate:
+    guest, earlier = stranded.guest, stranded.earlier
+    jobs = {job.id for job in root_work.jobs_to_disable(plan, row, stranded)}
+    was_in_ha = row.way is not Way.HA and power.is_ha_managed(guest)
+    if earlier is not None:  # Its block may have done this already.
+        jobs.update(earlier.jobs)
+        was_in_ha |= bool(earlier.was_in_ha)
+    is_unmanaged = stranded.want is None
+    return Relocate(
+        **sign(),
+        vmid=guest.vmid,
+        name=stranded.title,
+        hardware_id=stranded.known.hardware_id,
+        node=plan.node,
+        target=row.node or plan.ha_nodes(stranded)[0],
+        means=_MEANS[row.way],
+        volumes=stranded.local,
+        jobs=tuple(sorted(jobs)),
+        unsaved=row.unsaved,
+        kept=row.kept or None,
+        was_in_ha=was_in_ha or None,
+        is_unmanaged=is_unmanaged or None,
+    )
 
 
 def _swap(

@@ -34,7 +34,7 @@ def check(plan: SitePlan) -> None:
         remedy = "to move its guests away: `qlop drain`"
         raise CommandError(
             f"Node {node} is online.",
-            "`qlop status` shows what is left to do" if was_dead else remedy,
+            f"to bring its guests home: `qlop failback {node}`" if was_dead else remedy,
         )
     if not isinstance(plan, NodePlan) or plan.has_missing:  # Some guests of a node need no backup.
         _check_lists(plan)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from qlop.command_rules import new_identity
-from qlop.controller.site_restore import duration, other_guests
+from qlop.controller.site_restore import duration, root_work
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.site_plan import SitePlan
 from qlop.model.plan.questions import Questions
@@ -14,8 +14,7 @@ from qlop.text.line import Line
 
 def questions(plan: SitePlan) -> Questions:
     """Return what must be read for a plan and its warnings."""
-    more = other_guests.questions(plan) if isinstance(plan, NodePlan) else Questions()
-    return plan.questions.joined(more).joined(new_identity.QUESTIONS)
+    return plan.questions.joined(new_identity.QUESTIONS)
 
 
 def new_ids(plan: SitePlan) -> Iterator[Line]:
@@ -33,11 +32,13 @@ def new_ids(plan: SitePlan) -> Iterator[Line]:
 def _new_ids_of_moved(plan: NodePlan) -> Iterator[Line]:
     """Leave out backup jobs. Each needs one command for all guests, which the result has."""
     ways, restored = {Way.RESTORE, Way.BUILD, Way.EMPTY}, dict[str, str]()
-    for row, one, move in plan.moves():
+    for row, one in plan.rows():
+        if row.stays:
+            continue
         if row.way in ways:
             want = plan.source.desired.guests[row.name]
-            texts = References(plan.builder, want, move.vmid, None).before(with_jobs=False)
-            yield from new_identity.reference_lines(want, move.vmid, texts)
+            texts = References(plan.builder, want, one.guest.vmid, None).before(with_jobs=False)
+            yield from new_identity.reference_lines(want, one.guest.vmid, texts)
         if row.way is Way.RESTORE:
             restored[row.name] = one.known.hardware_id
     yield from new_identity.new_uuids(restored)
@@ -50,10 +51,12 @@ def is_held(plan: SitePlan) -> bool:
 
 def has_work(plan: SitePlan) -> bool:
     """Return whether a guest is restored, built or moved."""
-    moves = any(row.vmid and not row.stays for row in plan.guests)
+    if isinstance(plan, NodePlan) and root_work.pending(plan):
+        return True
+    moves = any(row.vmid and not row.stays and row.way is not Way.HA for row in plan.guests)
     return moves or bool(duration.predicted(plan.guests))
 
 
 def may_return(plan: NodePlan) -> bool:
     """Return whether the node only has to be off now. A removed one must be off for good."""
-    return bool(plan.stranded) or not plan.has_missing
+    return any(stranded.want for stranded in plan.stranded.values()) or not plan.has_missing

@@ -23,7 +23,7 @@ from qlop.rules.ownership import built_templates
 
 _NEW: Final = frozenset({Way.BUILD, Way.EMPTY})
 _COMING: Final = _NEW | {Way.RESTORE}
-_AS_IT_IS: Final = frozenset({Way.EXISTS, Way.SHARED, Way.REPLICA, Way.MOVE})
+_AS_IT_IS: Final = frozenset({Way.EXISTS, Way.SHARED, Way.REPLICA, Way.MOVE, Way.HA})
 
 
 class ShownWork:

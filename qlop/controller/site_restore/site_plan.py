@@ -1,12 +1,11 @@
 """Decide how each missing guest comes back. This only depends on its input."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Final
 
 from qlop.controller import features
-from qlop.controller.cycle import CycleResult
 from qlop.model.action.action import RestoreGuest
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import CloneSource, DesiredGuest, ExistingSource
@@ -16,6 +15,7 @@ from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.observed.state import BackupContent, ObservedBackup
 from qlop.model.orders.orders import NO_END, Recreate, Restore, Suspend
 from qlop.model.plan import site_restore
+from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Comeback, Way
 from qlop.model.reading import Known, Unknown
@@ -54,21 +54,28 @@ class Wishes:
     empty: frozenset[GuestName] = frozenset()
     skip: frozenset[GuestName] = frozenset()
     from_backup: frozenset[GuestName] = frozenset()
+    from_replica: Mapping[GuestName, NodeName | None] = field(default_factory=dict)
+    """The node of each chosen replica. None: the guest has only one."""
+    keep_disks: frozenset[GuestName] = frozenset()
     with_dumps: bool = False
     ignores_unreadable: bool = False
     ignores_disk_size: bool = False
     dumps: Mapping[GuestName, site_restore.Restorable] = field(default_factory=dict)
 
+    def chooses_for(self, name: GuestName) -> bool:
+        """Return whether an option says from what a guest comes back."""
+        options = (self.empty, self.from_backup, self.from_replica, self.keep_disks)
+        return any(name in named for named in options)
+
 
 class SitePlan:
     """How each guest comes back, in the order of the work."""
 
-    def __init__(self, seen: CycleResult, wishes: Wishes) -> None:
-        assert seen.source is not None, "the cluster was read"
-        assert seen.plan is not None, "the cluster was read"
-        self.source, self.wishes = seen.source, wishes
-        self.builder = builder = PlanBuilder(seen.source)
-        unrecorded = seen.plan.seen
+    def __init__(self, source: PlanInput, cycle: Plan | None, wishes: Wishes) -> None:
+        """Plan with the data and the plan of a ``cycle``. A watcher has no such plan."""
+        self.source, self.wishes = source, wishes
+        self.builder = builder = PlanBuilder(source)
+        unrecorded = cycle.seen if cycle is not None else None
         self.vanished: dict[ReplicaId, VanishedGuest] = {
             guest.replica: VanishedGuest(guest=guest, since=self.source.now)
             for guest in (unrecorded.vanished if unrecorded is not None else ())
@@ -92,6 +99,7 @@ class SitePlan:
             if rows[want.name].way in {Way.BUILD, Way.EMPTY}:
                 rows[want.name] = self._placed(want, rows[want.name])
         self.guests = tuple(rows.values())
+        self._finish()
         self.has_gap |= self.source.history.is_gap_confirmed and any(
             map(self._is_in_doubt, wanted)
         )
@@ -99,6 +107,9 @@ class SitePlan:
 
     def _prepare(self) -> None:
         """Adjust the builder before the first guest is planned. Missing guests need nothing."""
+
+    def _finish(self) -> None:
+        """Plan what gets the room that the managed guests have left."""
 
     def ordered(self, want: DesiredGuest) -> Restore | None:
         """Return the order of an earlier run that still waits to restore a guest."""
@@ -204,13 +215,12 @@ class SitePlan:
     def _why_left(self, want: DesiredGuest, gone: VanishedGuest | None) -> str:
         if want.name in self.wishes.skip:
             return "It was left out with --skip."
-        machine, network = self.source.machine, self.source.desired.cluster.networks.get(OWN_NAME)
+        network = self.source.desired.cluster.networks.get(OWN_NAME)
         own = {one.removesuffix("/32") for one in network.addresses} if network else set()
         is_own = want.service == OWN_NAME or static_address(want) in own
         if gone is not None:
-            is_own |= gone.guest.vmid == machine.vmid
-            is_own |= any(claim[0] in machine.macs for claim in gone.guest.claims)
-        is_named = want.name in self.wishes.empty | self.wishes.from_backup
+            is_own |= is_own_machine(self.source, gone.guest)
+        is_named = self.wishes.chooses_for(want.name)
         return "" if not is_own or is_named or self.ordered(want) else self._own_text(want)
 
     def _own_text(self, want: DesiredGuest) -> str:
@@ -287,25 +297,26 @@ class SitePlan:
     ) -> Comeback:
         if note := self._why_not_restored(want, content, known):
             return Comeback(name=want.name, way=Way.LEFT, note=note)
-        disks, shared = _disks(content), self._shared_slots(want, content, known)
-        remains = replicas.find(self.builder, want, known, content)
         storage = StorageId(row.storage) if row.storage else None
         targets = restored_disks.layout(content, storage, want.disks).targets
-        lacking = DiskData(self.builder, want).missing_in(row.backup)
-        notes = {
-            remains.text: remains.text,
-            f"The data of {', '.join(lacking)} is not in the backup.": lacking,
-            f"If the shared storage still has its {', '.join(shared)}, that has newer data."
-            " qlop does not delete it.": shared,
-        }
         return replace(
-            row,
-            size_bytes=content.data_bytes or sum(one.size_bytes or 0 for one in disks),
+            row.noting(*self._other_data(want, row.backup, content, known)),
+            size_bytes=content.data_bytes or sum(one.size_bytes or 0 for one in _disks(content)),
             storages=tuple(sorted(set(targets.values()))),
-            note=" ".join(
-                [row.note, *(text for text, applies in notes.items() if applies)]
-            ).strip(),
         )
+
+    def _other_data(
+        self, want: DesiredGuest, backup: str, content: BackupContent, known: KnownGuest
+    ) -> Iterator[str]:
+        """Yield the data of a missing guest that its backup does not have."""
+        yield replicas.find(self.builder, want, known, content).text
+        if lacking := DiskData(self.builder, want).missing_in(backup):
+            yield f"The data of {', '.join(lacking)} is not in the backup."
+        if shared := self._shared_slots(want, content, known):
+            yield (
+                f"If the shared storage still has its {', '.join(shared)}, that has newer data."
+                " qlop does not delete it."
+            )
 
     def _with_place(self, want: DesiredGuest, row: Comeback, gone: VanishedGuest) -> Comeback:
         """Return a restore with its node, as the planner would choose it after the order."""
@@ -363,6 +374,12 @@ class SitePlan:
                 return Hold.NO_TEMPLATE, found
         lacking = node_check.file_refusal(want, node, builder.capacity)
         return lacking or node_check.refusal(want, node, builder.capacity)
+
+
+def is_own_machine(source: PlanInput, guest: KnownGuest) -> bool:
+    """Return whether qlop runs in this guest, or in a copy of it."""
+    has_mac = any(claim[0] in source.machine.macs for claim in guest.claims)
+    return has_mac or guest.vmid == source.machine.vmid
 
 
 def _unseen_text(want: DesiredGuest, choice: own_backups.Choice, repair: str) -> str:

@@ -179,6 +179,8 @@ class BackupSource:
     """The guest that the restored one replaces, None if there is none."""
     ignores_disk_size: bool = False
     """A person has said that the data fits on thin storages, whatever the sizes of the disks."""
+    keeps: tuple[str, ...] = ()
+    """The slots that get the disks of the replaced guest, instead of those in the backup."""
 
 
 class WhenMissing(Enum):

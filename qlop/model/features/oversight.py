@@ -35,6 +35,10 @@ class TroubledGuest:
     is_accepted: bool = False
     was_wished: bool = False
     """Until this began, the guest followed a manifest. So its manifest can let it stay off."""
+    disks_on: NodeName | None = None
+    """The failed node that has the disks of an unmanaged guest, which has left that node."""
+    awaits_restore: bool = False
+    """Root's block has moved it, so that a person can restore its backup."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -91,7 +91,10 @@ class GuestLoss:
     """The time of the replica or the backup, by the clock of the cluster."""
     detail: str = ""
     is_restorable: bool = False
-    """``qlop restore --node`` would bring the guest back, if another node has room."""
+    """``qlop restore --node`` would bring the guest back, without any other flag or step."""
+    is_recovered_by_ha: bool = False
+    obstacle: str = ""
+    """Why a running guest would need more than that, with the remedy."""
     is_running: bool = True
     age: timedelta | None = None
 

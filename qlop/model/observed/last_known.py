@@ -41,6 +41,21 @@ class KnownDisks:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class KnownDrive:
+    """A disk or an ISO file in its slot."""
+
+    slot: str
+    volume: str
+    size_bytes: int = 0
+    is_saved: bool = True
+    """Whether backups include it."""
+    is_system: bool = False
+    """Whether the guest needs it to boot."""
+    is_marked_shared: bool = False
+    """The disk has ``shared=1``: all nodes see it, whatever its storage says."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class KnownHardware:
     """What a guest needs on another node. PVE does not show it while its own node is offline."""
 
@@ -54,6 +69,12 @@ class KnownHardware:
     bridges: tuple[str, ...] = ()
     ties: tuple[str, ...] = ()
     """The options with a device or a folder of its node."""
+    disks: tuple[KnownDrive, ...] = ()
+    """The slots of ``volumes``. Records up to 1.3 lack this field and the following ones."""
+    cds: tuple[KnownDrive, ...] = ()
+    has_snapshots: bool = False
+    is_protected: bool = False
+    starts_at_boot: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -100,8 +121,10 @@ class KnownGuest:
     """None in records of older versions."""
     ran_after: str = ""
     """The ``Relocate`` order after which the guest has run on another node."""
+    taken_from: NodeName | None = None
+    """The failed node from which PVE HA or a person has moved it, without an order of qlop."""
     disks_on: NodeName | None = None
-    """The failed node that has its local disks, after PVE HA has taken the guest from there."""
+    """The same node, if the guest can't start because its disks have stayed there."""
     keeps_onboot: bool = False
     """An older version has retired the guest, and it has not run since."""
 

@@ -25,3 +25,5 @@ class OfflineNode:
     is_exact: bool = True
     copies: tuple[LastCopy, ...] = ()
     """Jobs whose state qlop had not read are missing."""
+    running: tuple[VmId, ...] | None = None
+    """The guests that it ran. None if qlop did not see the node before its failure."""

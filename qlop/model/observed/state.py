@@ -457,6 +457,12 @@ class Observed:
         found = (self.storages.get((storage, node)) for node in self.nodes)
         return any(one is not None and one.shared for one in found)
 
+    def local_disks_of(self, config: GuestConfig) -> tuple[str, ...]:
+        """Return the volumes with data that only the node of a guest sees."""
+        disks = config.attached.values()
+        marked = {disk.volume for disk in disks if disk.properties.get("shared") == "1"}
+        return self.local_among(volume for volume in config.disk_volumes if volume not in marked)
+
     def local_among(self, volumes: Iterable[str]) -> tuple[str, ...]:
         """Return the volumes that only one node sees."""
         return tuple(

@@ -16,6 +16,11 @@ class ConfigMove:
     node: NodeName
     target: NodeName
     jobs: tuple[str, ...] = ()
+    leaves_ha: bool = False
+    """PVE HA is first told to ignore the guest."""
+    before: tuple[Command, ...] = ()
+    after: tuple[Command, ...] = ()
+    """More commands around the move. Each works on any node."""
 
     @property
     def folder(self) -> str:

@@ -24,6 +24,10 @@ class Way(Enum):
     REPLICA = "replica"
     MOVE = "move"
     """Its configuration leaves a dead node, and then shows where its disks are."""
+    HA = "pve-ha"
+    """PVE HA starts it on another node, or has done so."""
+    OFF = "kept-off"
+    """An unmanaged guest leaves a dead node and stays off. A person restores its backup."""
     LOST = "no-backup"
     LEFT = "left-out"
 
@@ -41,6 +45,31 @@ class OfferedDump:
     databases: tuple[str, ...] = ()
     small: Mapping[str, str] = field(default_factory=dict)
     """The small and the dropped databases, each with the reason."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DataCopy:
+    """Data of a guest that has outlived its node: a replica, a backup, or disks on shared storage."""
+
+    way: Way
+    place: str = ""
+    """The node of a replica, or the storage of a backup."""
+    taken_at: datetime | None = None
+    """None for a replica of unknown age. Disks on shared storage are as new as the failure."""
+    slots: tuple[str, ...] = ()
+    """The disks on shared storage."""
+    lacks: tuple[str, ...] = ()
+    """The disks that would be empty after a start from this copy."""
+    fault: str = ""
+    """Why the copy can't be used."""
+
+    def or_worse(self, other: "DataCopy") -> "DataCopy":
+        """Return the older one of two copies. One of unknown age may be the older one."""
+        if self.taken_at is None:
+            return self
+        if other.taken_at is None or other.taken_at < self.taken_at:
+            return other
+        return self
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,6 +102,24 @@ class Comeback:
     """Its VMID on a dead node. None for a missing guest."""
     unsaved: tuple[str, ...] = ()
     """The slots of such a guest that have data, and come back empty."""
+    kept: tuple[str, ...] = ()
+    """Its slots on shared storage that the restored guest takes over."""
+    copies: tuple[DataCopy, ...] = ()
+    """All that is left of its data."""
+    copy: DataCopy | None = None
+    """The copy from which it starts. If it stays, the copy that qlop proposes."""
+    chore: str = ""
+    """What a person has to do beyond the block, before the guest works."""
+    cds: tuple[str, ...] = ()
+    """The CD drives that are emptied, because the new node lacks their files."""
+
+    def noting(self, *texts: str) -> "Comeback":
+        """Return the row with more sentences in its note."""
+        return replace(self, note=" ".join(filter(None, (self.note, *texts))))
+
+    def needing(self, chore: str) -> "Comeback":
+        """Return the row with more work for a person. The note tells it too."""
+        return replace(self, chore=f"{self.chore} {chore}".strip()).noting(chore)
 
     @property
     def stays(self) -> bool:
@@ -89,6 +136,17 @@ def with_dumps(order: Restore, row: Comeback) -> Restore:
     (name, at), *more = ((one.name, one.at) for one in row.dumps)
     return replace(order, dump=name, dump_at=at, more_dumps=tuple(more) or None, until=NO_END)
 
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OutsideBackup:
+    """The newest backup of an unmanaged guest outside its node, or why that is unknown."""
+
+    copy: DataCopy | None = None
+    doubt: str = ""
+
+
+Rehearsal = Mapping[VmId, Comeback]
+"""The plan for each guest, if its node died now."""
 
 Restorable = Mapping[str, Sequence[OfferedDump]]
 """The dumps of each DatabaseDump of a guest."""

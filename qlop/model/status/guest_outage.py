@@ -118,8 +118,16 @@ def _with_trouble(outage: Outage, guest: TroubledGuest, status: Status) -> Outag
     if outage.cause is Cause.ON_OFFLINE_NODE:
         if guest.vmid in status.seen.ha_recovers:
             return replace(outage, remedy=HA_RECOVERS, since=guest.since)
-        remedy = trouble_text.offline_remedy(guest.node, only_watches=status.only_watches)
+        remedy = trouble_text.offline_remedy(guest.node)
         return replace(outage, remedy=remedy, since=guest.since)
+    if guest.disks_on is not None:
+        remedy = trouble_text.way_to_disks(
+            guest.disks_on,
+            is_back=not _is_offline(status, guest.disks_on),
+            awaits_restore=guest.awaits_restore,
+        )
+        detail = trouble_text.without_disks(guest.node, guest.disks_on)
+        return replace(outage, detail=detail, remedy=remedy, since=guest.since)
     return replace(
         outage,
         detail=trouble_text.detail(guest),

@@ -9,7 +9,7 @@ from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import NodeName
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.task_words import task_text
-from qlop.model.status.outage import restore_command
+from qlop.model.status.outage import if_dead, restore_command
 
 _DETAILS: Final = {
     Trouble.CRASHED: "Nobody has stopped it in PVE. It has crashed, or was shut down from inside.",
@@ -67,15 +67,29 @@ def remedy(guest: TroubledGuest) -> Remedy:
             return _start(guest)
 
 
-def offline_remedy(node: NodeName, *, only_watches: bool) -> Remedy:
+def offline_remedy(node: NodeName) -> Remedy:
     """Return what a person can do for an unmanaged guest of an offline node."""
-    warning = (
+    return Remedy(
         f"Bring node {node} back. If it is dead, do not just restore the guest in PVE: the"
-        " node would start the old guest at its next boot, and two copies would run. "
+        " node would start the old guest at its next boot, and two copies would run. ",
+        restore_command(node),
+        " prevents that.",
     )
-    if only_watches:
-        return Remedy(warning, "Follow docs/emergencies.md#an-unmanaged-guest-on-a-dead-node.")
-    return Remedy(warning, restore_command(node), " shows the safe commands.")
+
+
+def without_disks(node: NodeName, disks_on: NodeName) -> str:
+    """Return why a guest that has left a failed node can't start."""
+    return f"Its configuration is on {node}, but its disks are on {disks_on}."
+
+
+def way_to_disks(node: NodeName, *, is_back: bool, awaits_restore: bool = False) -> Remedy:
+    """Return what makes a guest work again whose disks are on a failed node."""
+    if is_back:
+        failback = command("qlop", "failback", node)
+        return Remedy(failback, " returns it to its disks, so that it loses nothing.")
+    if awaits_restore:
+        return Remedy(f"Restore its backup in PVE with a new VMID, or wait for {node}.")
+    return Remedy(f"Bring node {node} back.", if_dead(node))
 
 
 def _start(guest: TroubledGuest) -> Remedy:

@@ -9,7 +9,7 @@ from typing import Final
 from qlop.features.risks.show import node_loss
 from qlop.features.risks.show.report import COMMAND_LENGTH_MAX
 from qlop.model.features.risks import GuestLoss, Risk
-from qlop.model.messages.text import short
+from qlop.model.messages.text import first_names, short
 from qlop.model.orders.orders import Accept
 from qlop.model.status.outage import CLUSTER, Cause
 from qlop.model.status.problem import Problem
@@ -119,7 +119,11 @@ def _of_loss(guests: Sequence[GuestLoss]) -> Row:
     message = f"Would lose {node_loss.WORDS[guests[0].loses]}."
     message += "".join(f" {name}: {text}." for name, text in details if text)
     rest = "`qlop status --all` lists each guest." if len(guests) > NAMES_SHOWN else ""
-    remedy = "\n".join(filter(None, (node_loss.way_back(guests), rest)))
+    obstacles = [
+        f"{first_names([guest.name for guest in blocked], NAMES_SHOWN)}: {obstacle}"
+        for obstacle, blocked in node_loss.obstacles(guests).items()
+    ]
+    remedy = "\n".join(filter(None, (node_loss.way_back(guests), *obstacles[:NAMES_SHOWN], rest)))
     note = Note(topic="loss", message=message, remedy=remedy)
     return Row(names=tuple(one.name for one in guests), notes=(note,))
 

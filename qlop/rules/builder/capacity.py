@@ -155,6 +155,10 @@ class Capacity:
         self._memory[node] += memory_bytes
         self._services[node][service] += 1
 
+    def reserve_memory(self, node: NodeName, memory_bytes: int) -> None:
+        """Reserve memory on a node. A negative size releases it."""
+        self._memory[node] += memory_bytes
+
     def move_guest_away(self, node: NodeName, service: ServiceName) -> None:
         """Count a guest as no longer on ``node``.
 

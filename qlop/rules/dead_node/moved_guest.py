@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
-from qlop.model.desired.state import DesiredGuest
+from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.means import Means
 from qlop.model.ids import ReplicaId
@@ -13,6 +13,7 @@ from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import Relocation, relocation_of
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.dead_node import taken_guest
 
 
 def watch(builder: PlanBuilder) -> None:
@@ -33,7 +34,11 @@ def watch(builder: PlanBuilder) -> None:
 
 def start_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     """Return why a guest must stay off, and has no disks to back up or to migrate."""
-    if not builder.orders.relocations or guest.power is Power.RUNNING:
+    if guest.power is Power.RUNNING:
+        return None
+    if node := taken_guest.disks_on(builder, guest):
+        return taken_guest.hold(builder, guest, node)
+    if not builder.orders.relocations:
         return None
     found = relocation_of(builder.source, guest.vmid)
     is_waiting = found is not None and found.is_moved and not found.has_run
@@ -123,13 +128,21 @@ def is_rebuilt(builder: PlanBuilder, guest: ObservedGuest) -> bool:
     return found is not None and found.order.means is Means.MANIFEST and found.may_be_replaced
 
 
-def successor_of(want: DesiredGuest, guest: ObservedGuest) -> DesiredGuest:
-    """Return the guest that takes over, on the node of the plan. It can't get the old disks."""
+def successor_of(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> DesiredGuest:
+    """Return the guest that takes over, on the node of the plan. It can't get the local disks."""
+    placement = replace(want.placement, preferred=(guest.node,), spread=False)
+    moved = relocation_of(builder.source, guest.vmid)
+    if moved is not None and moved.may_be_replaced:
+        # The confirmed plan has found the memory, by the rules of an emergency.
+        placement = replace(placement, allowed=frozenset({moved.order.target}))
+        want = replace(want, memory_bytes=0)
+        if isinstance(want.source, BackupSource):
+            want = replace(want, source=replace(want.source, keeps=moved.order.kept or ()))
     policy = want.change_policy
     return replace(
         want,
         vmid=None,
         disks=tuple(replace(one, persistent=False) for one in want.disks),
-        placement=replace(want.placement, preferred=(guest.node,), spread=False),
+        placement=placement,
         change_policy=replace(policy, fields={**policy.fields, REPLACE: ChangeMode.DO}),
     )

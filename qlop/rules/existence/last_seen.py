@@ -29,7 +29,7 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import removed_guest_name
 from qlop.rules.changes.power import ha_id
 from qlop.rules.data.disk_data import DiskData
-from qlop.rules.dead_node import means
+from qlop.rules.dead_node import means, taken_guest
 from qlop.rules.existence import known_sources, passed_checks, restore_by_hand
 from qlop.rules.ownership import ha, ownership
 from qlop.rules.ownership.lineage import Generations
@@ -172,7 +172,7 @@ def changes(builder: PlanBuilder) -> GuestsSeen | None:
             known
             for vmid, guest in sorted(observed.items())
             if vmid not in in_flight
-            and (known := _known(builder, guest, replicas.get(vmid))) is not None
+            and (known := record_of(builder, guest, replicas.get(vmid))) is not None
             and known != history.last_known.get(vmid)
         ),
         gone=tuple(sorted(history.last_known.keys() - observed.keys() - in_flight)),
@@ -198,7 +198,7 @@ def _in_flight(builder: PlanBuilder) -> frozenset[VmId]:
     return touched.union(restore_by_hand.running(builder))
 
 
-def _known(
+def record_of(
     builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId | None
 ) -> KnownGuest | None:
     """Return the journal entry of a guest, None if the last one stays."""
@@ -251,6 +251,8 @@ def _known(
         marked_as="" if replica else _marked_service(guest.config.value),
         hardware=means.hardware_of(guest),
         ran_after=moved.order.id if moved is not None and moved.has_run else "",
+        taken_from=taken_guest.taken_from(builder, guest),
+        disks_on=taken_guest.disks_on(builder, guest),
         keeps_onboot=replica is not None and keeps_onboot(builder, guest, replica),
     )
 

@@ -1,6 +1,6 @@
 """Choose the node of a guest: exclude nodes that can't run it, then take the best one."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from shlex import quote
 
@@ -22,6 +22,8 @@ from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.capacity import Capacity
 from qlop.rules.builder.missing_privilege import VNET
 from qlop.rules.config import can_start, device_check
+
+MEMORY_LEFT = "of memory left for guests"
 
 _Reason = tuple[Hold, str] | can_start.Obstacle
 Refusal = _Reason | None
@@ -62,6 +64,33 @@ def choose(
     if not candidates:
         return _no_node(guest, refusals)
     return min(candidates, key=lambda node: _score(guest, node, observed, capacity))
+
+
+def for_unmanaged(
+    nodes: Sequence[NodeName],
+    preferred: Sequence[NodeName],
+    capacity: Capacity,
+    *,
+    refuses: Callable[[NodeName], Refusal],
+    memory_bytes: int,
+) -> NodeName | Held:
+    """Return the same for a guest without a manifest: a preferred node, or else the emptiest one."""
+    refusals: dict[NodeName, _Reason] = {}
+    first = [node for node in preferred if node in nodes]
+    for node in (*first, *sorted(nodes, key=capacity.memory_free, reverse=True)):
+        if why := unavailable(node, capacity.observed, capacity):
+            refusals[node] = Hold.NO_NODE, why
+        elif refusal := _memory_refusal(node, capacity, memory_bytes) or refuses(node):
+            refusals[node] = refusal
+        else:
+            return node
+    is_full = any(refusal[0] is Hold.NO_CAPACITY for refusal in refusals.values())
+    detail = refusals_text({node: refusal[1] for node, refusal in refusals.items()})
+    return Held(
+        reason=Hold.NO_CAPACITY if is_full else Hold.NO_NODE,
+        message=f"No node can run it: {detail or 'the cluster has no other node'}.",
+        remedy="Provide what it needs on another node.",
+    )
 
 
 def is_allowed(guest: DesiredGuest, node: NodeName) -> bool:
@@ -106,12 +135,16 @@ def _refusal(
         return Hold.NO_NODE, why
     if clashing := conflicts(guest, node, capacity):
         return Hold.NO_NODE, f"runs {', '.join(clashing)} (apartFrom)"
+    return _memory_refusal(node, capacity, memory_bytes)
+
+
+def _memory_refusal(node: NodeName, capacity: Capacity, memory_bytes: int) -> Refusal:
     free = max(0, capacity.memory_free(node))
     if memory_bytes <= free:
         return None
     kept = capacity.for_failover.get(node, 0)
     return Hold.NO_CAPACITY, (
-        f"has {free / GIB:.1f}GiB of memory left for guests ({memory_bytes / GIB:.1f}GiB required)"
+        f"has {free / GIB:.1f}GiB {MEMORY_LEFT} ({memory_bytes / GIB:.1f}GiB required)"
         + (f", and keeps {kept / GIB:.1f}GiB free for a failover" if kept else "")
     )
 

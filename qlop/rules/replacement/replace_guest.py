@@ -53,7 +53,7 @@ from qlop.rules.config import (
 )
 from qlop.rules.creation import create_guest, swapped_guest
 from qlop.rules.data.disk_data import DiskData
-from qlop.rules.dead_node import moved_guest
+from qlop.rules.dead_node import kept_disks, moved_guest
 from qlop.rules.gates import address_conflicts, late_order
 from qlop.rules.ownership.marks import config_of, disks_to_move, mark_of
 from qlop.rules.ownership.ownership import generations, needs_hardware_id
@@ -280,6 +280,8 @@ def _with_successor(
     successor: ObservedGuest,
 ) -> Proposal:
     """Return the remaining actions of a replacement whose successor exists."""
+    if detach := kept_disks.free_slots(builder, want, guest, successor):
+        return Proposal(steps=(detach,))
     held = _successor_hold(builder, want, guest, have, successor)
     if held is not None:
         return Proposal(held=held)

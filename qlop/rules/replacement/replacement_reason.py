@@ -123,10 +123,12 @@ def _restore_reason(
 def moved_disks(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> tuple[str, ...]:
     """Return the slots of the persistent disks that move to the new guest, in order.
 
-    A guest from a backup has its own disks.
+    A guest from a backup has its own disks, except for those that have outlived a dead node.
     """
-    if guest.kind is not want.kind or isinstance(want.source, BackupSource):
+    if guest.kind is not want.kind:
         return ()
+    if isinstance(want.source, BackupSource):
+        return tuple(sorted(have.disks.keys() & want.source.keeps))
     persistent = {disk.slot for disk in want.disks if disk.persistent}
     return tuple(sorted(persistent & have.disks.keys()))
 

@@ -152,7 +152,8 @@ def _check_creation(
         yield refused(planned, "doubled", f"creates a second guest beside {in_use.guest.vmid}")
     is_beside = mark is None or [turn.vmid for turn in mark.line[-1:]] != [action.vmid]
     taken = set(in_use.mark.moved_disks) & params.keys() if is_beside else set()
-    if taken:
+    # A restore can't leave a disk out. Its older copy is detached before the move.
+    if taken and not isinstance(action, act.RestoreGuest):
         yield refused(
             planned, "carried", f"creates {min(taken)}, which is moved from the old guest"
         )
@@ -174,7 +175,9 @@ def _check_marking(
     if not (is_same_owner and keeps_notes and is_only_mark):
         yield refused(planned, "replaced", "writes more than the mark of a replacement")
     if is_ordered_swap(source, planned):
-        if action.moved_disks or planned.impact is not Impact.DATA_LOSS:
+        moved = source.orders.relocations.get(action.vmid)
+        agreed = set(moved.kept or ()) if moved is not None else set()
+        if not agreed.issuperset(action.moved_disks) or planned.impact is not Impact.DATA_LOSS:
             yield refused(planned, "data-loss", "loses data, but its impact does not say so")
         return
     follows = isinstance(want.source, CloneSource) and want.source.follows

@@ -146,7 +146,7 @@ class Site:
         )
         while True:
             seen = await runner.cycle(read_manifests=True, act=False)
-            plan = SitePlan(seen, wishes)
+            plan = SitePlan(seen.source, seen.plan, wishes)
             if is_answered(plan.questions, runner.also_read, seen.source):
                 await observer.close()
                 refusals.check(plan)

@@ -450,8 +450,10 @@ class DataSite(OperatedSite):
         """Run ``qlop restore --all``, and again with the options that its plan recommends."""
         wishes = Wishes()
         for _ in range(2):
-            seen = await self._read(lambda seen, wishes=wishes: SitePlan(seen, wishes).questions)
-            plan = SitePlan(seen, wishes)
+            seen = await self._read(
+                lambda seen, wishes=wishes: SitePlan(seen.source, seen.plan, wishes).questions
+            )
+            plan = SitePlan(seen.source, seen.plan, wishes)
             try:
                 refusals.check(plan)
             except CommandError:

@@ -87,8 +87,7 @@ def restore(
     nodes, and the node may return later. Both show one plan, ask once, and wait for the result.
     After an interruption, run the same command again.
     """
-    if site.node is None and (site.is_node_off or site.from_backup or site.reused):
-        raise typer.BadParameter("--node-is-off, --from-backup and --reused-address need --node")
+    site.check_node_options()
     if files != FileOptions():
         has_others = any((storage, swap, undo, confirmed, wait is not None, given.reason))
         name = guest_for_files(name, site, has_others=has_others)

@@ -1,15 +1,14 @@
 """``qlop restore --all`` and ``--node``: restore the guests of a lost site, or of a dead node."""
 
 import asyncio
-from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Annotated, Final
 
 import typer
 
-from qlop.cli import arguments, options, read_cluster, terminal
+from qlop.cli import arguments, options, order_options, read_cluster, terminal
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.recovery import chosen_backup, dead_node, follow_site
+from qlop.cli.recovery import dead_node, follow_site, named_guests, node_reading
 from qlop.cli.recovery.dumps import verified_dumps
 from qlop.cli.recovery.follow_order import INTERRUPTED
 from qlop.cli.terminal import CommandError
@@ -19,7 +18,8 @@ from qlop.controller.site_restore import duration, refusals, review, site_orders
 from qlop.controller.site_restore.node_plan import NodePlan, plan_for
 from qlop.controller.site_restore.shown_work import ShownWork
 from qlop.controller.site_restore.site_plan import SitePlan, Wishes
-from qlop.model.ids import GuestName, NodeName
+from qlop.model.ids import NodeName
+from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Way
 from qlop.observer.health.network import NetworkProber
 from qlop.render import site_restore
@@ -129,6 +129,24 @@ class SiteOptions:
             " replica, was shut down, or would lose a whole disk. May be given several times.",
         ),
     ] = None
+    from_replica: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--from-replica",
+            metavar="NAME[@NODE]",
+            help="With --node: start this guest from its replica on that node, although the replica"
+            " is older, incomplete or of unknown age. May be given several times.",
+        ),
+    ] = None
+    keep_disks: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--keep-disks",
+            metavar="NAME",
+            help="With --node: restore the backup of this guest, but keep its newer disks on shared"
+            " storage. May be given several times.",
+        ),
+    ] = None
     reused: Annotated[
         list[str] | None,
         typer.Option(
@@ -138,6 +156,17 @@ class SiteOptions:
             " life. May be given several times.",
         ),
     ] = None
+
+    def check_node_options(self) -> None:
+        """Raise ``typer.BadParameter`` for an option that needs ``--node``, and lacks it."""
+        if self.node is not None:
+            return
+        if self.is_node_off or self.from_backup or self.reused:
+            raise typer.BadParameter(
+                "--node-is-off, --from-backup and --reused-address need --node"
+            )
+        if self.from_replica or self.keep_disks:
+            raise typer.BadParameter("--from-replica and --keep-disks need --node")
 
 
 def restore_site(
@@ -170,11 +199,12 @@ def restore_site(
             for (service, index), backup in plan.without_manifest.items()
         ],
     }
-    left = [] if isinstance(plan, NodePlan) else _without_manifest(plan)
     if isinstance(plan, NodePlan):
+        left = dead_node.others_lines(plan)
         lines = dead_node.plan_lines(plan, settings, site.reused or ())
         document["other_guests"] = dead_node.others_document(plan)
     else:
+        left = _without_manifest(plan)
         lines = [*site_restore.plan_lines(plan.guests, plan.source.cluster_now), *left]
     lines += (
         [site_restore.time_line(total, duration.ASSUMED_RATE, is_measured=False)] if total else []
@@ -193,7 +223,24 @@ def restore_site(
         return options.CHANGES if review.has_work(plan) else options.CONVERGED
     if has_orders:
         _confirm(plan, site, settings)
+    if isinstance(plan, NodePlan) and not plan.guests:
+        return _leave_to_root(plan, given, document, as_json=as_json)
     return _carry_out(plan, given, document, left, wait=wait, as_json=as_json)
+
+
+def _leave_to_root(
+    plan: NodePlan, given: OrderOptions, document: dict[str, Plain], *, as_json: bool
+) -> int:
+    """Print the block for a node without managed guests. qlop itself writes nothing to PVE."""
+    if orders := site_orders.orders(plan, follow_site.signer(given)):
+        order_options.deliver(orders, given)
+    block = dead_node.block_of(plan)
+    dead_node.show_commands(plan, block, wait=False, as_json=as_json)
+    if as_json:
+        terminal.show_json({**document, "block": block, "unprotected": [], "results": []})
+    else:
+        terminal.show(dead_node.others_lines(plan))
+    return options.CONVERGED
 
 
 def _carry_out(
@@ -264,18 +311,23 @@ def _read_plan(
             raise CommandError(f"Nothing can be restored now: {problem}", "see `qlop plan`")
 
     def named(seen: CycleResult) -> Wishes:
-        return replace(
+        return named_guests.added_to(
             wishes,
-            empty=_guests(seen, site.empty),
-            skip=_guests(seen, site.skip),
-            from_backup=_guests(seen, site.from_backup),
+            seen,
+            empty=site.empty or (),
+            skip=site.skip or (),
+            from_backup=site.from_backup or (),
+            from_replica=site.from_replica or (),
+            keep_disks=site.keep_disks or (),
         )
 
-    seen = read_cluster.read_more(
-        settings,
-        check,
-        lambda seen: review.questions(plan_for(seen, named(seen))),
-    )
+    def ask(seen: CycleResult) -> Questions:
+        return review.questions(plan_for(seen, named(seen)))
+
+    if wishes.node is None:
+        seen = read_cluster.read_more(settings, check, ask)
+    else:
+        seen = node_reading.read(settings, ask, check)
     plan = plan_for(seen, named(seen))
     refusals.check(plan)
     if not plan.guests and wishes.node is not None and not isinstance(plan, NodePlan):
@@ -288,12 +340,6 @@ def _read_plan(
     socket = options.socket_of(given.config, given.overrides)
     dumps = verified_dumps.read(settings, socket, plan.source, are_needed=site.dumps)
     return plan_for(seen, replace(plan.wishes, dumps=dumps))
-
-
-def _guests(seen: CycleResult, typed: Iterable[str] | None) -> frozenset[GuestName]:
-    return frozenset(
-        want.name for one in typed or () for want in chosen_backup.guests_in(seen, one)
-    )
 
 
 def _check_silence(plan: SitePlan, settings: Settings) -> None:

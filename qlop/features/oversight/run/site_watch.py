@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
-from qlop.features.oversight.run import identities, limits, wishes
+from qlop.features.oversight.run import identities, limits, moved_guests, wishes
 from qlop.features.oversight.run.agents import AgentWatch
 from qlop.features.oversight.run.blackouts import BlackoutWatch
 from qlop.features.oversight.run.crashes import CrashLog
@@ -99,6 +99,7 @@ class SiteWatch:
         for task in ended:
             self._stops.note_ended(task, source)
         self._note_running_tasks(observed)
+        moved_guests.note(self._memory, source)
         accepted = [order for order in status.orders if isinstance(order, Accept)]
         self._pools.accepted = accepted
         wishes.note_accepted(self._memory, accepted, source.now)

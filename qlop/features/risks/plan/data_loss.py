@@ -118,27 +118,6 @@ class DataCheck:
         is_read = isinstance(guest.config, Known) and self._observed.is_online(guest.node)
         return is_read and guest.vmid in self._cases
 
-    def backup_without_node(self, guest: ObservedGuest) -> tuple[datetime | None, list[str]]:
-        """Return the time of the newest backup outside a guest's node, and the disks it lacks."""
-        case = self._cases[guest.vmid]
-        elsewhere = {one.storage for one in case.kept.newest if one.node != guest.node}
-        times = [
-            at
-            for name, at in case.newest.items()
-            if name in elsewhere or self._observed.is_shared(name)
-        ]
-        if not times or self.storages.outdated:
-            return None, []
-        disks = [one for one in _disks(guest) if one.storage and one.slot not in _FIRMWARE]
-        lacks = [
-            one.slot for one in disks if case.kept.lacks(one) or not is_in_backups(guest.kind, one)
-        ]
-        return (None, []) if disks and len(lacks) == len(disks) else (max(times), lacks)
-
-    def doubt_about_backups(self, guest: ObservedGuest) -> str:
-        """Return why a guest may have a backup of any age that qlop does not know."""
-        return self._doubt(self._cases[guest.vmid], _NEVER)
-
     def backup_of(self, guest: ObservedGuest) -> BackupStatus:
         """Return the backups from which the risks of a guest without a manifest follow."""
         case = self._cases.get(guest.vmid) or self._case(guest)

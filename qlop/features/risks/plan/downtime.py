@@ -1,6 +1,6 @@
 """Find the running guests that stay down after their node has rebooted, or has failed."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from qlop.features.drain.plan.ha_recovery import local_disks
 from qlop.features.risks.plan.findings import Findings
@@ -89,10 +89,10 @@ def _for_missing_copy(
     return "Add a job for each other node under Datacenter > Replication."
 
 
-def has_quorum_without(node: NodeName, observed: Observed) -> bool:
-    """Return whether other nodes could go on if this one died."""
+def has_quorum_without(absent: Collection[NodeName], observed: Observed) -> bool:
+    """Return whether other nodes could go on without these."""
     votes = observed.votes.value if isinstance(observed.votes, Known) else Votes()
-    others = [name for name in observed.nodes if name != node]
+    others = [name for name in observed.nodes if name not in absent]
     return bool(others) and votes.are_enough(others, observed.nodes)
 
 
@@ -101,7 +101,7 @@ def _add_without_ha(
 ) -> None:
     """Add the first thing to do. PVE HA is offered last, because it fences nodes without quorum."""
     commands, detail = None, ""
-    if not has_quorum_without(guest.node, observed):
+    if not has_quorum_without([guest.node], observed):
         message = "Too few nodes for PVE HA"
         remedy = "It needs three nodes, or two and a QDevice. Keep backups on another machine."
     elif not isinstance(guest.config, Known):

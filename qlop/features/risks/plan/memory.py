@@ -6,16 +6,6 @@ from datetime import datetime, timedelta
 from qlop.features.risks.plan.findings import Findings
 from qlop.model.features.backups import Holdings
 from qlop.model.ids import NodeName, StorageId, VmId
-from qlop.model.observed.last_known import KnownHardware
-
-
-@dataclass(frozen=True, slots=True)
-class SeenHardware:
-    """The hardware of a guest and its local volumes, as long as it has this configuration."""
-
-    config: object
-    hardware: KnownHardware
-    local: tuple[str, ...]
 
 
 @dataclass(slots=True, kw_only=True)
@@ -44,6 +34,3 @@ class Memory:
     holdings: dict[VmId, Holdings] = field(default_factory=dict)
     """The backups of unmanaged guests, which are valid as long as ``holdings_from`` is the same."""
     holdings_from: tuple[object, ...] = ()
-    hardware: dict[VmId, SeenHardware] = field(default_factory=dict)
-    shared: set[StorageId] = field(default_factory=set)
-    """The shared storages, for which ``hardware`` is valid."""

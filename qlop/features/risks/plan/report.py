@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.features.drain.plan.node_failures import node_failures
-from qlop.features.risks.plan import downtime, node_loss
+from qlop.features.risks.plan import downtime, promises
 from qlop.features.risks.plan.data_loss import DataCheck
 from qlop.features.risks.plan.findings import Findings
 from qlop.features.risks.plan.memory import Memory
@@ -23,6 +23,7 @@ from qlop.model.messages.finding import Origin
 from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.site_restore import Rehearsal
 from qlop.model.reading import Known
 from qlop.model.status.status import Status
 
@@ -47,7 +48,7 @@ def without_manifests(observed: Observed, now: datetime, ahead: timedelta) -> Pl
 
 
 def report_of(
-    source: PlanInput, status: Status | None, memory: Memory, down: set[VmId]
+    source: PlanInput, status: Status | None, memory: Memory, down: set[VmId], rehearsal: Rehearsal
 ) -> RiskReport:
     """Return the risks. The guests in ``down`` should run, so their crash ends no risk."""
     observed, visible = source.observed, _without_hidden_disks(source)
@@ -86,15 +87,21 @@ def report_of(
     data.finish()
     downtime.add_starts(found, running)
     downtime.add_failures(found, running, source, failures, facts)
+    risks = found.grouped()
+    unsure_of_ha: set[VmId] = set()
+    for risk in risks:
+        if risk.kind in {RiskKind.STAYS_DOWN, RiskKind.FAILOVER_UNKNOWN}:
+            unsure_of_ha.update(guest.vmid for guest in risk.guests)
+    checked = filter(data.has_checked, guests)
     return RiskReport(
         running=dict(Counter(one.node for one in running)),
         backed_up=backed_up,
         from_task_logs=observed.hidden_backups.from_task_logs if observed.hidden_backups else (),
         has_hidden_disks=visible is not source,
-        risks=found.grouped(),
+        risks=risks,
         unopened=tuple(sorted(data.storages.unopened)),
         is_reading=data.storages.is_reading,
-        losses=tuple(node_loss.losses(guests, source, data, memory, managed)),
+        losses=tuple(promises.losses(checked, source, rehearsal, managed, unsure_of_ha)),
         helpers=frozenset(helpers),
         other_backups={
             guest.vmid: data.backup_of(guest) for guest in guests if guest.vmid not in judged

@@ -5,8 +5,9 @@ from datetime import datetime, timedelta
 
 from qlop.features.risks.plan.memory import Memory
 from qlop.features.risks.plan.report import JUDGED_EVERY, report_of
+from qlop.features.risks.run.kept_rehearsal import KeptRehearsal, Rehearse
 from qlop.model.features.risks import RiskReport
-from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.status.status import Status
 from qlop.pve.reads.limits import WantedReads
@@ -16,7 +17,8 @@ from qlop.rules.changes.power import is_ha_managed
 class RiskCheck:
     """The last report, and the data for which it is valid."""
 
-    def __init__(self) -> None:
+    def __init__(self, rehearse: Rehearse) -> None:
+        self._rehearsal = KeptRehearsal(rehearse)
         self._has_ha = True
         """After the first report, PVE HA is read only if it has guests."""
         self.awaits_backups = False
@@ -35,7 +37,7 @@ class RiskCheck:
         )
         return replace(wanted, questions=wanted.questions.joined(asked), hidden_backups=True)
 
-    def current(self, source: PlanInput, status: Status) -> RiskReport:
+    def current(self, source: PlanInput, status: Status, plan: Plan | None) -> RiskReport:
         """Return the report. Without manifests, ``status`` has no guests and no facts."""
         observed = source.observed
         self.awaits_backups = observed.complete and observed.listed_backups is None
@@ -44,7 +46,9 @@ class RiskCheck:
             why = "; ".join(observed.gaps) or "the cluster could not be read completely"
             return RiskReport(unread=why)
         down = {one.vmid for one in status.watched.guests} if status.watched else set()
+        rehearsal = self._rehearsal.current(source, plan)
         made_from = (
+            rehearsal,
             down,
             *(
                 source.desired.revision,
@@ -63,6 +67,7 @@ class RiskCheck:
             if before == made_from and timedelta() <= source.now - at < JUDGED_EVERY:
                 return report
         self._has_ha = any(map(is_ha_managed, observed.guests.values()))
-        report = report_of(source, status if source.desired.revision else None, self._memory, down)
+        of_manifests = status if source.desired.revision else None
+        report = report_of(source, of_manifests, self._memory, down, rehearsal)
         self._last = made_from, source.now, report
         return report

@@ -63,8 +63,18 @@ def detail_of(guest: GuestLoss) -> str:
     return ", ".join(filter(None, (age, guest.detail)))
 
 
+def obstacles(losses: Sequence[GuestLoss]) -> dict[str, list[GuestLoss]]:
+    """Return the guests that the command alone would not bring back, by their reason."""
+    groups: dict[str, list[GuestLoss]] = {}
+    for guest in losses:
+        if guest.obstacle:
+            groups.setdefault(guest.obstacle, []).append(guest)
+    return groups
+
+
 def way_back(losses: Sequence[GuestLoss]) -> str:
     """Return the sentence with the command, empty if it would bring none of these guests back."""
+    losses = [guest for guest in losses if guest.is_running and not guest.is_recovered_by_ha]
     nodes = [one.node for one in losses if one.is_restorable]
     if not nodes:
         return ""

@@ -55,6 +55,12 @@ def _loss_lines(losses: Sequence[GuestLoss], *, is_whole: bool) -> Iterator[Line
         yield line(f"    {node_loss.WORDS[kind]}: ", names)
     if way := node_loss.way_back(losses):
         yield line("    ", way)
+    if obstacles := node_loss.obstacles(losses):
+        yield line(
+            Span("  These guests would need more than `qlop restore --node NODE`", Tone.STRONG)
+        )
+    for obstacle, guests in obstacles.items():
+        yield line(Span(f"    {_names(guests, is_whole=True)}: ", Tone.WARN), obstacle)
 
 
 def _backup_lines(report: RiskReport) -> Iterator[Line]:

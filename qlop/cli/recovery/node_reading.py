@@ -1,0 +1,45 @@
+"""Read the cluster for a command about a failed node, also on a site that is only watched."""
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from qlop.cli import read_guests
+from qlop.controller.cycle import CycleResult
+from qlop.controller.watched_hardware import FILE_NAME, WatchedHardware
+from qlop.model.plan.questions import Questions
+from qlop.settings.settings import Settings
+
+
+def read(
+    settings: Settings,
+    ask: Callable[[CycleResult], Questions],
+    check: Callable[[CycleResult], object] = lambda _: None,
+) -> CycleResult:
+    """Return the state of the cluster with the answers to ``ask``. Nothing is changed.
+
+    Without a journal, the records of the guests are those that a watcher has kept.
+    """
+    watched = WatchedHardware(settings.journal.with_name(FILE_NAME))
+
+    def completed(seen: CycleResult) -> CycleResult:
+        if seen.source is None or seen.source.history.has_seen_guests:
+            return seen
+        return replace(seen, source=watched.added_to(seen.source))
+
+    seen = read_guests.read(
+        settings,
+        needs_risks=_has_unmanaged_guests,
+        check=check,
+        ask=lambda seen: ask(completed(seen)),
+    )
+    return completed(seen)
+
+
+def _has_unmanaged_guests(seen: CycleResult) -> bool:
+    """Return whether backups must be listed that no plan asks for."""
+    assert seen.source is not None, "the cluster was read"
+    records = seen.source.history.last_known
+    for vmid, guest in seen.source.observed.guests.items():
+        if not guest.template and (vmid not in records or records[vmid].replica is None):
+            return True
+    return False

@@ -1,0 +1,101 @@
+"""Turn the plan for a dead node into the work that only root can do."""
+
+from collections.abc import Iterator
+
+from qlop.controller.site_restore.node_plan import NodePlan
+from qlop.controller.site_restore.stranded import Stranded
+from qlop.model.guest.guest import Power
+from qlop.model.messages.remedy import Command, command
+from qlop.model.observed.replication import ReplicationJob
+from qlop.model.plan.config_move import ConfigMove
+from qlop.model.plan.site_restore import Comeback, Way
+from qlop.rules.changes import power
+from qlop.rules.dead_node import means, missing_cds
+
+_KIB = 1024
+
+
+def pending(plan: NodePlan) -> list[ConfigMove]:
+    """Return the work that root still has to do, one entry for each guest."""
+    moves = []
+    for row, stranded in plan.rows():
+        if row.stays:
+            continue
+        move = _move(plan, row, stranded)
+        if move.node != move.target or move.jobs or move.leaves_ha or move.before or move.after:
+            moves.append(move)
+    return moves
+
+
+def jobs_to_disable(plan: NodePlan, row: Comeback, stranded: Stranded) -> list[ReplicationJob]:
+    """Return the replication jobs that could overwrite a newer copy.
+
+    A job runs at once on the guest's new node. Each replica may be newer than qlop knows, because
+    qlop reads the jobs only every few minutes.
+    """
+    guest = stranded.guest
+    jobs = means.jobs_of(guest.vmid, plan.source.observed)
+    jobs = tuple(job for job in jobs if not job.is_being_removed)
+    if row.way is not Way.HA:
+        return [*jobs]
+    if power.is_in_own_ha(plan.builder, guest):
+        return []  # With `survive`, its manifest has agreed to this loss.
+    if guest.power is Power.RUNNING:
+        # The other jobs have run already. PVE turns the one to the guest's own node round.
+        return [job for job in jobs if job.target in {plan.node, guest.node}]
+    return [*jobs]
+
+
+def _move(plan: NodePlan, row: Comeback, stranded: Stranded) -> ConfigMove:
+    guest = stranded.guest
+    jobs = jobs_to_disable(plan, row, stranded)
+    if stranded.has_left or row.way is Way.HA:
+        jobs = [job for job in jobs if job.is_enabled]
+    ids = tuple(job.id for job in jobs)
+    if row.way is Way.HA:
+        return ConfigMove(
+            vmid=guest.vmid, kind=guest.kind, node=guest.node, target=guest.node, jobs=ids
+        )
+    assert row.node is not None, "a guest that leaves has a node"
+    return ConfigMove(
+        vmid=guest.vmid,
+        kind=guest.kind,
+        node=guest.node,
+        target=row.node,
+        jobs=ids,
+        leaves_ha=power.is_ha_managed(guest),
+        before=tuple(_empty_disks(plan, row, stranded)),
+        after=tuple(_for_unmanaged(plan, row, stranded)),
+    )
+
+
+def _empty_disks(plan: NodePlan, row: Comeback, stranded: Stranded) -> Iterator[Command]:
+    """Yield a new volume for each disk that a replica lacks. The configuration keeps its names."""
+    if row.way is not Way.REPLICA or row.node is None:
+        return
+    vmid = stranded.guest.vmid
+    for disk in stranded.hardware.disks:
+        if disk.slot not in row.unsaved:
+            continue
+        if means.is_absent(plan.builder, vmid, disk.volume, row.node) is False:
+            continue
+        storage, _, path = disk.volume.partition(":")
+        name = path.rpartition("/")[2]
+        options = ["--vmid", str(vmid), "--filename", name, "--size", str(disk.size_bytes // _KIB)]
+        if name.startswith("subvol-"):
+            options += ["--format", "subvol"]
+        yield command("pvesh", "create", f"/nodes/{row.node}/storage/{storage}/content", *options)
+
+
+def _for_unmanaged(plan: NodePlan, row: Comeback, stranded: Stranded) -> Iterator[Command]:
+    """Yield what qlop does itself for a managed guest."""
+    if stranded.want is not None or row.way is Way.MOVE:
+        return
+    path = f"/nodes/{row.node}/{stranded.guest.kind.value}/{stranded.guest.vmid}"
+    if row.way is Way.OFF:
+        if stranded.hardware.starts_at_boot or not stranded.has_left:
+            yield command("pvesh", "set", f"{path}/config", "--onboot", 0)
+    elif plan.should_run(stranded):
+        for slot in row.cds:
+            yield command("pvesh", "set", f"{path}/config", f"--{slot}", missing_cds.EMPTY_DRIVE)
+        yield command("pvesh", "create", f"{path}/status/start")

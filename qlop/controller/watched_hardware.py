@@ -1,0 +1,107 @@
+"""Keep what a watcher knows of each guest, because PVE does not show the guests of a dead node.
+
+A managing daemon has the same records in its journal.
+"""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+import structlog
+from pydantic import TypeAdapter, ValidationError
+
+from qlop.controller.offline_nodes import OfflineNodeWatch
+from qlop.model.history.records import GuestsSeen, History
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.last_known import KnownGuest
+from qlop.model.observed.offline_node import OfflineNode
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import PlanInput
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.existence import last_seen
+from qlop.system import atomic_file
+
+FILE_NAME = "watcher-hardware.json"
+
+log = structlog.get_logger(__name__)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Records:
+    """The content of the file."""
+
+    guests: dict[VmId, KnownGuest] = field(default_factory=dict)
+    offline: dict[NodeName, OfflineNode] = field(default_factory=dict)
+
+
+class WatchedHardware:
+    """The records and their file. Only ``follow`` writes it."""
+
+    def __init__(self, path: Path) -> None:
+        self._path, self._format = path, TypeAdapter(Records)
+        self._records = self._saved = self._read()
+        self._offline = OfflineNodeWatch()
+        self._guests: Mapping[VmId, ObservedGuest] = {}
+
+    def _read(self) -> Records:
+        try:
+            return self._format.validate_json(self._path.read_bytes())
+        except FileNotFoundError:
+            pass
+        except (OSError, ValidationError):
+            log.warning("the disks of guests can't be read", file=str(self._path))
+        return Records()
+
+    def history(self, rest: History) -> History:
+        """Return a history with these records."""
+        return replace(rest, last_known=self._records.guests, offline_nodes=self._records.offline)
+
+    def added_to(self, source: PlanInput) -> PlanInput:
+        """Return the input with the records, after those of all readable guests were renewed."""
+        source = replace(source, history=self.history(source.history))
+        if not source.observed.complete:
+            return source
+        guests, before = source.observed.guests, self._records.guests
+        changed = [guest for guest in guests.values() if self._may_differ(source, guest)]
+        if changed or len(before) != len(guests):
+            builder = PlanBuilder(source)
+            records = {vmid: known for vmid, known in before.items() if vmid in guests}
+            for guest in changed:
+                if known := last_seen.record_of(builder, guest, None):
+                    records[guest.vmid] = known
+            self._records = replace(self._records, guests=records)
+        self._guests = guests
+        return replace(source, history=self.history(source.history))
+
+    def _may_differ(self, source: PlanInput, guest: ObservedGuest) -> bool:
+        if guest is not self._guests.get(guest.vmid) or guest.vmid in source.orders.relocations:
+            return True
+        known = self._records.guests.get(guest.vmid)
+        return known is not None and known.taken_from is not None
+
+    def follow(self, source: PlanInput) -> PlanInput:
+        """Do the same in a cycle of the watcher, note the offline nodes, and save what is new."""
+        source = self.added_to(source)
+        recording = replace(source, history=replace(source.history, has_seen_guests=True))
+        self._note_nodes(self._offline.records(recording))
+        if self._records != self._saved:
+            self._save()
+        return replace(source, history=self.history(source.history))
+
+    def _note_nodes(self, changes: Iterable[GuestsSeen]) -> None:
+        for change in changes:
+            offline = dict(self._records.offline)
+            if change.offline is not None:
+                offline[change.offline.node] = change.offline
+            elif change.no_longer_offline is not None:
+                del offline[change.no_longer_offline]
+            self._records = replace(self._records, offline=offline)
+
+    def _save(self) -> None:
+        content = self._format.dump_json(self._records, exclude_defaults=True)
+        try:
+            atomic_file.write(self._path, content)
+        except OSError as error:  # The next cycle tries again.
+            log.warning("the disks of guests can't be saved", error=str(error))
+        else:
+            self._saved = self._records

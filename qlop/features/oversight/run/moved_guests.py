@@ -1,0 +1,31 @@
+"""Tell the guests that can't start, because their disks have stayed on a failed node."""
+
+from dataclasses import replace
+
+from qlop.features.oversight.run.memory import Memory
+from qlop.model.guest.guest import Power
+from qlop.model.guest.means import Means
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.relocation import relocation_of
+from qlop.rules.dead_node.running_macs import RunningMacs
+
+
+def note(memory: Memory, source: PlanInput) -> None:
+    """Name that node in their troubles. End the trouble of a guest whose restored copy runs."""
+    macs = RunningMacs(source.observed)
+    for vmid, troubled in [*memory.troubled.items()]:
+        known, guest = source.history.last_known.get(vmid), source.observed.guests.get(vmid)
+        if known is None or guest is None or known.replica is not None:
+            continue  # A managed guest has a hold.
+        node, awaits_restore = known.disks_on, False
+        moved = relocation_of(source, vmid)
+        if moved is not None and moved.is_moved and moved.order.means is not Means.REPLICA:
+            awaits_restore = moved.order.means is Means.BACKUP
+            if guest.power is not Power.RUNNING and (awaits_restore or moved.local_volumes):
+                node = moved.order.node
+        if node is not None and macs.copy_of(known):
+            memory.give_up(vmid)
+            memory.guests[vmid].ran_at = None
+            memory.guests[vmid].left_off_at = source.cluster_now
+        else:
+            memory.troubled[vmid] = replace(troubled, disks_on=node, awaits_restore=awaits_restore)

@@ -1,0 +1,80 @@
+"""Turn the rehearsed plans of ``qlop restore --node`` into the promise for each guest."""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+
+from qlop.features.risks.plan.downtime import has_quorum_without
+from qlop.model.features.risks import GuestLoss, Loss
+from qlop.model.guest.guest import Power
+from qlop.model.ids import GuestName, NodeName, VmId
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.site_restore import Comeback, Rehearsal, Way
+from qlop.model.verdict import Hold
+
+
+def losses(
+    guests: Iterable[ObservedGuest],
+    source: PlanInput,
+    rehearsal: Rehearsal,
+    managed: Mapping[VmId, GuestName],
+    unsure_of_ha: Collection[VmId],
+) -> Iterator[GuestLoss]:
+    """Yield the loss of each guest that has a plan."""
+    observed = source.observed
+    offline = sorted(node for node in observed.nodes if not observed.is_online(node))
+    spare = {node for node in observed.nodes if has_quorum_without([node, *offline], observed)}
+    for guest in guests:
+        row = rehearsal.get(guest.vmid)
+        if row is None:
+            continue
+        is_running = guest.power is not Power.STOPPED
+        obstacle = row.note if row.stays else row.chore
+        if guest.node not in spare:
+            obstacle = _without_quorum(guest.node, offline)
+        comes_back = is_running and guest.node in spare and not (row.stays or row.chore)
+        since = row.copy.taken_at if row.copy and row.way is not Way.BUILD else None
+        yield GuestLoss(
+            name=managed.get(guest.vmid) or guest.name or str(guest.vmid),
+            vmid=guest.vmid,
+            node=guest.node,
+            loses=_loss(row),
+            since=since,
+            detail=_detail(row),
+            is_restorable=comes_back and row.way not in {Way.HA, Way.OFF, Way.MOVE},
+            is_recovered_by_ha=comes_back and row.way is Way.HA and guest.vmid not in unsure_of_ha,
+            obstacle=obstacle if is_running else "",
+            is_running=is_running,
+            age=source.cluster_now - since if since else None,
+        )
+
+
+def _without_quorum(node: NodeName, offline: list[NodeName]) -> str:
+    """Return the remedy if a node is offline already. Too few nodes are a risk of their own."""
+    if not offline:
+        return ""
+    return f"Without {node}, the cluster would have no quorum. Bring {', '.join(offline)} back."
+
+
+def _loss(row: Comeback) -> Loss:
+    if row.way is Way.BUILD:
+        return Loss.POWER_CUT
+    if row.copy is None:
+        is_unread = row.hold is Hold.MISSING or row.way is Way.MOVE
+        return Loss.UNKNOWN if is_unread else Loss.EVERYTHING
+    if row.copy.way is Way.SHARED:
+        return Loss.POWER_CUT
+    if row.copy.taken_at is None:
+        return Loss.UNKNOWN
+    return Loss.SINCE_REPLICA if row.copy.way is Way.REPLICA else Loss.SINCE_BACKUP
+
+
+def _detail(row: Comeback) -> str:
+    if row.way is Way.BUILD:
+        return "it has no data, and is built again"
+    if row.copy is not None and row.copy.lacks:
+        return f"and all of {', '.join(row.copy.lacks)}"
+    if row.way is Way.HA and row.copy is not None:
+        backups = (copy for copy in row.copies if copy.way is Way.RESTORE)
+        if any(backup.or_worse(row.copy) is row.copy for backup in backups):
+            return "PVE HA does not use its newer backup"
+    return ""

@@ -1,0 +1,74 @@
+"""Start a VM of a dead node without the CDs that its new node lacks. PVE would refuse the start.
+
+The manifest keeps the CD, so qlop inserts it again when the VM is at home.
+"""
+
+from dataclasses import replace
+
+from qlop.model.action.action import ConfigureGuest
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.device import NO_MEDIUM
+from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.start_needs import StartNeeds
+from qlop.model.ids import NodeName
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.relocation import relocation_of
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import on_guest, precondition_of
+from qlop.rules.config import can_start
+from qlop.rules.ownership.marks import config_of
+
+EMPTY_DRIVE = f"{NO_MEDIUM},media=cdrom"
+
+
+def is_missing(builder: PlanBuilder, volume: str, node: NodeName) -> bool:
+    """Return whether a volume is an ISO file that a node is known to lack."""
+    if ":iso/" not in volume:
+        return False
+    needs = StartNeeds(home=node, volumes=[volume])
+    return can_start.refusal(needs, node, builder.capacity) is not None
+
+
+def left_out(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> DesiredGuest:
+    """Return the desired guest with empty drives in place of the CDs that it can't have now."""
+    if not _is_away(builder, want, guest):
+        return want
+    disks = []
+    for disk in want.disks:
+        if is_missing(builder, disk.volume or "", guest.node):
+            disks.append(replace(disk, volume=NO_MEDIUM, storage=None))
+        else:
+            disks.append(disk)
+    return replace(want, disks=tuple(disks))
+
+
+def ejection(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> ProposedAction | None:
+    """Return the write that empties these drives before a start. The confirmed plan allows it."""
+    if guest.power is not Power.STOPPED or not _is_away(builder, want, guest):
+        return None
+    have = config_of(guest)
+    cds = [cd for cd in have.disks.values() if is_missing(builder, cd.volume, guest.node)]
+    if not cds:
+        return None
+    emptied = {cd.slot: EMPTY_DRIVE for cd in cds}
+    return ProposedAction(
+        action=ConfigureGuest(**on_guest(want.name, guest), digest=have.digest, set=emptied),
+        reason=f"{guest.node} lacks {', '.join(sorted(cd.volume for cd in cds))}",
+        impact=Impact.NONE,
+        precondition=precondition_of(have, Power.STOPPED),
+    )
+
+
+def _is_away(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
+    """Return whether the guest, or the one before it, was taken from a dead node."""
+    if not builder.orders.relocations:
+        return False
+    for member in (guest, *builder.ownership.predecessors.get(want.replica, ())):
+        moved = relocation_of(builder.source, member.vmid)
+        if moved is not None and moved.order.node != guest.node:
+            return True
+    return False
