@@ -18,7 +18,7 @@ from qlop.model.status.status import Status
 from qlop.model.units import counted
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data.backup_jobs import jobs_by_guest, known_jobs
-from qlop.rules.new_vmid.references import JOBS
+from qlop.rules.new_vmid.chores import JOBS
 from qlop.rules.ownership import ownership
 from qlop.rules.ownership.marks import config_of
 from qlop.text.line import Line, Span, Tone, line

@@ -9,6 +9,7 @@ from qlop.manifest.schema import suggestions
 from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.validate import Entry, error
 from qlop.manifest.yaml.positions import Path
+from qlop.model.desired.state import ExistingSource
 from qlop.model.ids import ServiceName
 from qlop.model.messages.finding import Finding, Severity
 
@@ -103,6 +104,10 @@ def _check_unique_values(services: Sequence[Converted]) -> Iterator[Finding]:
     first: dict[tuple[str, str], tuple[UniqueValue, Converted]] = {}
     for converted in services:
         for value in converted.unique_values:
+            # A restored guest leaves the VMID of its manifest, and PVE gives it to the next guest.
+            # Only the cluster shows whose it is, and an import of that guest creates nothing.
+            if value.kind == "vmid" and _is_imported(converted):
+                continue
             other, owner = first.setdefault((value.kind, value.value), (value, converted))
             if other is value:
                 continue
@@ -118,6 +123,10 @@ def _check_unique_values(services: Sequence[Converted]) -> Iterator[Finding]:
             if value.kind == "vmid":
                 hint += _replica_hint(converted, value) or _replica_hint(owner, other)
             yield converted.origins.error(value.path, f"duplicate-{value.kind}", message, hint)
+
+
+def _is_imported(converted: Converted) -> bool:
+    return len(converted.guests) == 1 and isinstance(converted.guests[0].source, ExistingSource)
 
 
 def _replica_hint(converted: Converted, value: UniqueValue) -> str:

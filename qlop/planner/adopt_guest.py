@@ -31,6 +31,7 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal
 from qlop.rules.config.config_diff import change_of
 from qlop.rules.existence import missing_guest, unreadable_guest
+from qlop.rules.ownership import left_vmid
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.reverts import recording
 
@@ -102,6 +103,16 @@ def _plan_guest(builder: PlanBuilder, scratch: PlanBuilder, want: DesiredGuest) 
             )
             builder.set_verdict(want.name, None, held)
         return is_existing
+    if is_existing and (shared := _shared_vmid_hold(builder, want, guest)):
+        builder.set_verdict(want.name, None, shared)
+        return True
+    return _plan_candidate(builder, scratch, want, guest)
+
+
+def _plan_candidate(
+    builder: PlanBuilder, scratch: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> bool:
+    """Plan the adoption of the guest with the VMID of a manifest; return False without one."""
     history = builder.source.history
     order = builder.orders.adoptions.get(guest.vmid)
     if order is not None and (order.replica != want.replica or is_used(order, history)):
@@ -116,7 +127,7 @@ def _plan_guest(builder: PlanBuilder, scratch: PlanBuilder, want: DesiredGuest) 
         builder.reread.add(guest.vmid)
         builder.set_verdict(want.name, None if lost.reason is Hold.MISSING else guest.vmid, lost)
         return True
-    if order is None and not is_existing:
+    if order is None and not isinstance(want.source, ExistingSource):
         return False
     preview, step = _preview(scratch, want, guest)
     if step is None:
@@ -129,6 +140,21 @@ def _plan_guest(builder: PlanBuilder, scratch: PlanBuilder, want: DesiredGuest) 
         steps = Proposal(steps=(replace(step, reason=reason),))
         builder.add_actions(want.name, guest.vmid, want.replica, steps)
     return True
+
+
+def _shared_vmid_hold(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> Held | None:
+    """Return the hold of a manifest whose VMID is in another one too, which has the guest."""
+    replica = builder.replicas.get(guest.vmid)
+    other = builder.wanted.get(replica) if replica is not None else None
+    if other is None or other.replica == want.replica or other.vmid != want.vmid:
+        return None
+    # Without the journal, only the backups show that this manifest has had a guest.
+    return missing_guest.why_not_recreated(builder, want) or not_possible(
+        f"Guest {guest.vmid} is {other.name}, whose manifest has the same vmid.",
+        f"Write the VMID of {want.name} in its manifest.",
+    )
 
 
 def is_used(order: Adopt, history: History) -> bool:
@@ -149,7 +175,9 @@ def changes_owner(planned: PlannedAction) -> bool:
 
 def _existing(builder: PlanBuilder, want: DesiredGuest) -> ObservedGuest | None:
     """Return the existing guest with the VMID in the manifest of ``want``."""
-    return builder.source.observed.guests.get(want.vmid) if want.vmid is not None else None
+    if want.vmid is None or left_vmid.has_left(builder.ownership, builder.source.history, want):
+        return None
+    return builder.source.observed.guests.get(want.vmid)
 
 
 def _preview(

@@ -51,6 +51,7 @@ from qlop.rules.creation import choose_vmid, first_boot, swapped_guest
 from qlop.rules.data.disk_data import DiskData
 from qlop.rules.dead_node import missing_cds, moved_guest
 from qlop.rules.existence import converted_guest, interrupted_creation
+from qlop.rules.ownership import left_vmid
 from qlop.rules.ownership.marks import config_of, is_pending, mark_of
 from qlop.rules.ownership.ownership import generations, previous
 from qlop.rules.placement import choose_node, find_template
@@ -167,7 +168,10 @@ def _with_start(
 
     If another guest has the VMID of the manifest, that may be the one which people use.
     """
-    has_rival = want.vmid != guest.vmid and want.vmid in builder.source.observed.guests
+    is_taken = want.vmid != guest.vmid and want.vmid in builder.source.observed.guests
+    has_rival = is_taken and not left_vmid.has_left(
+        builder.ownership, builder.source.history, want
+    )
     is_new = interrupted_creation.never_started(builder, want, guest)
     if proposal.steps or has_rival or is_new or want.power is not Power.RUNNING:
         return proposal

@@ -231,7 +231,6 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     old_state.hold_changes(builder)
     old_state.ask(builder)
     announce.add_hints(builder)
-    left_behind.warn_of_access(builder)
     without_backups = left_behind.findings(builder)
     own_backups.ask_for_proofs(builder)
     moved_guest.watch(builder)

@@ -148,7 +148,7 @@ def test_restore_without_a_quorum_names_the_command_with_the_remedy(site: Site) 
     assert "pvecm status" in site.qlop("status").stdout
 
 
-def test_swap_to_yesterday_uses_the_shown_backup_and_asks_only_for_a_new_one(site: Site) -> None:
+def test_swap_to_yesterday_uses_the_shown_backup_and_needs_no_person(site: Site) -> None:
     site.do("backup 10000 nas age=-1")  # Never of yesterday, whatever the hour is.
     older = min(one.volid for one in site.cluster.world.volumes.values() if "vzdump" in one.volid)
     refused = site.qlop("restore", "app", "--at", "yesterday")
@@ -161,8 +161,7 @@ def test_swap_to_yesterday_uses_the_shown_backup_and_asks_only_for_a_new_one(sit
     assert [one for one in site.cluster.changes if older in one.params]
     shown = " ".join(site.qlop("status", "--all").stdout.split())
     status = json.loads(site.qlop("status", "--json").stdout)
-    assert "NEEDS YOU (1)" in shown, shown
-    assert "have not followed it to VMID 10001: it has no backup yet" in shown
+    assert "NEEDS YOU (0)" in shown, shown
     assert "kept The guest was replaced by guest 10001" in shown
     assert (status["ready"], status["wanted"], len(status["guests"])) == (1, 1, 2)
 

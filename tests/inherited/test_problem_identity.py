@@ -131,16 +131,16 @@ def test_disabled_storage_does_not_resolve_backups_that_have_not_followed(tmp_pa
         (vmid,) = site.cluster.world.guests.keys() - {104}
         site.as_root(f"pvesh set /cluster/backup/backup-nightly --vmid {vmid}")
         site.as_root("qm set 104 --protection 0\nqm destroy 104", node="pve2", wait_s=TOLD_S)
-        assert site.titles("have not followed")
+        assert site.titles("have not followed it")
 
         switch(site, "nas", is_on=False)
         site.sleep_through(600)
-        assert site.titles("have not followed") == []
+        assert site.titles("have not followed it") == []
 
         switch(site, "nas", is_on=True)
         site.type("qlop backup erp-app --storage nas")
         site.sleep_through(600)
-        (title,) = site.titles("have not followed")
+        (title,) = site.titles("have not followed it")
         assert "resolved" in title.lower()
 
 

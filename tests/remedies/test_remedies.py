@@ -367,13 +367,6 @@ CASES = {
     "removal/waiting_for_deletion: qlop keep": Case("removed-guest-undeleted"),
     "replacement/blockers: ha-manager set": Case("swap-of-a-guest-in-ha"),
     "replacement/ha_and_replication: commands": Case("purged-guest-in-ha-restored"),
-    "replacement/ha_and_replication: ha-manager remove": Case("swap-of-a-guest-in-ha"),
-    "replacement/ha_and_replication: ha-manager set": Case(
-        "swap-of-a-guest-in-ha",
-        first=("sim", "root pve1 ha-manager add vm:10001 --state started"),
-        fill={"ha-manager set": "ha-manager set vm:10001 --max_restart 2"},
-        last=("sim", "root pve1 ha-manager remove vm:10000"),
-    ),
     "replacement/ha_and_replication: qlop revoke": Case("purged-guest-in-ha-restored"),
     "gates/late_order: qlop approve": Case("late-swap-asks-again"),
     "gates/late_order: qlop revoke": Case("late-swap-asks-again"),
@@ -475,9 +468,8 @@ NOT_HOLDS = (
     "backups/refusals: pvesm set",  # tests/features/backups/test_backup_server.py runs it.
     "changes/power: ha-manager crm-command",  # tests/features/survive/test_ready.py runs it.
     # tests/laws/recovery/test_new_vmid.py runs these.
-    *(f"new_vmid/left_behind: {one}" for one in ("commands", "qlop backup")),
-    *(f"new_vmid/references: {one}" for one in ("commands", "pveum pool", "pveum acl")),
-    "new_vmid/references: ha-manager add",
+    "new_vmid/left_behind: qlop backup",
+    "new_vmid/references: commands",
     "existence/deleted_guests: qlop rename",
     "dumps/choose: commands",  # tests/features/dumps/zoo/test_plain.py runs them.
     "dumps/choose: qlop restore-dump",

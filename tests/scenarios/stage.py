@@ -25,6 +25,7 @@ from qlop.journal import compact
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName
+from qlop.model.messages.remedy import commands_in
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.orders.orders import Adopt, Claim, Drain, Rename, RenameCluster
 from qlop.model.status.status import SubjectStatus
@@ -122,6 +123,7 @@ class StoryRun:
             "try": self._try,
             "hand": self._hand,
             "as_root": self._as_root,
+            "chores": self._chores,
             "write": self._write,
             "replace": self._replace,
             "delete": self._delete,
@@ -348,6 +350,14 @@ class StoryRun:
             await asyncio.sleep(60 if position else 0)  # qlop sees the state between two commands.
             self._script.line("> root", command)
             await self._sim(f"root {node} {command}")
+
+    async def _chores(self, node: str) -> None:
+        """Run the command that makes PVE follow the new VMIDs."""
+        assert self._last is not None
+        assert self._last.plan is not None
+        for command in commands_in(self._last.plan.left_behind[0].hint):
+            self._script.line("> root", command.text)
+            await self._sim(f"root {node} {command.text}")
 
     async def _write(self, texts: dict[str, str]) -> None:
         for path, text in texts.items():

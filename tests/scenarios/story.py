@@ -23,6 +23,7 @@ STEPS = frozenset(
         "sim",
         "hand",
         "as_root",
+        "chores",
         "write",
         "replace",
         "delete",

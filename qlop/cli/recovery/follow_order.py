@@ -10,7 +10,7 @@ from typing import Annotated, Final
 import typer
 from pydantic import TypeAdapter
 
-from qlop.cli import daemon_client, options, order_options, terminal
+from qlop.cli import daemon_client, options, order_options, read_cluster, terminal
 from qlop.cli.applying import apply_state
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.order_options import OrderOptions
@@ -105,7 +105,27 @@ def give(
                 message=f"The guest has not started again. {end.message}",
                 remedy=f"{end.remedy}{then}".strip(),
             )
-    return _report(results, as_json=as_json)
+    code = _report(results, as_json=as_json)
+    if has_daemon is not None and any(map(_changes_vmid, recorded)):
+        _show_chores(given)
+    return code
+
+
+def _changes_vmid(order: Followed) -> bool:
+    if isinstance(order, Restore):
+        return order.replaces is not None
+    return isinstance(order, UndoRestore | Recreate)
+
+
+def _show_chores(given: OrderOptions) -> None:
+    """Show what has not followed a new VMID. The daemon may have read the jobs minutes ago."""
+    try:
+        result = read_cluster.read(options.settings_of(given.config, given.overrides))[0]
+    except CommandError:  # The order is done, so this must not change the exit code.
+        terminal.show_note("`qlop status` shows what must still follow the new VMID.")
+        return
+    if result.plan is not None and result.plan.left_behind:
+        terminal.show_on_stderr(findings_lines(result.plan.left_behind))
 
 
 class _Results:

@@ -3,12 +3,12 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from qlop.manifest.export import write_manifests
 from qlop.manifest.export.write_manifests import Skipped
 from qlop.manifest.load import Loaded
 from qlop.model.guest.guest import CREATION_LOCKS, GuestKind
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName, NodeName, PoolId, VmId
+from qlop.model.observed import locks
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.observed.task_words import task_text
 from qlop.model.orders.active_orders import Orders
@@ -16,6 +16,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.plan_facts import CONSOLES
+from qlop.rules.ownership import left_vmid
 from qlop.rules.ownership.ownership import Ownership
 from qlop.rules.preconditions.locked import backup_job
 
@@ -94,7 +95,7 @@ def select(
         )
     )
     managed = _managed(builder.ownership)
-    in_manifests = write_manifests.fixed_vmids(loaded)
+    in_manifests = _claimed(builder)
     tasks = _writing_tasks(observed)
     wanted: list[ObservedGuest] = []
     skipped: list[Skipped] = []
@@ -117,6 +118,16 @@ def select(
         else:
             wanted.append(guest)
     return wanted, skipped
+
+
+def _claimed(builder: PlanBuilder) -> dict[VmId, GuestName]:
+    """Return the VMIDs in the manifests, except those that their guests have left."""
+    claimed = {}
+    for want in builder.source.desired.guests.values():
+        has_left = left_vmid.has_left(builder.ownership, builder.source.history, want)
+        if want.vmid is not None and not has_left:
+            claimed[want.vmid] = want.name
+    return claimed
 
 
 def _managed(found: Ownership) -> dict[VmId, str]:
@@ -194,8 +205,8 @@ def _pve_task(guest: ObservedGuest, task: ObservedTask | None) -> str:
             return f"{locked}: {running}; import it afterwards"
         tool = "qm" if guest.kind is GuestKind.VM else "pct"
         return (
-            f"{locked}, but no task is working on it. To unlock it: `{tool} unlock"
-            f" {guest.vmid}` on {guest.node}"
+            f"{locked}, but no task is working on it. To unlock it: `{tool}"
+            f" {locks.ending_verb(guest.lock)} {guest.vmid}` on {guest.node}"
         )
     return f"{running}; import it afterwards" if running else ""
 

@@ -40,6 +40,7 @@ class StatusBuilder:
             subjects, nodes = self._subjects, last.nodes
         else:
             found = status.subjects(source.desired, observed, source.history, plan)
+            found = working.with_lost_nodes(source, found)
             subjects = working.with_earlier_outages(found, last.subjects if last else ())
             self._subjects, nodes = subjects, _nodes(source, last)
         return Status(

@@ -10,6 +10,7 @@ from qlop.model.guest.health import Check, Condition
 from qlop.model.history.records import OBSERVATION_TIME_MAX
 from qlop.model.ids import GuestName, VmId
 from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.relocation import relocations
 from qlop.model.status.status import SubjectStatus
 from qlop.observer.health.check_state import valid_for
 
@@ -50,6 +51,16 @@ def _is_seen(source: PlanInput, guest: SubjectStatus) -> bool:
     if guest.health is None and (guest.service, guest.index) not in source.history.replicas:
         return True
     return guest.is_working or guest.is_interrupted
+
+
+def with_lost_nodes(source: PlanInput, guests: Guests) -> Guests:
+    """Return the guests. The restore of a guest of a dead node is no planned stop."""
+    down = {moved.order.name for moved in relocations(source) if moved.awaits_start}
+    if not down:
+        return guests
+    return tuple(
+        replace(guest, is_interrupted=False) if guest.name in down else guest for guest in guests
+    )
 
 
 def with_earlier_outages(found: Guests, before: Guests) -> Guests:

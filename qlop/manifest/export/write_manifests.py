@@ -22,7 +22,7 @@ from qlop.manifest.yaml.positions import Path, Yaml, path_text
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.source_file import DEFAULT_STORAGE
-from qlop.model.ids import ClusterName, GuestName, VmId
+from qlop.model.ids import ClusterName, GuestName
 from qlop.model.messages.finding import Finding, Severity
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known
@@ -223,12 +223,6 @@ def export(
         skipped=tuple(skipped),
         loaded=loaded,
     )
-
-
-def fixed_vmids(loaded: Loaded) -> Mapping[VmId, GuestName]:
-    """Return the VMIDs in manifests, with the names of their guests."""
-    guests = loaded.desired.guests.values() if loaded.desired is not None else ()
-    return {guest.vmid: guest.name for guest in guests if guest.vmid is not None}
 
 
 def cluster_name(loaded: Loaded) -> str:

@@ -7,6 +7,7 @@ from typing_extensions import override
 
 from qlop.model.ids import ActionId, VmId
 
+BACKUPS_EXPOSED = "backups-exposed"
 BACKUPS_LEFT_BEHIND = "backups-left-behind"
 """The code of the finding for a guest that is not backed up under its new VMID."""
 OLD_DISKS, NEVER_OFF, REPLICATION_OFF = "old-disks", "node-was-not-off", "replication-left-off"
@@ -79,7 +80,7 @@ class Finding:
     cause: str = ""
     """As in ``Problem``."""
     guests: tuple[WarnedGuest, ...] = ()
-    """The guests that share this warning. Each has a problem of its own."""
+    """The guests that share this warning. Each has a problem of its own, unless one command ends all."""
 
     @staticmethod
     def error(

@@ -1,6 +1,7 @@
 """Describe what a person can do, with each command as a value that a test can run."""
 
 import shlex
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Self
 
@@ -33,6 +34,13 @@ class Remedy(str):  # noqa: SLOT000 - a subclass of str can't have slots
         remedy = super().__new__(cls, "".join(texts))
         remedy.commands = tuple(one for part in parts for one in commands_in(part))
         return remedy
+
+
+def chained(commands: Sequence[Command]) -> Remedy:
+    """Return commands as one line for a shell, which stops at the first failure."""
+    remedy = Remedy(f"`{' && '.join(step.text for step in commands)}`")
+    remedy.commands = tuple(commands)
+    return remedy
 
 
 def commands_in(remedy: str | Command) -> tuple[Command, ...]:

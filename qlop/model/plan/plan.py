@@ -339,7 +339,7 @@ class Plan:
     old_disks: tuple[Finding, ...] = ()
     """What is open after the return of a dead node."""
     left_behind: tuple[Finding, ...] = ()
-    """The guests whose backups have not followed them to another VMID. Nothing is held for it."""
+    """The settings and backups that have not followed a guest to its VMID. Nothing is held for it."""
     trial_results: tuple[TrialJudged, ...] = ()
     """Results of trials for the journal. They don't depend on the actions."""
     reconsider_at: datetime | None = None

@@ -8,6 +8,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import NodeName
 from qlop.model.messages.remedy import Remedy, command
+from qlop.model.observed import locks
 from qlop.model.observed.task_words import task_text
 from qlop.model.status.outage import if_dead, restore_command
 
@@ -117,7 +118,7 @@ def _commands(guest: TroubledGuest, *verbs: str) -> Remedy:
     """Return commands for root. PVE refuses them for a locked guest, so they begin with its unlock."""
     tool = "qm" if guest.kind is GuestKind.VM else "pct"
     if guest.lock:
-        verbs = ("unlock", *verbs)
+        verbs = (locks.ending_verb(guest.lock), *verbs)
     text = Remedy(command(tool, verbs[0], guest.vmid))
     for verb in verbs[1:]:
         text = Remedy(text, ", then ", command(tool, verb, guest.vmid))

@@ -4,16 +4,16 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Final
 
+from qlop.model.action.verb import Verb
 from qlop.model.features.drain import MAINTENANCE_INTERRUPTED
 from qlop.model.features.load_tests import LOAD_TEST_FAILED
 from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
 from qlop.model.messages import finding as codes
 from qlop.model.messages.finding import Finding, WarnedGuest
 from qlop.model.messages.text import sentence, title_of
-from qlop.model.status.guest_record import GuestRecords
+from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.problem import Delay, Problem, Problems, Proof
 from qlop.model.status.topic import Topic
-from qlop.model.subject import SubjectKind
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +28,7 @@ class Kind:
 WITH_SUBJECT: Final[Mapping[str, Kind]] = {
     codes.CANNOT_START: Kind(Proof.NEXT_START),
     codes.BACKUPS_PILE_UP: Kind(Proof.SAVED),
+    codes.BACKUPS_EXPOSED: Kind(Proof.SAVED),
     # These three stay in the status until a check has seen their end.
     codes.TOKEN_EXPIRES: Kind(Proof.CLUSTER),
     codes.ENDPOINT_REFUSED: Kind(Proof.CLUSTER),
@@ -47,10 +48,35 @@ WITH_SUBJECT: Final[Mapping[str, Kind]] = {
 def problems(warning: Finding, records: GuestRecords) -> Problems:
     """Yield a problem for each subject of a warning."""
     problem = _problem(warning)
+    if warning.code == codes.BACKUPS_LEFT_BEHIND and warning.guests:
+        yield _of_chores(problem, warning, records)
+        return
     if not warning.guests:
         yield problem
     for guest in warning.guests:
         yield _of_guest(problem, warning, guest, records)
+
+
+def _of_chores(shared: Problem, warning: Finding, records: GuestRecords) -> Problem:
+    """Return one problem for all guests. With more guests, its longer command is sent again."""
+    level = len(warning.guests)
+    if any(map(_is_being_restored, records.unusual)):
+        level = 0  # Otherwise a slow restore of a node would send a message after each guest.
+    return replace(
+        shared,
+        # Up to release 1.3, each guest had its own problem, with the title as its key.
+        former_keys=tuple(guest.title for guest in warning.guests),
+        subjects=tuple(guest.name for guest in warning.guests),
+        cause=warning.code,
+        proof=Proof.JOBS,
+        level=level,
+        near_level=len(warning.guests),
+    )
+
+
+def _is_being_restored(guest: GuestRecord) -> bool:
+    running = guest.declared.inflight if guest.declared else None
+    return running is not None and running.intended.verb is Verb.RESTORE
 
 
 def _of_guest(
@@ -93,8 +119,6 @@ def _problem(warning: Finding) -> Problem:
 
 
 def _kind(warning: Finding) -> Kind:
-    if warning.subject.startswith(f"{SubjectKind.BACKUP_JOB.value}/"):
-        return Kind(Proof.JOBS, Topic.BACKUPS)
     if warning.code in WITH_SUBJECT:
         return WITH_SUBJECT[warning.code]
     if warning.origin or warning.service:

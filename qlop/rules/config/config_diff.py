@@ -198,7 +198,7 @@ def _compare_disk(
     diff: ConfigDiff, want: DesiredGuest, disk: DesiredDisk, have: GuestConfig
 ) -> None:
     slot, current = disk.slot, have.disks.get(disk.slot)
-    if (held := drives.mismatch(want.kind, disk, have, is_template=diff.is_template)) is not None:
+    if (held := drives.mismatch(want, disk, have, is_template=diff.is_template)) is not None:
         diff.holds.append(held)
     elif current is None:
         _add_disk(diff, want.kind, disk, have)

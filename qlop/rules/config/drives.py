@@ -118,9 +118,10 @@ def with_source_sizes(
 
 
 def mismatch(
-    kind: GuestKind, disk: DesiredDisk, have: GuestConfig, *, is_template: bool
+    want: DesiredGuest, disk: DesiredDisk, have: GuestConfig, *, is_template: bool
 ) -> Held | None:
     """Return why no write can give a guest this drive, None if one can."""
+    kind = want.kind
     current = have.disks.get(disk.slot)
     found: tuple[str, str] | None = None
     has_pair = current is not None and excluding(kind, disk.slot, current.properties)
@@ -133,9 +134,9 @@ def mismatch(
             remedy = "Write another slot in cdDrives."
             found = f"{disk.slot} is {_noun(current)}, should be a CD drive.", remedy
     elif current is not None:
-        found = _volume_mismatch(disk, current, have, is_template=is_template) or _fixed_mismatch(
-            kind, disk, current, is_template=is_template
-        )
+        found = _volume_mismatch(
+            want, disk, current, have, is_template=is_template
+        ) or _fixed_mismatch(kind, disk, current, is_template=is_template)
     if found is None:
         return None
     return Held(reason=Hold.UNSUPPORTED_CHANGE, message=found[0], remedy=found[1])
@@ -166,7 +167,7 @@ def _cloud_init_mismatch(
 
 
 def _volume_mismatch(
-    disk: DesiredDisk, current: Disk, have: GuestConfig, *, is_template: bool
+    want: DesiredGuest, disk: DesiredDisk, current: Disk, have: GuestConfig, *, is_template: bool
 ) -> tuple[str, str] | None:
     slot = disk.slot
     if current.is_cdrom:
@@ -181,7 +182,9 @@ def _volume_mismatch(
                 f"Write full: true and storage: {disk.storage} in source.clone (for all disks)"
             )
         remedy = f"{remedy}, or write {current.storage} in the manifest."
-        if not is_template and (move := cloud_init_move(have, current.storage, disk.storage)):
+        move = cloud_init_move(have, current.storage, disk.storage)
+        declared = {drive.storage for drive in want.disks if drive.volume == CLOUD_INIT_VOLUME}
+        if move and not is_template and declared <= {None, disk.storage}:
             also = " With the disk, move the cloud-init drive too, as root on the guest's node: "
             remedy = Remedy(remedy, also, move, ".")
         return (

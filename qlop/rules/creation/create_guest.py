@@ -33,7 +33,7 @@ from qlop.rules.existence import (
     unreadable_guest,
     unrecorded_creation,
 )
-from qlop.rules.ownership import ownership
+from qlop.rules.ownership import left_vmid, ownership
 from qlop.rules.placement import choose_node, find_template
 from qlop.rules.preconditions import suspend
 from qlop.rules.reverts import proofs
@@ -49,6 +49,9 @@ def plan_guest(builder: PlanBuilder, want: DesiredGuest) -> None:
         return
     found = builder.ownership.generations.get(want.replica)
     if found is not None and any(old.vmid == want.vmid for old in found.predecessors):
+        want = replace(want, vmid=None)
+    is_taken = want.vmid in builder.source.observed.guests
+    if is_taken and left_vmid.has_left(builder.ownership, builder.source.history, want):
         want = replace(want, vmid=None)
     proposal = creation(builder, want, generation=found.next_generation if found else 0)
     builder.add_actions(want.name, None, want.replica, proposal)

@@ -16,7 +16,7 @@ from qlop.model.observed.state import ObservedGuest, name_in
 from qlop.model.plan.relocation import is_retired
 from qlop.model.verdict import Held
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.ownership import ownership
+from qlop.rules.ownership import left_vmid, ownership
 
 _EXCHANGES = frozenset({"qmdestroy", "vzdestroy", "qmrestore", "vzrestore"})
 """After these tasks, a VMID may have another guest than in the journal."""
@@ -71,7 +71,9 @@ def may_be(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bo
         return True
     if known.replica == want.replica and is_retired(builder.source, guest):
         return False
-    if guest.vmid == want.vmid or (line is not None and line.lineage[-1].vmid == guest.vmid):
+    if guest.vmid == want.vmid and not left_vmid.has_left(builder.ownership, source.history, want):
+        return True
+    if line is not None and line.lineage[-1].vmid == guest.vmid:
         return True
     replica = builder.renames.known(known, source.desired.services).replica
     if replica is None:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Self
 
+from qlop.model.addresses.guest_addresses import observed_addresses
 from qlop.model.archives.archives import Archive, Verification, cluster_in, disabled_text
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.lineage import Lineage, Turn, in_use_at
@@ -395,7 +396,7 @@ class OwnBackups:
         saved = owner.config.hardware_id if owner.config is not None else ""
         is_same = bool(saved) and saved == self._hardware_ids.get(vmid)
         if isinstance(owner, SomebodyElses):
-            if not is_same:
+            if not (is_same or self._was_destroyed(vmid, owner, in_use)):
                 return "it is of an unmanaged guest with the same VMID"
             return "" if vmid in in_use else NOT_IN_USE
         mark = owner.mark
@@ -407,6 +408,22 @@ class OwnBackups:
         last = mark.line[-1]
         has_later = any(one.vmid == vmid and one.generation > last.generation for one in self.line)
         return "" if has_later and in_use == {vmid} else NOT_IN_USE
+
+    def _was_destroyed(self, vmid: VmId, owner: SomebodyElses, in_use: frozenset[VmId]) -> bool:
+        """Return whether a backup from before the adoption is of a former guest that is gone.
+
+        Its hardware id has gone with it, but a restored guest keeps the MAC addresses.
+        """
+        if vmid in self._hardware_ids or vmid not in in_use or owner.config is None:
+            return False
+        if self._gone is not None:
+            claims = self._gone.claims
+        elif guest := self._builder.ownership.owned.get(self._replica):
+            claims = tuple(observed_addresses(guest))
+        else:
+            return False
+        macs = {nic.mac.lower() for nic in owner.config.nics.values() if nic.mac}
+        return any(address.lower() in macs for address, _, _ in claims)
 
 
 def _is_copy(one: Judged[ObservedBackup], other: Judged[ObservedBackup] | None) -> bool:

@@ -4,6 +4,8 @@ PVE ties backup jobs, permissions, pools, HA and replication to a VMID. qlop car
 manifest declares, and its token may not change the rest. Each command works on any node.
 """
 
+from collections.abc import Iterable
+
 from qlop.model.messages.remedy import Command
 from qlop.model.plan.questions import Questions
 from qlop.model.subject import SubjectKind
@@ -30,8 +32,13 @@ QUESTIONS = (
 
 def commands(builder: PlanBuilder) -> list[Command]:
     """Return the commands of all chores, in the order in which they must run."""
+    return commands_of(find(builder))
+
+
+def commands_of(chores: Iterable[Chore]) -> list[Command]:
+    """Return the commands of these chores."""
     listed: list[Command] = []
-    for chore in find(builder):
+    for chore in chores:
         listed += chore.commands
     return listed
 

@@ -58,7 +58,9 @@ def _may_follow(builder: PlanBuilder, succession: Succession, old: ObservedGuest
     if succession.want.power is Power.RUNNING and succession.guest.power is not Power.RUNNING:
         return False
     strict = observed.node_limits.strict.get(old.vmid)
-    return strict is None or any(map(observed.is_online, strict.nodes))
+    if strict is None or strict.is_negative:
+        return True
+    return any(map(observed.is_online, strict.nodes))
 
 
 def _resource(

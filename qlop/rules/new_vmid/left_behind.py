@@ -1,95 +1,49 @@
 """Report what has stayed with a former VMID of a guest in use.
 
 Only the cluster is read, so a restart and a lost journal change nothing, and each report ends with
-its reason. Nothing is held. ``replacement.ha_and_replication`` reports HA and replication.
+its reason. Nothing is held.
 """
 
-import shlex
-from collections.abc import Iterator, Mapping, Sequence
-from functools import partial
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from qlop.model.archives import backup_job
-from qlop.model.archives.archives import Archive
-from qlop.model.cluster.cluster_object import is_ours
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.ids import ReplicaId, VmId
-from qlop.model.messages.finding import BACKUPS_LEFT_BEHIND, Finding, titled_warning
-from qlop.model.messages.remedy import Remedy, command
-from qlop.model.observed.job_coverage import Job, add_command
+from qlop.model.ids import GuestName, VmId
+from qlop.model.messages.finding import BACKUPS_LEFT_BEHIND, Finding, WarnedGuest, titled_warning
+from qlop.model.messages.remedy import Remedy, chained
+from qlop.model.observed.job_coverage import Job
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.relocation import relocations
 from qlop.model.reading import Known, Unknown
-from qlop.model.subject import Subject, SubjectKind
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan
-from qlop.rules.data.backup_jobs import known_jobs
 from qlop.rules.existence.own_backups import OwnBackups
-from qlop.rules.new_vmid import job_edits, old_archives
-from qlop.rules.new_vmid.references import JOBS, References
-from qlop.rules.ownership import ownership
-from qlop.rules.ownership.catalogue import Ours
+from qlop.rules.new_vmid import (
+    chores,
+    exposed_backups,
+    first_backup,
+    foreign_jobs,
+    old_archives,
+    successions,
+)
+from qlop.rules.new_vmid.successions import Chore, Succession, archives_of
 from qlop.rules.ownership.marks import mark_of
 
 
-def warn_of_access(builder: PlanBuilder) -> None:
-    """Warn of the pool and the permissions that only the previous guest has, while it exists."""
-    for replica in sorted(builder.ownership.predecessors.keys() & builder.wanted.keys()):
-        want, guest = builder.wanted[replica], builder.ownership.owned.get(replica)
-        old = ownership.previous(builder.ownership, replica)
-        if guest is not None and old is not None:
-            builder.ask(Questions(permissions=True))
-            for text in References(builder, want, old.vmid, guest.vmid).access(only_lacking=True):
-                builder.warn(want.name, text)
-
-
 def findings(builder: PlanBuilder) -> tuple[Finding, ...]:
-    """Return a problem for each guest whose backups have not followed it to its VMID, or pile up."""
-    former, owned = _former_vmids(builder), builder.ownership.owned
-    moved = {old: replica for replica, olds in former.items() for old in olds}
-    found = (
-        _finding(builder, builder.wanted[replica], owned[replica], olds, moved)
-        for replica, olds in sorted(former.items())
-    )
-    return (*filter(None, found), *_of_dead_nodes(builder), *old_archives.findings(builder))
+    """Return one problem for all chores, and one for each guest whose backups need more."""
+    open_chores = chores.find(builder)
+    names: set[GuestName] = set()
+    for chore in open_chores:
+        names.update(chore.guests)
+    moved = successions.find(builder)
+    behind = [succession for succession in moved if succession.want.name in names]
 
-
-def _of_dead_nodes(builder: PlanBuilder) -> Iterator[Finding]:
-    """Yield the jobs for all guests that have the replaced guests of a dead node."""
-    moved = (one for one in relocations(builder.source) if one.is_moved and one.is_replaced)
-    olds = [one.guest for one in moved if one.guest is not None and not one.has_run]
-    if not olds:
-        return
-    builder.ask(JOBS)
-    jobs = foreign_jobs(builder)
-    for job in () if isinstance(jobs, Unknown) else jobs:
-        vmids = [str(one.vmid) for one in olds if job.selects(one.vmid, one.pool)]
-        if job.takes_all and vmids:
-            exclude = command(*shlex.split(job_edits.excluding(job, ",".join(vmids))))
-            yield titled_warning(
-                BACKUPS_LEFT_BEHIND,
-                subject=str(Subject(SubjectKind.BACKUP_JOB, job.id)),
-                title=f"Backup job {job.id} still has old guests of a dead node",
-                detail=f"it fails at {', '.join(vmids)}, or saves outdated replicas and deletes"
-                " their good backups",
-                hint=Remedy("Run on a node: ", exclude, "."),
-            )
-
-
-@once_per_plan
-def foreign_jobs(facts: PlanFacts) -> Sequence[Job] | Unknown:
-    """Return the enabled backup jobs that qlop does not manage."""
-    jobs = known_jobs(facts)
-    if isinstance(jobs, Unknown):
-        return jobs
-    enabled = (job for job in jobs.value.all if job.is_enabled)
-    return [job for job in enabled if not is_ours(job.found, facts.cluster_names)]
-
-
-def archives_of(builder: PlanBuilder, vmid: VmId) -> list[Archive]:
-    """Return the usable backups of a VMID on the storages that have answered, oldest first."""
-    archives = builder.source.observed.archives
-    return [one for one in archives.everywhere(vmid, None) if one.is_usable] if archives else []
+    problems = [_of_chores(open_chores, behind)] if open_chores else []
+    for succession in moved:
+        if succession.former and succession.want.name not in names:
+            problems += _of_backups(builder, succession)
+    return (*problems, *old_archives.findings(builder), *exposed_backups.findings(builder))
 
 
 def is_backed_up(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
@@ -107,110 +61,46 @@ def is_backed_up(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest)
     return any(one.is_restorable for one in found)
 
 
-def _former_vmids(builder: PlanBuilder) -> Mapping[ReplicaId, Sequence[VmId]]:
-    """Return the former VMIDs of the guests in use, except those that other guests have now."""
-    guests, found = builder.source.observed.guests, dict[ReplicaId, list[VmId]]()
-    deleted = [*_deleted_in_jobs(builder)]
-    for replica, guest in builder.ownership.owned.items():
-        want = builder.wanted.get(replica)
-        if want is None or not (deleted or mark_of(guest).line or want.vmid):
-            continue
-        vmids = {turn.vmid for turn in mark_of(guest).line} | {want.vmid or guest.vmid}
-        vmids |= {vmid for vmid, owner in deleted if owner == replica}
-        if own := [
-            vmid
-            for vmid in sorted(vmids - {guest.vmid})
-            if vmid not in guests or builder.replicas.get(vmid) == replica
-        ]:
-            found[replica] = own
-    return found
-
-
-def _deleted_in_jobs(builder: PlanBuilder) -> Iterator[tuple[VmId, ReplicaId]]:
-    """Yield the deleted guests that a job still lists, and whose their last backup is.
-
-    A guest that was created empty, or claimed, has no former VMID in its owner mark.
-    """
-    jobs = foreign_jobs(builder)
-    if isinstance(jobs, Unknown) or not builder.ownership.owned:
-        return
-    listed = {vmid for job in jobs for vmid in job.vmids}
-    for vmid in sorted(listed - builder.source.observed.guests.keys()):
-        builder.ask(Questions(archives=True))
-        for last in archives_of(builder, vmid)[-1:]:
-            builder.ask(Questions(backup_contents=frozenset({last.volume})))
-            owner = builder.catalogue.owner(last.volume, vmid, last.notes)
-            if isinstance(owner, Ours):
-                yield vmid, owner.replica
-
-
-def _finding(
-    builder: PlanBuilder,
-    want: DesiredGuest,
-    guest: ObservedGuest,
-    olds: Sequence[VmId],
-    moved: Mapping[VmId, ReplicaId],
-) -> Finding | None:
-    if want.replica in builder.ownership.predecessors:
-        builder.ask(JOBS)
-    jobs = foreign_jobs(builder)
-    known = () if isinstance(jobs, Unknown) else jobs
-    parts = [part for job in known for part in _job_without(builder, want, job, olds, moved)]
-    parts = parts or [*_job_elsewhere(builder, want, olds, known)]
-    parts = parts or [*_no_backup(builder, want, guest, olds, jobs)]
-    if not parts:
-        return None
-    return titled_warning(
+def _of_chores(open_chores: Sequence[Chore], behind: Sequence[Succession]) -> Finding:
+    guests = tuple(map(_warned, behind))
+    which = ", ".join(f"{guest.name} ({guest.vmid})" for guest in guests)
+    finding = titled_warning(
         BACKUPS_LEFT_BEHIND,
-        subject=want.name,
-        cause=str(guest.vmid),
-        title=f"The backups of {want.name} have not followed it to VMID {guest.vmid}",
-        detail="; ".join(detail for detail, _ in parts),
-        hint=" ".join(hint for _, hint in parts),
+        title=f"Settings in PVE have not followed the new VMID of {which}",
+        detail="; ".join(chore.reason for chore in open_chores),
+        hint=Remedy("Run as root on a node: ", chained(chores.commands_of(open_chores)), "."),
     )
+    return replace(finding, guests=guests)
 
 
-def _job_without(
-    builder: PlanBuilder,
-    want: DesiredGuest,
-    job: Job,
-    olds: Sequence[VmId],
-    moved: Mapping[VmId, ReplicaId],
-) -> Iterator[tuple[str, str]]:
-    """Yield the problem and its remedy if a job has a former guest, and lacks the one in use."""
-    guest, follows = builder.ownership.owned[want.replica], job_edits.follows(builder, want, job)
-    if job.selects(guest.vmid, guest.pool):
-        return
-    for vmid in olds:
-        old = builder.source.observed.guests.get(vmid)
-        if vmid in job.vmids:
-            command = _listing(builder, job, moved)
-        elif old is None or not job.selects(vmid, old.pool):
-            continue
-        elif job.takes_all:
-            command = job_edits.excluding(
-                job, str(vmid), instead_of=guest.vmid if follows else None
-            )
-        elif guest.pool is None:
-            command = add_command(job, [guest.vmid])
-        else:
-            continue  # Somebody has chosen another pool for it.
-        left_out = "" if follows or job.pool else f" {job_edits.LEFT_OUT}"
-        has = f"lists the deleted guest {vmid} instead"
-        if old is not None:
-            has = f"saves the old guest {vmid} instead, and its retention deletes older backups"
-        yield f"job {job.id} {has}", f"Run on a node: `{command}`.{left_out}"
-        return
+def _warned(succession: Succession) -> WarnedGuest:
+    title = _title(succession)
+    vmid = succession.guest.vmid
+    return WarnedGuest(vmid=vmid, name=succession.want.name, title=title, message=title, detail="")
 
 
-def _listing(builder: PlanBuilder, job: Job, moved: Mapping[VmId, ReplicaId]) -> str:
-    """Return one command for all guests of a job, or each command would undo the one before."""
-    owned, follows = builder.ownership.owned, partial(job_edits.follows, builder, job=job)
-    new = {
-        old: str(owned[one].vmid) if follows(builder.wanted[one]) else ""
-        for old, one in moved.items()
-    }
-    return job_edits.listing(job, new)
+def _title(succession: Succession) -> str:
+    name = succession.want.name
+    return f"The backups of {name} have not followed it to VMID {succession.guest.vmid}"
+
+
+def _of_backups(builder: PlanBuilder, succession: Succession) -> Iterator[Finding]:
+    want = succession.want
+    olds = sorted(succession.former)
+    jobs = foreign_jobs.enabled_jobs(builder)
+    known = () if isinstance(jobs, Unknown) else jobs
+    parts = [*_job_elsewhere(builder, want, olds, known)]
+    if not parts:
+        parts = [*_no_backup(builder, want, succession.guest, olds, jobs)]
+    for detail, hint in parts:
+        yield titled_warning(
+            BACKUPS_LEFT_BEHIND,
+            subject=want.name,
+            cause=str(succession.guest.vmid),
+            title=_title(succession),
+            detail=detail,
+            hint=hint,
+        )
 
 
 def _job_elsewhere(
@@ -245,7 +135,7 @@ def _no_backup(
     if not want.has_data or builder.source.desired.services[want.service].backup is not None:
         return
     builder.ask(Questions(archives=True))
-    if is_backed_up(builder, want, guest):
+    if is_backed_up(builder, want, guest) or first_backup.is_under_way(builder, want, guest):
         return
     archives = builder.source.observed.archives
     lists = archives.on_storage if archives is not None else {}
@@ -260,7 +150,9 @@ def _no_backup(
     if not earlier and not (silent and own and is_recent):
         return
     detail = "it has no backup yet"
-    if silent:
+    if error := first_backup.last_error(builder, want):
+        detail = f"its first backup has failed ({error})"
+    elif silent:
         detail = f"no backup of it is known, and storage {', '.join(silent)} does not answer"
     storage = (earlier or silent)[-1]
     now = f"To back it up now: `qlop backup {want.name} --storage {storage}`."

@@ -1,7 +1,7 @@
-"""Report a guest in use that lacks the HA resource or the replication of the guest before it.
+"""Report a deleted guest that was restored under its VMID, without its HA or its replication.
 
-PVE ties both to a VMID. Those that a manifest declares follow the guest (``features.survive``).
-For the others, the hold has the commands.
+PVE has removed both with the guest, and only the journal knows them. Those that a manifest declares
+come back by themselves (``features.survive``). ``new_vmid.chores`` has those of a replaced guest.
 """
 
 import shlex
@@ -12,12 +12,13 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders.orders import Restore
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes.power import ha_id
-from qlop.rules.ownership import ha
+from qlop.rules.new_vmid import replication_chores
 
 
 class _Gap(NamedTuple):
@@ -31,73 +32,56 @@ def hold_unprotected(builder: PlanBuilder) -> None:
     """Hold these guests. This comes after all other rules, so it stops no change."""
     if any(guest.ha_state for guest in builder.ownership.owned.values()):
         builder.ask(Questions(node_limits=True))  # The journal remembers rules and jobs.
-    for replica in sorted({*builder.ownership.predecessors, *builder.orders.restores}):
+    for replica, order in sorted(builder.orders.restores.items()):
         want, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
         if want is None or guest is None:
             continue
-        olds = builder.ownership.predecessors.get(replica, ())
-        order = builder.orders.restores.get(replica)
-        known = builder.source.history.last_known.get(guest.vmid) if order else None
+        known = builder.source.history.last_known.get(guest.vmid)
+        if known is None or not isinstance(order, Restore) or order.replaces is not None:
+            continue
         declared = builder.source.desired.services[want.service].survive
-        in_other_ha = [one for one in olds if not ha.is_own(builder, one)]
-        gaps = [
-            *_ha(builder, want, guest, in_other_ha, None if declared and declared.ha else known),
-            *_replication(
-                builder, guest, olds, None if declared and declared.replication else known
-            ),
-        ]
+        gaps: list[_Gap] = []
+        if known.is_in_ha and not (declared and declared.ha):
+            gaps += _ha(builder, want, guest, known)
+        if known.replications and not (declared and declared.replication):
+            gaps += _replication(builder, guest, known)
         if gaps and isinstance(builder.verdicts[want.name].verdict, Converged):
-            steps = [step for gap in gaps for step in gap.steps if step]
-            if len(steps) > 1:
-                steps = [f"({number}) {step}" for number, step in enumerate(steps, 1)]
-            if order is not None and not olds:
-                steps.append(
-                    "If the restored guest needs neither PVE HA nor replication any more, end"
-                    f" this hold instead: `qlop revoke {order.id}`."
-                )
-            message = " ".join(gap.message for gap in gaps)
-            held = Held(reason=Hold.REPLACEMENT, message=message, remedy=" ".join(steps))
-            builder.hold(want.name, held)
+            builder.hold(want.name, _hold(gaps, order))
+
+
+def _hold(gaps: Sequence[_Gap], order: Restore) -> Held:
+    steps = [step for gap in gaps for step in gap.steps if step]
+    if len(steps) > 1:
+        steps = [f"({number}) {step}" for number, step in enumerate(steps, 1)]
+    steps.append(
+        "If the restored guest needs neither PVE HA nor replication any more, end"
+        f" this hold instead: `qlop revoke {order.id}`."
+    )
+    message = " ".join(gap.message for gap in gaps)
+    return Held(reason=Hold.REPLACEMENT, message=message, remedy=" ".join(steps))
 
 
 def _ha(
-    builder: PlanBuilder,
-    want: DesiredGuest,
-    guest: ObservedGuest,
-    olds: Sequence[ObservedGuest],
-    known: KnownGuest | None,
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, known: KnownGuest
 ) -> Iterator[_Gap]:
     """Yield what the guest lacks in PVE HA. ``known`` is from before its restore."""
-    old = next((ha_id(one) for one in reversed(olds) if one.ha_state), None)
-    if old is None and (known is None or not known.is_in_ha):
-        return
     builder.ask(Questions(ha_rules=True))
     new, error = ha_id(guest), builder.source.observed.node_limits_error
     rules = None if error else builder.source.observed.node_limits.rules
-    had = known.ha_rules if known is not None else ()
+    had = known.ha_rules
     # Without --state, HA would start a guest that should be stopped.
     state = "stopped" if want.power is Power.STOPPED else "started"
     commands = []
-    if not guest.ha_state or (old is not None and guest.ha_state == "ignored"):
-        commands.append(f"ha-manager {'set' if guest.ha_state else 'add'} {new} --state {state}")
+    if not guest.ha_state:
+        commands.append(f"ha-manager add {new} --state {state}")
     commands += [
         f"ha-manager rules set {rule.kind} {shlex.quote(rule.name)} --resources"
-        f" {','.join(sorted(rule.resources - {old or ''} | {new}))}"
+        f" {','.join(sorted(rule.resources | {new}))}"
         for rule in rules or ()
-        if old in rule.resources or (rule.name in had and new not in rule.resources)
+        if rule.name in had and new not in rule.resources
     ]
-    run = f"Put {new} into PVE HA, on a node: `{' && '.join(commands)}`." if commands else ""
-    if old is not None:
-        yield _Gap(
-            f"The guest has the new VMID {guest.vmid}, but PVE HA still manages the old {old}.",
-            (
-                run,
-                f"Give {new} the options of {old} (`ha-manager config`) with `ha-manager set`.",
-                "" if rules is not None else f"On PVE 9, add {new} to the rules of {old}.",
-                f"Remove the old guest from PVE HA: `ha-manager remove {old}`.",
-            ),
-        )
-    elif commands:
+    if commands:
+        run = f"Put {new} into PVE HA, on a node: `{' && '.join(commands)}`."
         lacks = "is not in all its rules" if guest.ha_state else "is not"
         yield _Gap(
             f"The guest was in PVE HA before the restore, but guest {guest.vmid} {lacks}.",
@@ -116,42 +100,19 @@ def _ha(
         )
 
 
-def _replication(
-    builder: PlanBuilder,
-    guest: ObservedGuest,
-    olds: Sequence[ObservedGuest],
-    known: KnownGuest | None,
-) -> Iterator[_Gap]:
-    had = known.replications if known is not None else ()
-    builder.ask(Questions(replication=bool(olds or had)))
-    found = builder.source.observed.replication
-    if not isinstance(found, Known):
+def _replication(builder: PlanBuilder, guest: ObservedGuest, known: KnownGuest) -> Iterator[_Gap]:
+    builder.ask(Questions(replication=True))
+    jobs = builder.source.observed.replication
+    if not isinstance(jobs, Known):
         return
-    managed = ha.own_jobs(builder)
-    own = found.value.get(guest.vmid, ())
-    wanted = [
-        (
-            old.node if job.target == guest.node else job.target,
-            job.schedule,
-            f"PVE replicates the old guest {old.vmid} to {job.target}, but not the new {guest.vmid}.",
-            f"Delete the job of the old guest: `pvesr delete {job.id}`.",
-        )
-        for old in olds
-        for job in found.value.get(old.vmid, ())
-        if job.is_enabled and job.id not in managed
-    ]
-    wanted += [
-        (target, schedule, f"The guest was replicated to {target} before the restore.", "")
-        for target, schedule in had
-    ]
-    ids = (f"{guest.vmid}-{number}" for number in range(1000))
-    free = (one for one in ids if all(job.id != one for job in own))
+    own = jobs.value.get(guest.vmid, ())
+    ids = replication_chores.free_ids(guest.vmid, own)
     covered = {guest.node, *(job.target for job in own if not job.is_being_removed)}
-    for target, schedule, message, rest in wanted:
+    for target, schedule in known.replications:
         if target not in covered:
             covered.add(target)
             add = (
                 f"Replicate guest {guest.vmid}, on {guest.node}: `pvesr create-local-job"
-                f" {next(free)} {target} --schedule {shlex.quote(schedule)}`."
+                f" {next(ids)} {target} --schedule {shlex.quote(schedule)}`."
             )
-            yield _Gap(message, (add, rest))
+            yield _Gap(f"The guest was replicated to {target} before the restore.", (add,))

@@ -13,6 +13,7 @@ from qlop.model.plan.questions import Questions
 from qlop.observer.observer import Observer
 from qlop.pve.reads.limits import WantedReads
 from qlop.rules.config import drives
+from tests import builders as b
 from tests.controller.early_warnings.site import USER, Site
 
 DISABLE = "pvesm set old --disable 1"
@@ -62,7 +63,7 @@ async def test_hold_for_another_storage_moves_the_cloud_init_drive_too():
     )
 
     await site.follow(
-        drives.mismatch(guest.kind, disk, guest.config.value, is_template=False).remedy
+        drives.mismatch(b.desired_guest(), disk, guest.config.value, is_template=False).remedy
     )
     await site.root("qm disk move 100 scsi0 ssd --delete 1", DISABLE)
 

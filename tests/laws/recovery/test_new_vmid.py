@@ -18,7 +18,7 @@ from tests.laws.recovery.adopted import (
 )
 from tests.laws.recovery.clinic import ALL, SWAP, UNDO, Clinic, vm
 
-PROBLEM = "The backups of db have not followed it to VMID"
+PROBLEM = "have not followed"
 GOOD = f"{SWAP} --at yesterday"
 LOCAL_DISKS = {"with-local-disks": "1"}
 
@@ -44,11 +44,11 @@ def test_printed_command_gives_the_old_job_the_restored_guest(tmp_path):
 
     said = site.qlop(GOOD)
     assert f"Backup job nightly lists guest {OLD}" in said
-    assert f"{PROBLEM} {NEW}: job nightly saves the old guest {OLD}" in said
+    assert f"db ({NEW}): job nightly saves the old guest {OLD}" in said
     assert saved(site, OLD) == ["good*", "bad"]
 
     run_as_root(site, status(site), "pvesh set")
-    assert f"{PROBLEM} {NEW}: it has no backup yet" in status(site)
+    assert PROBLEM not in status(site)
     site.days("new", "newer")
 
     assert (saved(site, OLD), saved(site, NEW)) == (["good*", "bad"], ["new", "newer"])
@@ -93,6 +93,7 @@ def test_backup_by_hand_does_not_end_the_problem_of_the_job(tmp_path):
 def test_guest_without_a_job_gets_the_command_for_a_backup(tmp_path):
     site = damaged(tmp_path)
     site.call("DELETE", "/cluster/backup/nightly"), site.qlop(GOOD)
+    site.wait(86400)  # No daemon runs, which would make the first backup.
 
     assert "no job saves it" in status(site)
     site.follow(status(site), "backup db", "--wait")
@@ -126,7 +127,7 @@ def test_limit_of_protected_backups_is_a_warning_and_holds_no_swap(tmp_path):
 @pytest.mark.parametrize("job", [{"vmid": str(OLD)}, {"all": "1"}], ids=["list", "all"])
 def test_job_follows_the_undo_too(tmp_path, job):
     site = damaged(tmp_path, **job)
-    run_as_root(site, site.qlop(GOOD).replace("NEW_VMID", str(NEW)), "pvesh set")
+    run_as_root(site, site.qlop(GOOD), "pvesh set")
     site.days("new")
 
     before, after = site.qlop(UNDO).split(PROBLEM)
@@ -146,11 +147,11 @@ def test_job_for_a_pool_and_permissions_follow_with_their_commands(tmp_path):
     assert f"User ani@pve has the role PVEVMUser on /vms/{OLD}" in said
     assert "Backup job nightly is for pool erp" in said
     run_as_root(site, status(site), "pveum pool")
-    run_as_root(site, site.qlop("explain db"), "pveum acl"), site.days("new", "newer")
+    site.days("new", "newer")
 
     assert (saved(site, OLD)[0], saved(site, NEW)) == ("good*", ["new", "newer"])
     assert [one.who for one in site.world.access.acl if one.path == f"/vms/{NEW}"] == ["ani@pve"]
-    assert "pveum" not in site.qlop("explain db")
+    assert "pveum" not in status(site)
 
 
 def test_dry_run_names_exclusions_ha_and_replication_and_changes_nothing(tmp_path):
@@ -163,19 +164,11 @@ def test_dry_run_names_exclusions_ha_and_replication_and_changes_nothing(tmp_pat
 
     said = site.qlop("restore db --swap --dry-run", 2)
 
-    assert "`pvesh set /cluster/backup/nightly --exclude 800,10000,NEW_VMID`" in said
+    assert "Backup job nightly excludes guest 10000" in said
     assert "Backup job qlop-db lists guest 10000. qlop changes this job itself." in said
     assert "PVE HA has vm:10000, also in the rules near" in said
-    assert "`pvesr create-local-job NEW_VMID-0 pve3" in said
+    assert "Replication job 10000-0 copies guest 10000 to pve3" in said
     assert "Orders" not in status(site)
-
-    site.call("PUT", "/cluster/ha/resources/vm:10000", state="ignored"), site.qlop(SWAP, None)
-    for command in ("ha-manager add", "pvesr create"):
-        run_as_root(site, said.replace("NEW_VMID", "10001"), command)
-    said = site.qlop("explain db")
-    assert "`ha-manager add" not in said
-    assert "`pvesr create" not in said
-    assert "`ha-manager rules set node-affinity near --resources vm:10001`" in said
 
 
 def test_what_cannot_be_read_is_named_and_holds_no_swap(tmp_path):
@@ -307,7 +300,7 @@ def test_job_that_would_delete_declared_backups_does_not_get_the_restored_guest(
     site = damaged(tmp_path)
     keep = "backup: {schedule: '02:30', storage: nas, keep: {monthly: 12}}"
     site.edit("memory: 1GiB}", f"memory: 1GiB, {keep}}}")
-    assert "--vmid 800`. The command does not add the new guest" in site.qlop(GOOD, None)
+    assert "the command does not add db" in site.qlop(GOOD, None)
 
     run_as_root(site, status(site), "pvesh set")
 

@@ -10,7 +10,6 @@ from qlop.manifest.export.write_manifests import (
     Exported,
     cluster_text,
     export,
-    fixed_vmids,
     name_for,
 )
 from qlop.manifest.load import load
@@ -465,7 +464,6 @@ def test_new_cluster_document_is_valid() -> None:
     assert loaded.desired is not None
     assert loaded.desired.cluster.name == "lab"
     assert loaded.desired.cluster.nodes == b.NODES
-    assert fixed_vmids(loaded) == {}
 
 
 def test_only_a_new_site_restores_removed_keys() -> None:

@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.desired.state import DesiredDisk
-from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.node_device import owner_of
 from qlop.model.messages.remedy import command, commands_in
 from qlop.model.verdict import Hold, held_in
@@ -90,11 +89,11 @@ def test_owner_of_a_volume_of_a_plugin(volume, owner):
 def test_first_advice_for_a_renamed_volume_is_to_correct_the_manifest(volume, key):
     want = DesiredDisk(slot="scsi0", size_bytes=None, volume="san:a")
     have = b.config(b.mark(), disks=(b.disk(volume=volume),))
-    held = drives.mismatch(GuestKind.VM, want, have, is_template=False)
+    held = drives.mismatch(b.desired_guest(), want, have, is_template=False)
     assert key in held.remedy.partition("detach")[0]
     name, value = key.split(": ")
     corrected = replace(want, **{"volume": None, name: value})
-    assert drives.mismatch(GuestKind.VM, corrected, have, is_template=False) is None
+    assert drives.mismatch(b.desired_guest(), corrected, have, is_template=False) is None
 
 
 def test_manifest_that_names_the_own_volume_of_a_plugin_still_matches():
@@ -104,3 +103,22 @@ def test_manifest_that_names_the_own_volume_of_a_plugin_still_matches():
         want, b.guest(config=b.config(b.mark(), disks=(b.disk(volume=volume),)))
     )
     assert (planning.verbs(plan), held_in(planning.verdict(plan))) == ((), None)
+
+
+@pytest.mark.parametrize(("declared", "moves"), [("old", False), ("new", True)])
+def test_cloud_init_drive_moves_with_a_disk_only_to_its_declared_storage(declared, moves):
+    disk = DesiredDisk(slot="scsi0", size_bytes=None, storage="new")
+    drive = DesiredDisk(
+        slot="ide2", size_bytes=None, storage=declared, volume=drives.CLOUD_INIT_VOLUME
+    )
+    present = replace(b.disk(volume="old:vm-10000-disk-0"), storage="old")
+    cloud_init = replace(
+        present, slot="ide2", volume="old:vm-10000-cloudinit", properties={"media": "cdrom"}
+    )
+    want = replace(b.desired_guest(), disks=(disk, drive))
+
+    held = drives.mismatch(
+        want, disk, b.config(b.mark(), disks=(present, cloud_init)), is_template=False
+    )
+
+    assert ("qm disk move 10000 ide2 new" in held.remedy) is moves

@@ -9,8 +9,6 @@ from qlop.model.action.action import ConfigureGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.lineage import TURNS_MAX, extended, in_use_at, lineage_text, parse_lineage
 from qlop.model.ids import VmId
-from qlop.model.observed.migration import HaRule, NodeLimits
-from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.orders.orders import Claim
 from qlop.model.reading import Known, Unknown
@@ -85,27 +83,6 @@ def test_audit_refuses_the_start_of_a_replaced_guest() -> None:
     start = planning.plan_one(WANT, b.guest(power=Power.STOPPED))
 
     assert "replaced" in planning.refusals(b.plan_input(WEB, b.observed(old())), start)
-
-
-def test_hold_has_the_commands_for_ha_and_replication() -> None:
-    rule = HaRule(
-        kind="resource-affinity", name="apart", resources=frozenset({"vm:10000", "vm:7"})
-    )
-    job = ReplicationJob(id="10000-0", vmid=b.WEB_VMID, target=b.PVE2, schedule="*/5")
-    observed = replace(
-        b.observed(replace(old(), ha_state="ignored"), new()),
-        node_limits=NodeLimits(rules=(rule,)),
-        replication=Known({b.WEB_VMID: (job,)}),
-    )
-
-    remedy = planning.held(planning.plan_of(WEB, observed)).remedy
-
-    assert (
-        "`ha-manager add vm:10001 --state started && ha-manager rules set resource-affinity apart"
-        " --resources vm:10001,vm:7`"
-    ) in remedy
-    assert "`ha-manager remove vm:10000`" in remedy
-    assert "`pvesr create-local-job 10001-0 pve2 --schedule '*/5'`" in remedy
 
 
 @pytest.mark.parametrize(

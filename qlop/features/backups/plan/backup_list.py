@@ -14,7 +14,7 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data.judged_backup import FUTURE, Judged, by_hardware
 from qlop.rules.existence import deleted_guests
 from qlop.rules.existence.own_backups import OwnBackups
-from qlop.rules.new_vmid import old_archives
+from qlop.rules.new_vmid import exposed_backups, old_archives
 from qlop.rules.ownership.catalogue import summary
 
 
@@ -133,4 +133,6 @@ def listed(backup: Judged[Archive]) -> ListedBackup:
 def _hint(builder: PlanBuilder, want: DesiredGuest, *, has_backups: bool) -> str:
     if lost := lost_mark.hold(builder, want):
         return f"{lost.message} {lost.remedy}"
-    return "" if has_backups else deleted_guests.rename_hint(builder, want)
+    if has_backups:
+        return exposed_backups.offer(builder, want)
+    return deleted_guests.rename_hint(builder, want)

@@ -42,6 +42,7 @@ from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.rules.data import judged_backup
 from qlop.rules.data.disk_data import DiskData
 from qlop.rules.lost_answers import SKEW
+from qlop.rules.new_vmid import exposed_backups
 from qlop.rules.ownership.marks import mark_of
 
 ATTEMPTS_MAX = 3
@@ -248,12 +249,14 @@ def deletable(
     if not isinstance(listed, Known):
         return None
     names = builder.cluster_names
+    left_at = exposed_backups.left_at(builder).get(guest.vmid)
     return {
         backup.taken_at: backup
         for backup in listed.value
         if not backup.is_protected and archives.is_made_by_qlop(backup, names)
         if judged_backup.record(builder, guest.vmid, backup).is_restorable
         if not builder.source.is_future(backup.taken_at)
+        if left_at is None or backup.taken_at > left_at  # Older ones are another service's.
     }
 
 

@@ -21,7 +21,7 @@ from qlop.model.plan.questions import Questions
 from qlop.model.reading import Unknown
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, in_sequence
-from qlop.rules.new_vmid import left_behind
+from qlop.rules.new_vmid import foreign_jobs, left_behind, successions
 from qlop.rules.ownership.marks import config_of, mark_of
 
 _AT_RISK = "it was restored with --swap, and a job may go on saving guest {}"
@@ -38,7 +38,7 @@ def protect_before_swaps(builder: PlanBuilder) -> None:
         if not is_due or not _may_be_saved(builder, guest.vmid):
             continue
         builder.ask(Questions(archives=True))
-        for backup in left_behind.archives_of(builder, guest.vmid):
+        for backup in successions.archives_of(builder, guest.vmid):
             if backup.volume == order.volume and not backup.is_protected:
                 step = _step(want, guest, backup, _AT_RISK.format(guest.vmid))
                 if action_id(step.action) not in builder.source.history.failures:
@@ -64,7 +64,7 @@ def plan_protection(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGue
     for vmid in former:
         is_at_risk = _may_be_saved(builder, vmid)
         may_end = not is_at_risk and left_behind.is_backed_up(builder, want, guest)
-        for backup in left_behind.archives_of(builder, vmid):
+        for backup in successions.archives_of(builder, vmid):
             if is_at_risk and backup.volume in restored and not backup.is_protected:
                 changes.append((backup, _AT_RISK.format(vmid)))
             elif may_end and backup.volume in own and backup.is_protected:
@@ -96,7 +96,7 @@ def _step(
 
 def _may_be_saved(builder: PlanBuilder, vmid: VmId) -> bool:
     """Return whether a job may apply its retention to a VMID. It does so after each backup."""
-    old, jobs = builder.source.observed.guests.get(vmid), left_behind.foreign_jobs(builder)
+    old, jobs = builder.source.observed.guests.get(vmid), foreign_jobs.enabled_jobs(builder)
     if old is None:
         return False
     return isinstance(jobs, Unknown) or any(job.selects(vmid, old.pool) for job in jobs)

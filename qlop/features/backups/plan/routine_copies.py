@@ -6,6 +6,7 @@ They wait for no change that is held, and one that fails delays none of the othe
 from collections.abc import Iterable, Iterator
 
 from qlop.features.backups.plan import (
+    after_takeover,
     backups,
     ordered_backups,
     proven_backup,
@@ -22,6 +23,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import TEMPORARY_HOLDS, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal
 from qlop.rules.gates import late_order
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions import suspend
@@ -90,19 +92,25 @@ def _due(
 ) -> tuple[ProposedAction, ...]:
     """Return the most urgent steps that may be sent now. If all must wait, return one of them."""
     have = config_of(guest)
+    scheduled = backups.plan_backups(builder, want, guest, have)
+    # If the scheduled backup fails, one more backup would only fail in the same way.
+    first = Proposal()
+    if not (scheduled.steps or scheduled.held):
+        first = after_takeover.plan_backup(builder, want, guest)
     parts = (
         ordered_backups.plan_ordered(builder, want, guest),
         proven_backup.plan_last_backups(builder, want, guest, have),
         restored_backup.plan_protection(builder, want, guest),
         scheduled_snapshots.plan_scheduled(builder, want, guest, have),
         proven_backup.plan_protection(builder, want, guest, have),
-        backups.plan_backups(builder, want, guest, have),
+        scheduled,
+        first,
     )
     is_held = held_in(builder.verdicts[want.name].verdict) is not None
     for part in parts:
         for text in part.warnings:
             builder.warn(want.name, text)
-    if held := parts[-1].held:
+    if held := scheduled.held:
         if is_held:
             builder.warn(want.name, f"No backup is made. {held.message} {held.remedy}".strip())
         else:
