@@ -52,7 +52,7 @@ def plan_lines(guests: Sequence[Comeback], source: PlanInput, node: NodeName) ->
 def memory_line(desired: Desired) -> Line:
     """Return how the plan has counted memory."""
     text = "Memory is counted only for guests that run, or that PVE HA or qlop will start."
-    if any(service.survive for service in desired.services.values()):
+    if any(service.survive and service.survive.ha for service in desired.services.values()):
         text += " The plan also uses the memory that is kept free for `survive`."
     return line(Span(text, Tone.DIM))
 
@@ -103,7 +103,7 @@ def _loss(row: Comeback, died_at: datetime) -> tuple[str, str]:
     return {
         Way.SHARED: ("from shared storage", "loses no more than a power cut"),
         Way.REPLICA: ("from its replica", f"loses the data since {at}"),
-        Way.MOVE: ("with unknown disks", "starts only if they are on shared storage"),
+        Way.MOVE: ("only its configuration", ""),
         Way.BUILD: ("from its manifest", "has no data"),
         Way.EMPTY: ("from its manifest", "comes back EMPTY"),
     }[row.way]

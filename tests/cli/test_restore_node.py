@@ -16,6 +16,7 @@ ON_PVE3 = "placement: {preferred: [pve3]}, onBoot: true,"
 SAVED = ON_PVE3 + BACKUP
 REPLICATED = SAVED + "replication: {every: 15m, nodes: [pve2, pve3]},"
 NODE = "restore --node pve3"
+REPLICA = "--from-replica db"
 
 
 def living(root, *manifests):
@@ -91,7 +92,7 @@ def test_skipped_guests_and_those_without_a_backup_return_with_the_node(tmp_path
     assert site.in_use() == ["last", "last", "saved"]
 
 
-@pytest.mark.parametrize(("more", "data"), [("", "copied"), ("--from-backup db", "saved")])
+@pytest.mark.parametrize(("more", "data"), [(REPLICA, "copied"), ("--from-backup db", "saved")])
 def test_a_person_chooses_between_replica_and_backup(tmp_path, more, data):
     site = dead(tmp_path, vm("db", REPLICATED, "zfs"))
 
@@ -100,14 +101,28 @@ def test_a_person_chooses_between_replica_and_backup(tmp_path, more, data):
     assert site.in_use() == [data]
 
 
+@pytest.mark.parametrize(
+    ("more", "code", "said"),
+    [
+        (f"{REPLICA}@pve1", 3, "It has no usable replica on pve1"),
+        ("--keep-disks db", 3, "It has no disk on shared storage"),
+        (f"{REPLICA} --from-backup db", 1, "Two options choose a copy of db"),
+    ],
+)
+def test_an_impossible_choice_takes_no_other_copy(tmp_path, more, code, said):
+    site = dead(tmp_path, vm("db", REPLICATED, "zfs"))
+
+    assert said in site.qlop(f"{NODE} --dry-run {more}", code)
+
+
 def test_the_replica_of_a_disabled_job_may_be_of_any_age(tmp_path):
     site = dead(tmp_path, vm("db", REPLICATED, "zfs"))
     node_commands.run(site.cluster, "pvesr disable 10000-0")
 
-    said = site.qlop(f"{NODE} --dry-run", 2)
+    said = site.qlop(f"{NODE} --dry-run", 3)
 
-    assert "from the backup of" in said
-    assert "its job is disabled" in said
+    assert "replica on pve2, of unknown age" in said
+    assert "`--from-backup db`" in said
 
 
 def test_a_disk_that_the_journal_lacks_stops_the_start_and_gets_a_new_plan(tmp_path):
@@ -135,7 +150,7 @@ def test_the_old_guest_of_an_earlier_swap_is_no_obstacle(tmp_path):
 
 def test_unmanaged_guests_get_commands_that_work(tmp_path):
     site = living(tmp_path, vm("web", SAVED, "nas"))
-    site.call("POST", "/nodes/pve3/qemu", vmid="300", name="old", scsi0="nas:1")
+    site.call("POST", "/nodes/pve3/qemu", vmid="300", name="old", scsi0="nas:1", onboot="1")
     site.qlop("apply"), site.do("node pve3 down")
 
     said = ordered(site, "--json")
@@ -145,15 +160,24 @@ def test_unmanaged_guests_get_commands_that_work(tmp_path):
     site.wait(30)
 
     assert site.world.guests[300].is_running
-    assert " 300 " not in document["block"]
+    assert "300 has left pve3 already" in paste(site.cluster, document["block"]).output
+
+
+def test_an_unmanaged_namesake_does_not_hold_a_restore(tmp_path):
+    site = living(tmp_path, vm("db", SAVED))
+    site.call("POST", "/nodes/pve3/qemu", vmid="300", name="db", scsi0="local-lvm:1")
+    site.wait(30), site.qlop("apply", None), site.do("node pve3 down")
+
+    brought_back(site)
+
+    assert site.in_use() == ["saved"]
 
 
 def test_without_a_journal_the_printed_move_leads_to_a_plan(tmp_path):
     site = dead(tmp_path, vm("db", SAVED))
     site.lose_journal(), site.wait(600)
 
-    for command in re.findall(r"^  (mv .*)$", ordered(site), re.MULTILINE):
-        node_commands.run(site.cluster, command)
+    paste(site.cluster, block_in(ordered(site)))
     site.qlop(f"{NODE} --node-is-off")
 
     assert site.in_use() == ["saved"]
@@ -203,7 +227,7 @@ def test_a_guest_whose_disks_have_not_returned_is_restored(tmp_path):
 
 def test_no_drain_moves_a_guest_onto_its_old_disks(tmp_path):
     site = dead(tmp_path, vm("db", REPLICATED, "zfs"))
-    brought_back(site)
+    brought_back(site, REPLICA)
     site.do("node pve3 up")
 
     assert "which the move would overwrite" in site.qlop("drain pve2 --dry-run", None)
@@ -226,7 +250,7 @@ def test_a_return_before_the_restore_is_a_problem_of_its_own(tmp_path):
 @pytest.mark.parametrize("verb", ["enable", "delete"])
 def test_a_job_that_would_destroy_the_old_disks_is_explained_and_reported(tmp_path, verb):
     site = dead(tmp_path, vm("db", REPLICATED, "zfs"))
-    brought_back(site)
+    brought_back(site, REPLICA)
     assert "is disabled on purpose" in site.qlop("status")
 
     node_commands.run(site.cluster, f"pvesr {verb} 10000-0"), site.wait(120)
@@ -338,10 +362,10 @@ def test_a_guest_that_is_off_on_purpose_waits_unless_its_replica_is_usable(tmp_p
 
 
 @pytest.mark.parametrize(
-    ("disk", "said"),
-    [("zfs:1", "is older than the backup"), ("zfs:1,backup=0", "NEWER, but lacks")],
+    ("disk", "code", "said"),
+    [("zfs:1", 2, "from the backup of"), ("zfs:1,backup=0", 3, "NEWER, but lacks")],
 )
-def test_the_daemon_remembers_that_a_replica_is_older_than_the_backup(tmp_path, disk, said):
+def test_the_daemon_remembers_that_a_replica_is_older_than_the_backup(tmp_path, disk, code, said):
     site = Clinic(tmp_path, vm("db", SAVED, "zfs"))
     site.configure(10000, scsi2=disk)
     for words in ("create-local-job 10000-0 pve2", "disable 10000-0"):
@@ -354,7 +378,7 @@ def test_the_daemon_remembers_that_a_replica_is_older_than_the_backup(tmp_path, 
         await asyncio.sleep(200)
 
     site.machine.serve(course)
-    plan = site.qlop(f"{NODE} --dry-run", 2)
+    plan = site.qlop(f"{NODE} --dry-run", code)
 
     assert said in plan
     assert re.search(r"pve3 has been offline for \dm", plan)

@@ -63,7 +63,11 @@ def test_older_replica_does_not_overwrite_a_newer_one(tmp_path):
         site.do("guest 106 write /srv/results new", wait_s=HOUR_S)
         site.do("node pve2 down", wait_s=120)
 
-        plan = site.type("qlop restore --node pve2 --node-is-off --no-wait")
+        asked = " ".join(site.type("qlop restore --node pve2 --dry-run").split())
+        assert "does not know the time of its replica on pve1 and pve3" in asked
+        plan = site.type(
+            "qlop restore --node pve2 --node-is-off --no-wait --from-replica lis@pve1"
+        )
         assert pasted_block.paste(site.cluster, pasted_block.block_in(plan)).status == 0
         site.start_daemon()
         site.sleep_through(20 * 60)
@@ -71,4 +75,3 @@ def test_older_replica_does_not_overwrite_a_newer_one(tmp_path):
         assert site.guest("lis").is_running
         replica = volumes.find(site.cluster.world, "tank:vm-106-disk-0", "pve3")
         assert replica.software.files["/srv/results"].strip() == b"new"
-        assert "Its replica on pve3 may be newer" in " ".join(plan.split())

@@ -32,6 +32,7 @@ from qlop.model.verdict import Hold
 from qlop.rules.data.disk_data import DiskData
 from qlop.rules.dead_node import means
 from qlop.rules.dead_node.running_macs import RunningMacs
+from qlop.rules.existence import offline_guests
 from qlop.rules.preconditions import suspend
 from qlop.rules.restore import missing
 from qlop.rules.stops import memory
@@ -132,7 +133,25 @@ class NodePlan(SitePlan):
     @override
     def _finish(self) -> None:
         unmanaged = (stranded for stranded in self.stranded.values() if stranded.want is None)
-        self.others = tuple(map(self._row, unmanaged))
+        ways = {Way.RESTORE, Way.BUILD, Way.EMPTY}
+        wanted = self.source.desired.guests
+        new = [wanted[row.name] for row in self.guests if row.way in ways and not row.stays]
+        self.others = tuple(self._out_of_the_way(stranded, new) for stranded in unmanaged)
+
+    def _out_of_the_way(self, stranded: Stranded, new: Sequence[DesiredGuest]) -> Comeback:
+        """Return the row of an unmanaged guest. It must not keep qlop from making ``new`` guests."""
+        row = self._row(stranded)
+        if not row.stays or stranded.has_left:
+            return row
+        for want in new:
+            if not offline_guests.may_be(self.builder, want, stranded.guest):
+                continue
+            why = f"{want.name} waits for its move, because qlop must check that it is no copy."
+            if stranded.name in self.wishes.skip or is_own_machine(self.source, stranded.known):
+                return row.noting(why)
+            moved = replace(row, way=Way.MOVE, hold=None, node=self._parking(stranded))
+            return replace(moved, chore=row.note).noting(why)
+        return row
 
     @override
     def _is_meant(self, want: DesiredGuest) -> bool:
@@ -180,6 +199,8 @@ class NodePlan(SitePlan):
             return replace(row, way=Way.LEFT, note="It was left out with --skip.")
         if name in self._by_ha:
             return self._with_backup_named(stranded, self._by_ha[name])
+        if stranded.is_template and (stranded.local or not stranded.is_known):
+            return replace(row, way=Way.LEFT, note=f"This template needs {self.node}.")
         if not stranded.local:
             row = self._with_own_disks(stranded, row)
         elif copies.may_have_unread_replica(self.source.observed, stranded):
@@ -203,14 +224,17 @@ class NodePlan(SitePlan):
             return replace(row, way=Way.LEFT, note=note) if note else None
         if twin := self._running_macs.copy_of(stranded.known):
             note = f"Guest {twin.vmid} runs with its MAC address, so this one must stay off."
-            return replace(row, way=Way.OFF, node=self._parking(stranded, twin.node), note=note)
+            return replace(row, way=Way.OFF, node=self._parking(stranded), note=note)
         if is_own_machine(self.source, stranded.known):
             return replace(row, way=Way.LEFT, note=_OWN_MACHINE)
         return None
 
-    def _parking(self, stranded: Stranded, node: NodeName) -> NodeName:
+    def _parking(self, stranded: Stranded) -> NodeName:
         """Return the node for a configuration that only has to be away from the dead node."""
-        return stranded.guest.node if stranded.has_left else node
+        if stranded.has_left:
+            return stranded.guest.node
+        observed = self.source.observed
+        return min(filter(observed.is_online, observed.nodes), default=self.node)
 
     def _with_own_disks(self, stranded: Stranded, row: Comeback) -> Comeback:
         if stranded.is_known:
@@ -227,7 +251,7 @@ class NodePlan(SitePlan):
         size = new_home.memory_of(stranded)
         if not self.should_run(stranded):
             size = 0
-            if stranded.is_known and not stranded.known.is_template:
+            if stranded.is_known and not stranded.is_template:
                 row = row.noting("It was off before the failure, and is only moved.")
         return new_home.for_start(self.builder, stranded, row, among, size)
 
@@ -321,12 +345,9 @@ class NodePlan(SitePlan):
                 f"Before you restore one in PVE, add `--from-backup {stranded.name}`. Otherwise"
                 " two copies would run.",
             )
-        observed = self.source.observed
-        others = filter(observed.is_online, sorted(observed.nodes))
-        node = max(others, key=self.builder.capacity.memory_free, default=self.node)
         unsaved = row.copy.lacks if row.copy is not None else ()
         row = replace(row, way=Way.OFF, hold=None, unsaved=unsaved)
-        return replace(row, node=self._parking(stranded, node)).needing(
+        return replace(row, node=self._parking(stranded)).needing(
             "qlop restores no unmanaged guest. After root's block has moved the old guest, restore"
             " its backup in PVE with a new VMID."
         )

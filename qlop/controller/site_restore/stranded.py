@@ -52,6 +52,11 @@ class Stranded:
         """Return whether its configuration is on another node."""
         return self.guest.node != self.dead
 
+    @property
+    def is_template(self) -> bool:
+        """Return whether it is a template. PVE forgets that some minutes after the failure."""
+        return self.guest.template or self.known.is_template
+
     def was_ordered(self, how: Means) -> bool:
         """Return whether an earlier run has chosen this way."""
         return self.earlier is not None and self.earlier.means is how
@@ -94,7 +99,7 @@ def find(
 
 def was_running(source: PlanInput, stranded: Stranded) -> bool:
     """Return whether a guest ran until the failure, or else whether its node would start it."""
-    if stranded.known.is_template or stranded.guest.template:
+    if stranded.is_template:
         return False
     outage = source.history.offline_nodes.get(stranded.dead)
     if outage is not None and outage.running is not None:

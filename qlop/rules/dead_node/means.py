@@ -4,10 +4,10 @@ from qlop.model.guest import hotplug, node_device, start_needs
 from qlop.model.guest.device import boot_order
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.observed import listed_volumes
 from qlop.model.observed.last_known import KnownDrive, KnownHardware
 from qlop.model.observed.replication import REPLICATES, ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.observed.vmid_uses import VolumePlace
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.units import MIB
@@ -101,12 +101,7 @@ def unreplicated(hardware: KnownHardware, target: NodeName, observed: Observed) 
 
 def is_absent(builder: PlanBuilder, vmid: VmId, volume: str, node: NodeName) -> bool | None:
     """Ask whether a node lacks a volume. Return None if that is unknown."""
-    observed, storage = builder.source.observed, storage_of(volume)
-    if observed.own_rights is None or not observed.own_rights.sees_disks(vmid, storage):
-        return None  # PVE sends such a token an empty list, and no error.
-    place = VolumePlace(vmid=vmid, node=node, storage=storage)
+    place = listed_volumes.place_of(volume, vmid, node)
     builder.ask(Questions(target_volumes=frozenset({place})))
-    listed = observed.target_volumes.get(place)
-    if not isinstance(listed, Known):
-        return None
-    return not start_needs.is_among(volume, [stored.volume for stored in listed.value])
+    is_there = listed_volumes.has(builder.source.observed, place, volume)
+    return None if is_there is None else not is_there

@@ -5,17 +5,18 @@ or that it is a template. But its API can't change such a guest either. So the j
 says what the guest is.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 from qlop.model.addresses import guest_addresses
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.ids import ServiceName
+from qlop.model.ids import ReplicaId, ServiceName
 from qlop.model.observed.last_known import ANY_SERVICE, KnownGuest
 from qlop.model.observed.state import ObservedGuest, name_in
 from qlop.model.plan.relocation import is_retired
 from qlop.model.verdict import Held
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.rules.ownership import left_vmid, ownership
 
 _EXCHANGES = frozenset({"qmdestroy", "vzdestroy", "qmrestore", "vzrestore"})
@@ -111,9 +112,18 @@ def _is_named_like(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) 
 
 def _has_same_ids(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> bool:
     """Return whether a guest has an address, a MAC or the hardware id of ``want``."""
-    history = builder.source.history
-    recorded = (*history.last_known.values(), *(one.guest for one in history.vanished.values()))
-    own = [one for one in recorded if one.replica == want.replica]
+    own = _records(builder).get(want.replica, ())
     claims = {*guest_addresses.desired_addresses(want)}.union(*(one.claims for one in own))
     hardware_ids = {one.hardware_id for one in own} - {""}
     return known.hardware_id in hardware_ids or not claims.isdisjoint(known.claims)
+
+
+@once_per_plan
+def _records(facts: PlanFacts) -> Mapping[ReplicaId | None, Sequence[KnownGuest]]:
+    """Return the present and the vanished guests of each replica."""
+    history = facts.source.history
+    vanished = (gone.guest for gone in history.vanished.values())
+    records: dict[ReplicaId | None, list[KnownGuest]] = {}
+    for known in (*history.last_known.values(), *vanished):
+        records.setdefault(known.replica, []).append(known)
+    return records

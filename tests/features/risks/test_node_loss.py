@@ -46,7 +46,7 @@ def remedy_of_node(office):
     return next(one["remedy"] for one in down if one["cause"] == "node-offline")
 
 
-def test_each_kind_of_storage_has_its_loss_and_only_managed_guests_the_command(office):
+def test_each_kind_of_storage_has_its_loss_whoever_manages_the_guest(office):
     assert losses(office) == {
         "web": "power-cut",
         "lis": "since-replica",
@@ -54,7 +54,7 @@ def test_each_kind_of_storage_has_its_loss_and_only_managed_guests_the_command(o
         "crm": "everything",
     }
     assert "ago, and all of scsi1)" in office.text("--all")
-    assert "restore --node" not in office.text("--all")
+    assert "brings 2 of 4 guests back." in office.text("--all")
 
     office.adopt()
 

@@ -280,12 +280,20 @@ def _carry_out(
         terminal.show(site_restore.result_lines(ends, plan.source.desired) if plan.guests else [])
         terminal.show(left)
     else:
-        terminal.say("The orders are given. To wait for the result, run this without --no-wait.")
+        terminal.show(left)
+        terminal.say(_ordered_text(plan))
     terminal.show([] if as_json else site_restore.unprotected_lines(unprotected))
     stages = {end.stage for end in ends.values()}
     if Stage.FAILED in stages:
         return options.ERROR
     return options.HELD if Stage.HELD in stages else options.CONVERGED
+
+
+def _ordered_text(plan: SitePlan) -> str:
+    text = "The orders are given. To wait for the result, run this without --no-wait."
+    if held := [row.name for row in plan.guests if row.stays and row.hold]:
+        return f"{text} These guests have got none, and need you: {', '.join(held)}."
+    return text
 
 
 def _without_manifest(plan: SitePlan) -> list[Line]:
