@@ -453,6 +453,7 @@ def _arrive(
                 section[key] = value
         if guest.run is not None:
             guest.run.devices[key] = value
+            copy.software = volume.software  # A mirror gets each write until the switch.
         volumes.drop(world, volume)
     world.changed(guest)
     copies.migrated(world, guest, target)

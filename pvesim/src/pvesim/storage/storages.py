@@ -310,6 +310,7 @@ def allocate(call: Call) -> Json:
             size=_kibibytes(call.params["size"]),
             format_=call.text("format") or found[2] or "",
             name=found[1],
+            content="rootdir" if wanted == "subvol" else "images",
         )
     except TaskError as error:
         raise ApiError(str(error)) from error
