@@ -1,13 +1,13 @@
-"""Add a person to the simulated month, who runs ``qlop restore --node`` for each dead node.
+"""Add a person to the simulated month, who runs ``qlop restore --node`` and ``qlop failback``.
 
-The plan, the orders, the block and the remedies are those of qlop. Only the dialogue is left out,
+The plan, the orders, the blocks and the chores are those of qlop. Only the dialogue is left out,
 with its search for signs of life: the nodes of this month really have no power.
 """
 
 import asyncio
 import itertools
 import re
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from typing import Any
@@ -18,22 +18,26 @@ from qlop.cli.recovery.follow_site import ORDERED_FOR
 from qlop.command_rules.answers import is_answered
 from qlop.controller import ended_acceptance
 from qlop.controller.cycle import CycleResult, CycleRunner
+from qlop.controller.failback import failback_plan
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.prediction.preview import problem_of
 from qlop.controller.site_restore import refusals, review, site_orders
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.shown_work import ShownWork
 from qlop.controller.site_restore.site_plan import Wishes
+from qlop.model.action.action_id import approval_key
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import NodeName, OrderId
 from qlop.model.messages.command_error import CommandError
-from qlop.model.messages.remedy import commands_in
-from qlop.model.orders.orders import Head
+from qlop.model.orders.orders import Approve, Head, approval_id
 from qlop.model.plan import relocation
-from qlop.model.verdict import Hold, held_in
+from qlop.model.plan.failback import Failback
+from qlop.model.plan.questions import Questions
 from qlop.observer.observer import Observer
-from qlop.render import move_block, site_progress
-from qlop.rules.dead_node import old_disks
+from qlop.render import failback_block, move_block, site_progress
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.dead_node import home_orders
+from qlop.rules.new_vmid import chores
 from qlop.sources import files
 from qlop.telemetry.clock import SystemIds
 from tests.local_manifests import Manifests
@@ -42,15 +46,14 @@ from tests.scenarios.stage import StoryRun
 from tests.scenarios.story import Step
 from tests.simulated import node_commands
 from tests.simulated.pasted_block import paste
-from tests.virtual_time import now_s
+from tests.virtual_time import now_s, pause_process
 
 REACTS_S = 1800.0
 """The person runs the command so long after the death, and again while a guest is not back."""
 LOOKS_S = 300.0
-"""After the return of the node, the person reads the status so often."""
+"""The person reads the status so long after the restore, and after the return of the node."""
 
 _TYPING_S = 10.0
-_AFTER_RETURN = frozenset({old_disks.OLD_DISKS, old_disks.REPLICATION_OFF})
 
 
 class RunWithPerson(StoryRun):
@@ -70,7 +73,7 @@ class RunWithPerson(StoryRun):
             case ["node", node, "down"]:
                 self._commands.append(asyncio.create_task(self._bring_back(NodeName(node))))
             case ["node", node, "up"]:
-                self._commands.append(asyncio.create_task(self._clean_up(node)))
+                self._commands.append(asyncio.create_task(self._bring_home(NodeName(node))))
         for task in filter(asyncio.Task.done, self._commands):
             task.result()  # An error must not wait for the end of the month.
 
@@ -81,7 +84,11 @@ class RunWithPerson(StoryRun):
 
     def _end_orders(self, result: CycleResult) -> None:
         if (source := result.source) is not None:
-            for order in ended_acceptance.ends_of(relocation.ended(source), source.now):
+            reasons = relocation.ended(source) | home_orders.ended(source)
+            for order in (
+                *home_orders.begun(source),
+                *ended_acceptance.ends_of(reasons, source.now),
+            ):
                 self._environment.book.append(order)
 
     async def _goes_on_after(self, seconds: float) -> bool:
@@ -98,6 +105,7 @@ class RunWithPerson(StoryRun):
                 self._script.line("> person", f"qlop restore --node {node}")
                 try:
                     await self._carry_out(await self._plan(node))
+                    await self._do_chores()
                 except CommandError as error:
                     self._script.line("> person", f"is refused: {error}")
 
@@ -122,17 +130,24 @@ class RunWithPerson(StoryRun):
         finally:
             await observer.close()
 
-    async def _plan(self, node: NodeName) -> NodePlan:
+    async def _read(self, questions: Callable[[CycleResult], Questions]) -> CycleResult:
+        """Read the cluster until a command knows all that it asks."""
         async with self._reader() as runner:
             while True:
                 seen = await runner.cycle(read_manifests=True, act=False)
                 if problem := problem_of(seen):
                     raise CommandError(problem)
-                plan = NodePlan(seen, Wishes(node=node))
-                if is_answered(asked := review.questions(plan), runner.also_read, seen.source):
-                    refusals.check(plan)
-                    return plan
+                asked = questions(seen)
+                if is_answered(asked, runner.also_read, seen.source):
+                    return seen
                 runner.also_read = runner.also_read.joined(asked)
+
+    async def _plan(self, node: NodeName) -> NodePlan:
+        wishes = Wishes(node=node)
+        seen = await self._read(lambda seen: review.questions(NodePlan(seen, wishes)))
+        plan = NodePlan(seen, wishes)
+        refusals.check(plan)
+        return plan
 
     async def _carry_out(self, plan: NodePlan) -> None:
         for row in plan.guests:
@@ -174,30 +189,71 @@ class RunWithPerson(StoryRun):
         await command.stop()
         self._stopped.append(command)
 
-    async def _clean_up(self, node: str) -> None:
-        """Run root's commands in the remedies. They give up the old disks, and rescue no data."""
-        orders = self._environment.book.orders
-        while any(one.node == node for one in orders().relocations.values()):
-            if not await self._goes_on_after(LOOKS_S) or not self._cluster.world.nodes[node].up:
-                return
-            for one in itertools.chain(*map(commands_in, await self._remedies())):
-                if one.words[0] != "qlop" and await self._goes_on_after(_TYPING_S):
-                    self._script.line("> person", one.text)
-                    node_commands.run(self._cluster, one.text, node)
+    async def _do_chores(self) -> None:
+        """Run the commands that make PVE follow the new VMIDs, when the restores have ended."""
+        if not await self._goes_on_after(LOOKS_S):
+            return
+        seen = await self._read(lambda _: chores.QUESTIONS)
+        for chore in chores.commands(PlanBuilder(seen.source)):
+            self._script.line("> person", chore.text)
+            node_commands.run(self._cluster, chore.text)
 
-    async def _remedies(self) -> list[str]:
-        """Return what ``qlop status`` recommends after the return of a node."""
-        seen = self._last
-        if not self._daemons:
-            async with self._reader() as runner:
-                seen = await runner.cycle(read_manifests=True, act=False)
-        if problem_of(seen):
-            return []
-        holds = filter(None, (held_in(one.verdict) for one in seen.status.subjects))
-        return [
-            *(one.remedy for one in holds if one.reason is Hold.NODE_RETURNED),
-            *(one.hint for one in seen.status.findings if one.code in _AFTER_RETURN),
-        ]
+    async def _bring_home(self, node: NodeName) -> None:
+        """Run ``qlop failback`` until nothing is left. The person rescues no data."""
+        pause_s = LOOKS_S
+        while self._has_guests_away(node) and await self._goes_on_after(pause_s):
+            if not self._cluster.world.nodes[node].up:
+                return
+            self._script.line("> person", f"qlop failback {node}")
+            try:
+                await self._fail_back(failback_plan.Wishes(node=node))
+            except CommandError as error:
+                self._script.line("> person", f"is refused: {error}")
+            pause_s = REACTS_S
+
+    def _has_guests_away(self, node: NodeName) -> bool:
+        orders = self._environment.book.orders()
+        away = (*orders.relocations.values(), *orders.returns.values())
+        return any(order.node == node for order in away)
+
+    async def _fail_back(self, wishes: failback_plan.Wishes) -> None:
+        seen = await self._read(lambda seen: failback_plan.questions(seen.source, wishes))
+        if refusal := failback_plan.refusal(seen.source, wishes):
+            raise CommandError(*refusal)
+        plan = failback_plan.plan(seen.source, wishes)
+        for row in plan.guests:
+            self._script.line(
+                "> person", f"reads: {row.name}: {row.obstacle or '; '.join(row.steps)}"
+            )
+        for order in failback_plan.orders(seen.source, wishes, self._sign):
+            self._environment.book.append(order)
+        self._notify()
+        if block := failback_block.block(plan, seen.source.now + relocation.BLOCK_LASTS):
+            pasted = paste(self._cluster, block, plan.node, wait=self._await_shell)
+            self._script.line("> person", f"pastes the block: {'; '.join(pasted.commands)}")
+            if pasted.status != 0:
+                self._invariants.broken.append(f"the block has failed: {pasted.output}")
+        await self._approve_moves(plan)
+
+    def _await_shell(self, seconds: float) -> None:
+        pause_process(seconds)
+        self._cluster.advance(self._world_clock.now().timestamp())
+
+    async def _approve_moves(self, plan: Failback) -> None:
+        """Approve each move of the plan once, as the waiting command does."""
+        moving = {row.vmid for row in plan.ready if row.migration is not None}
+        until_s = now_s() + REACTS_S
+        while moving and now_s() < until_s and await self._goes_on_after(_TYPING_S):
+            status = self._last.status
+            keys = [approval_key(planned.action) for planned in status.awaiting_approval]
+            asks = {approval_id(key): key for key in keys}
+            for move in itertools.chain(*(drain.guests for drain in status.drains)):
+                if move.vmid in moving and move.approval in asks:
+                    moving.remove(move.vmid)
+                    self._environment.book.append(
+                        Approve(**self._sign(), action=asks[move.approval])
+                    )
+                    self._notify()
 
 
 class _Command(DaemonRun):
