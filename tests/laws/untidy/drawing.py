@@ -38,7 +38,7 @@ def draw(seed: int, number: int) -> Layout:
     names = [name_of(guest) for guest in part().guests if "template" not in guest.config]
     spec = part(*chance.sample(names, chance.randint(3, 6)))
     layout = Layout(spec=spec, is_watched=chance.random() < 0.12)
-    layout.away_s = chance.choice([0, 0, 1800])
+    layout.away_s = chance.choice([0, 0, 86400])
     neighbors = chance.sample(spec.guests, chance.randint(0, (len(spec.guests) - 1) // 2))
     guests = []
     for guest in spec.guests:

@@ -57,8 +57,12 @@ class _Incident:
         self._before = inventory.take(site.world)
         self._running = [name for name in self._before if site.witness.working(name)]
         self._hit = [name for name in self._running if self._before[name]["node"] == VICTIM]
+        self._hit_vmids = [str(site.witness.working(name).vmid) for name in self._hit]
         status = site.status()
         self._known = {_kind(problem) for problem in status["problems"]}
+        for name, facts in self._before.items():
+            if not facts["backup jobs"]:  # Its first backup gives this old risk another code.
+                self._known.add(("no-job", name))
         self._promises = {}
         for loss in status["risks"]["losses"]:
             name = name_of(site.world.guests[loss["vmid"]])
@@ -92,8 +96,8 @@ class _Incident:
         for name, promise in self._promises.items():
             self._check_promise(name, promise)
         at_once = self._back()
-        if flags := person.proposed_flags(shown):
-            shown += person.run(site, f"{person.RESTORE} {flags}")
+        if flags := person.proposed_flags(shown, [*self._hit, *self._hit_vmids]):
+            person.run(site, f"{person.RESTORE} {flags}")
         for name in self._hit:
             if self._layout.is_watched or name in self._layout.unmanaged:
                 person.restore_in_pve(site, name)
@@ -141,8 +145,7 @@ def bring_home(site: UntidySite, known: Collection[tuple[str, str]] = ()) -> Non
         if any(person.FAILBACK in remedy for remedy in remedies):
             person.run(site, person.FAILBACK)
         else:
-            for remedy in remedies:
-                person.follow(site, remedy)
+            person.follow(site, " ".join(remedies))
         site.wait(120)
     for problem in _new_problems(site, known):
         site.report(f"calm: {problem['code']}: {problem['title']} {problem['message']}")

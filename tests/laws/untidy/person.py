@@ -1,6 +1,7 @@
 """What a person does about a dead node. Each command comes from an output of qlop."""
 
 import re
+from collections.abc import Collection
 
 from pvesim.backup import archives
 from pvesim.core.state import Kind
@@ -13,25 +14,27 @@ FAILBACK = f"qlop failback {VICTIM}"
 
 _PROGRAM = r"(?:qm|qmrestore|pct|pvesh|pvesm|pvesr|pveum|ha-manager|mv) "
 _ROOT_LINE = re.compile(rf"^ +({_PROGRAM}.*)$", re.MULTILINE)
-_QUOTED = re.compile(rf"`({_PROGRAM}[^`]*)`")
+_QUOTED = re.compile(rf"`((?:{_PROGRAM}|qlop backup )[^`]*)`")
 _FLAG = re.compile(r"`(--(?:from-replica|from-backup|keep-disks) ([\w-]+)[^`]*)`")
 
 
 def run(site: UntidySite, line: str) -> str:
-    """Run a command of qlop, and then each command for root that has a line of its own."""
+    """Run a command of qlop, and then the commands that it leaves to the person."""
     shown = site.command(line)
     text = BLOCK.sub("", shown)
     for script in _ROOT_LINE.finditer(text):
         site.paste(script[1], " ".join(text[: script.start()].splitlines()[-2:]))
         site.wait(10)
+    follow(site, BLOCK.split(shown)[-1])
     return shown
 
 
-def proposed_flags(shown: str) -> str:
-    """Return the first flag that the plan names for each guest."""
+def proposed_flags(shown: str, wanted: Collection[str]) -> str:
+    """Return the first flag that the plan names for each wanted guest, by its name or VMID."""
     flags: dict[str, str] = {}
     for flag, name in _FLAG.findall(" ".join(shown.split())):
-        flags.setdefault(name, flag)
+        if name in wanted:
+            flags.setdefault(name, flag)
     return " ".join(flags.values())
 
 
@@ -59,7 +62,14 @@ def restore_in_pve(site: UntidySite, name: str) -> None:
 
 
 def follow(site: UntidySite, remedy: str) -> None:
-    """Run the commands for root in a remedy."""
-    for script in _QUOTED.finditer(remedy):
-        site.paste(script[1], remedy[: script.start()])
-        site.wait(10)
+    """Run each backup and each command for root in a text once."""
+    text = " ".join(remedy.split())
+    for script in dict.fromkeys(_QUOTED.findall(text)):
+        introduction = text.partition(script)[0].rpartition(". ")[2]
+        if "a minute later" in introduction:
+            site.wait(60)
+        if script.startswith("qlop "):
+            site.command(script)
+        else:
+            site.paste(script, introduction)
+            site.wait(10)

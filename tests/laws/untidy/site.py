@@ -127,7 +127,7 @@ class _Keyboard(io.StringIO):
     def readline(self, _size: int = -1) -> str:
         question = " ".join(self._screen.getvalue()[self._answered :].split())
         word = ["yes", *re.findall(r'Type "([^"]+)"', question)][-1]
-        if word != "yes" and not word.endswith(" is off"):
+        if word == "free old disks":
             self._witness.has_word = True
         self._screen.write(f"{word}\n")
         self._answered = self._screen.tell()
@@ -150,10 +150,13 @@ def without_qlop(root: Path, layout: Layout) -> Iterator[UntidySite]:
 
 def move_in(site: UntidySite, layout: Layout) -> None:
     """Let the team work, start qlop, and wait until it has read all."""
-    site.skip(60)
+    for job in site.world.replications.values():  # The copies get what users have written.
+        path = f"/nodes/{site.world.guests[job.vmid].node}/replication/{job.id}"
+        site.as_root(f"pvesh create {path}/schedule_now", wait_s=0)
+    site.skip(120)
     for line in (f"pveum user add {USER}", *layout.by_root):
         site.as_root(line, wait_s=2)
-    site.skip(17 * 60)
+    site.skip(16 * 60)
     if not layout.is_watched:
         site.type("qlop import --all --cluster hospital --out .")
         for name in layout.unmanaged:
