@@ -39,6 +39,7 @@ configure() { pvesh set $api/config "$@"; }
 unused() { grep -qxF "$1: $2" $file || return 0; has $at $2 || { free $node $2 && configure --delete $1; }; }
 release() { ha-manager set $1 --state disabled && sleep 30 && ha-manager set $1 --state ignored && sleep 30; }
 home() { check; mv $file /etc/pve/nodes/$node/$folder/; }
+discard() { pvesh delete $api; }
 migrate() { pvesh create $api/migrate --target $node "$@"; }
 """
 
@@ -63,6 +64,8 @@ def _work(plan: Failback) -> Iterator[str]:
     removals = []
     commands = [*plan.chores]
     for guest in plan.guests:
+        if guest.remnant is not None:
+            yield _line(guest.remnant)
         if guest.repair is None:
             continue
         commands += guest.repair.commands

@@ -171,6 +171,10 @@ DEAD_NODE = [
     for rest in (
         '"order":"node-off"',
         (
+            '"order":"return-home","vmid":100,"name":"db","hardware_id":"mac:1",'
+            '"since":"2026-03-01T07:00:00Z","is_confirmed":true'
+        ),
+        (
             '"order":"relocate","vmid":100,"name":"db","hardware_id":"mac:1","target":"pve1",'
             '"means":"replica","volumes":["zfs:vm-100-disk-0"],"jobs":["100-0"]'
         ),

@@ -139,13 +139,7 @@ def _guest(entry: Returning, wishes: Wishes) -> GuestReturn:
     if obstacle or guest is None:
         return replace(row, obstacle=obstacle)
     if entry.lacks_disks:
-        should_run = entry.want is not None and entry.want.power is Power.RUNNING
-        return replace(
-            row,
-            steps=("go back to its own disks, and lose nothing",),
-            starts=should_run or root_work.was_kept_off(entry),
-            repair=root_work.rejoin(entry, guest),
-        )
+        return _rejoin(row, entry, guest)
 
     if entry.old is not None:
         row = replace(row, repair=root_work.removal(entry, entry.old, guest), destroys_guest=True)
@@ -162,6 +156,21 @@ def _guest(entry: Returning, wishes: Wishes) -> GuestReturn:
     if wishes.stays or not entry.goes_home:
         return row
     return _with_move(row, entry, guest, wishes)
+
+
+def _rejoin(row: GuestReturn, entry: Returning, guest: ObservedGuest) -> GuestReturn:
+    steps = ["go back to its own disks, and lose nothing", *_repair_steps(entry)]
+    remnant = root_work.remnant(entry)
+    if remnant is not None:
+        steps.append(f"destroy the empty VM {remnant.vmid}, which its failed restore has left")
+    should_run = entry.want is not None and entry.want.power is Power.RUNNING
+    return replace(
+        row,
+        steps=tuple(steps),
+        starts=should_run or root_work.was_kept_off(entry),
+        repair=root_work.rejoin(entry, guest),
+        remnant=remnant,
+    )
 
 
 def _obstacle(entry: Returning, wishes: Wishes) -> str:

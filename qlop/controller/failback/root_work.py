@@ -13,6 +13,7 @@ from qlop.model.plan.failback import RootWork
 from qlop.rules.changes import migration, replication_targets
 from qlop.rules.dead_node import means
 from qlop.rules.dead_node.returning import Returning
+from qlop.rules.existence import interrupted_creation
 from qlop.rules.new_vmid import replication_chores
 from qlop.rules.ownership.marks import config_of
 
@@ -29,6 +30,18 @@ def rejoin(entry: Returning, guest: ObservedGuest) -> RootWork:
         commands.append(command(program, "start", guest.vmid))
     commands += _enabling(entry, guest)
     return _if_unchanged(guest, commands)
+
+
+def remnant(entry: Returning) -> RootWork | None:
+    """Return the removal of the empty VM that a failed restore of the guest has left."""
+    if entry.want is None:
+        return None
+    leftover = interrupted_creation.find(entry.builder, entry.want.replica)
+    if leftover is None or not leftover.creation.is_certain or leftover.guest.lock:
+        return None
+    if not interrupted_creation.is_empty_vm(leftover.guest):
+        return None
+    return _if_unchanged(leftover.guest, [command("discard")])
 
 
 def was_kept_off(entry: Returning) -> bool:

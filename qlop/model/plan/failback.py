@@ -40,6 +40,8 @@ class GuestReturn:
     starts: bool = False
     obstacle: str = ""
     repair: RootWork | None = None
+    remnant: RootWork | None = None
+    """The removal of the empty VM that a failed restore has left."""
     move: RootWork | None = None
     """None if qlop migrates the guest itself."""
     destroys_guest: bool = False

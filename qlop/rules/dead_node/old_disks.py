@@ -1,6 +1,7 @@
 """Keep the disks that a dead node has of relocated guests, and name them when it returns."""
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from typing import Final
 
 from qlop.model.desired.source_name import may_return_to
@@ -10,7 +11,9 @@ from qlop.model.messages.finding import (
     NEVER_OFF,
     OLD_DISKS,
     OVERWRITES,
+    REPLICATION_OFF,
     Finding,
+    Severity,
     titled_warning,
 )
 from qlop.model.messages.remedy import Command, Remedy, command
@@ -118,7 +121,7 @@ def findings(builder: PlanBuilder) -> tuple[Finding, ...]:
     for twin in twins:
         waiting.pop(twin.order.node, None)
     returned = (_returned(node, entries) for node, entries in sorted(waiting.items()))
-    return (*_at_risk(builder), *_never_off(twins), *returned)
+    return (*_at_risk(builder), *_paused_jobs(builder), *_never_off(twins), *returned)
 
 
 def _at_risk(builder: PlanBuilder) -> Iterator[Finding]:
@@ -133,6 +136,28 @@ def _at_risk(builder: PlanBuilder) -> Iterator[Finding]:
                 detail="its replication job is enabled or being removed, and only that node has its last data.",
                 hint=Remedy("Before the node boots, run on another one: ", disable, "."),
             )
+
+
+def _paused_jobs(builder: PlanBuilder) -> Iterator[Finding]:
+    """Explain the disabled jobs while their node is dead, so that nobody enables them."""
+    for moved in relocations(builder.source):
+        node = moved.order.node
+        if moved.is_node_back or not (moved.has_run and moved.disabled_jobs):
+            continue
+        explanation = titled_warning(
+            REPLICATION_OFF,
+            subject=moved.order.name,
+            cause=node,
+            title=f"The replication of {moved.order.name} is disabled on purpose",
+            detail=f"{', '.join(moved.disabled_jobs)} could overwrite the last data from before"
+            f" {node} failed.",
+            hint=Remedy(
+                f"Do not enable or delete it. When {node} is back, ",
+                _failback(node),
+                " enables it.",
+            ),
+        )
+        yield replace(explanation, severity=Severity.INFO)
 
 
 def _defuse(job: ReplicationJob) -> Command:

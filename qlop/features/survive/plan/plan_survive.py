@@ -22,9 +22,12 @@ from qlop.model.messages.text import sentence
 from qlop.model.observed import ha_objects
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
+from qlop.model.plan.relocation import relocation_of
 from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind, parse_subject
 from qlop.model.verdict import Converged, Held, Hold
+from qlop.rules.around import objects as by_hand
+from qlop.rules.around.surroundings import Part
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.dead_node import old_disks
 from qlop.rules.ownership import marks
@@ -128,7 +131,7 @@ def _plan_guest(
             remedy=f"Start {guest.node}.",
         )
     if held := old_disks.replication_hold(builder, guest.vmid):
-        return held
+        return _copy_elsewhere(builder, want, guest, have) or held
     chain = builder.actions.get(want.name, ())
     is_new = not have.objects and (
         marks.is_pending(config_of(guest))
@@ -154,6 +157,32 @@ def _plan_guest(
             builder.set_object_verdict(name, paused)
             verdict = paused
     return verdict
+
+
+def _copy_elsewhere(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: writes.Protection
+) -> Held | None:
+    """Replicate a guest that runs from its replica to the nodes that have no copy to lose."""
+    moved = relocation_of(builder.source, guest.vmid)
+    declared = builder.source.desired.services[want.service].survive
+    if moved is None or not moved.has_run or declared is None or declared.replication is None:
+        return None
+    if guest.lock or suspend.hold_of_guest(builder.orders, want, (guest.node,)):
+        return None
+    needs = obstacles.needs_of(builder, want, guest)
+    existing = jobs.jobs_of(builder, guest, have, needs)
+    if existing is None or obstacles.why_not(builder, want, guest):
+        return None
+    # A job that somebody has deleted may have left a newer copy on its target.
+    if not have.jobs.keys() >= {*moved.order.jobs}:
+        return None
+
+    targets = jobs.targets(builder, want, guest, needs, existing)
+    nodes = [node for node in targets if node != moved.order.node]
+    for step in jobs.additions(builder, guest, needs, declared.replication, nodes):
+        allowed = by_hand.allowed(builder, guest.vmid, Part.SURVIVE, step)
+        return allowed if isinstance(allowed, Held) else writes.send(builder, allowed)
+    return None
 
 
 def _plan_unless_in_use(

@@ -1,0 +1,187 @@
+"""`qlop failback` makes the site as it was before a node died, and frees no data unasked."""
+
+import json
+import re
+from dataclasses import replace
+
+import pytest
+
+from tests.inherited.site import adopted, part
+from tests.simulated.pasted_block import block_in, paste
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # Each has a daemon.
+
+FREE = "free old disks"
+FAILBACK = "qlop failback pve2"
+
+
+def changed(spec, name, **config):
+    """Return a site in which a guest has other options."""
+    guests = []
+    for guest in spec.guests:
+        more = config if guest.config.get("name") == name else {}
+        guests.append(replace(guest, config={**guest.config, **more}))
+    return replace(spec, guests=guests)
+
+
+def pasted(site, said, node="pve2"):
+    return paste(site.cluster, block_in(said), node, wait=site.wait)
+
+
+def lose_node(site, wait_s=400):
+    site.do("node pve2 down", wait_s=90)
+    said = site.type("qlop restore --node pve2 --node-is-off --no-wait")
+    assert pasted(site, said, "pve1").status == 0
+    site.sleep_through(wait_s)
+
+
+def failback(site, answer):
+    """Run the command, answer, paste its block twice, and wait for the moves."""
+    said = site.type(f"{FAILBACK} --no-wait", answer)
+    for _ in range(2):
+        result = pasted(site, said)
+        assert result.status == 0, said + result.output
+    return flat(said + site.type(f"{FAILBACK} --yes --allow-restarts"))
+
+
+def flat(text):
+    return " ".join(text.split())
+
+
+def back_up(site):
+    """Follow the remedies of the guests that lack a backup."""
+    plan = flat(site.type(f"{FAILBACK} --dry-run"))
+    for remedy in re.findall(r"no sound backup[^`]*`([^`]*)`", plan):
+        (site.type if remedy.startswith("qlop") else site.as_root)(remedy)
+    site.sleep_through(120)
+
+
+def guests(site):
+    listed = []
+    for guest in site.cluster.world.guests.values():
+        name = guest.config.get("name") or guest.config.get("hostname", "")
+        listed.append((name, guest.node, guest.is_running))
+    return sorted(listed)
+
+
+def volumes(site, vmid):
+    names = (volume.volid for volume in site.cluster.world.volumes.values())
+    return sorted(name for name in names if re.search(rf"(vm|subvol)-{vmid}-", name))
+
+
+def jobs(site):
+    replications = site.cluster.world.replications.values()
+    return sorted(
+        (job.id, job.options["target"], job.options.get("disable") == "1") for job in replications
+    )
+
+
+def assert_calm(site):
+    site.sleep_through(90)
+    assert "failback" not in site.type("qlop status")
+    assert json.loads(site.type(f"{FAILBACK} --json"))["plan"] == []
+
+
+def test_guests_from_a_backup_a_replica_and_shared_storage_end_as_before(tmp_path):
+    spec = changed(
+        part("lis", "intranet", "mail", "proxy"), "intranet", scsi0="nas:16,format=qcow2"
+    )
+    with adopted(tmp_path, spec=spec) as site:
+        before = guests(site), jobs(site)
+        lose_node(site)
+        site.do("node pve2 up", wait_s=90)
+        assert f"`{FAILBACK}`" in flat(site.type("qlop status"))
+        assert "Guest 106 has no sound backup" in flat(site.type(f"{FAILBACK} --dry-run"))
+        back_up(site)
+
+        failback(site, "keep")
+        assert site.guest("intranet").node == "pve2"
+        assert jobs(site) == [("106-0", "pve2", True), ("123-0", "pve2", True)]
+        assert volumes(site, 110) != []
+        assert "( node=" not in site.type(f"{FAILBACK} --yes")
+        assert "Nothing was changed" in site.type(FAILBACK, "yes", fails=True)
+
+        site.sleep_through(900)
+        said = failback(site, FREE)
+
+        assert (guests(site), jobs(site)) == before, said
+        assert volumes(site, 110) == []
+        assert "10000" in site.cluster.world.backup_jobs["backup-nightly"]["vmid"]
+        assert_calm(site)
+        assert len(site.told(f"Run `{FAILBACK}`")) == 1
+
+
+def test_an_unused_disk_that_stayed_on_the_node_is_named_and_freed(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        site.in_gui("erp-app", "POST", "/move_disk", disk="scsi0", storage="nas")
+        site.sleep_through(300)
+        lose_node(site, wait_s=60)
+        site.do("node pve2 up", wait_s=90)
+        assert "ONLY COPY of unused0" in flat(site.type("qlop status"))
+        back_up(site)
+
+        failback(site, FREE)
+
+        assert guests(site) == [("erp-app", "pve2", True)]
+        assert [volume.partition(":")[0] for volume in volumes(site, 104)] == ["nas"]
+        assert_calm(site)
+
+
+def test_guests_can_stay_where_they_are(tmp_path):
+    with adopted(tmp_path, spec=changed(part("erp-app"), "erp-app", scsi0="nas:16")) as site:
+        lose_node(site, wait_s=60)
+        away = guests(site)
+        site.do("node pve2 up", wait_s=180)
+        assert f"`{FAILBACK}`" in flat(site.type("qlop status"))
+
+        site.type(f"{FAILBACK} --stay")
+
+        assert_calm(site)
+        assert guests(site) == away
+
+
+def test_the_block_destroys_no_guest_but_that_of_its_plan(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        lose_node(site)
+        site.do("node pve2 up", wait_s=90)
+        back_up(site)
+        assert pasted(site, site.type(f"{FAILBACK} --rescue erp-app --yes --no-wait")).status == 0
+        site.wait(30)
+        said = site.type(f"{FAILBACK} --no-wait", FREE)
+
+        assert "paste this on pve2" in pasted(site, said, "pve1").output
+        site.type("qlop restore erp-app --undo --yes --wait")
+        site.stop_daemon()
+        site.as_root("qm stop 104", "pve2")
+        assert "104: has changed" in pasted(site, said).output
+        site.sleep_through(3600)
+        assert "too old" in pasted(site, said).output
+
+        assert len(volumes(site, 104)) == 1
+
+
+def test_a_guest_whose_restore_has_failed_gets_its_own_disks_back(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        site.may_fail |= {"restore", "create"}
+        site.do("archive 104 damage")
+        lose_node(site)
+        site.do("node pve2 up", wait_s=90)
+
+        failback(site, "yes")
+
+        assert_calm(site)
+        assert guests(site) == [("erp-app", "pve2", True)]
+        assert site.guest("erp-app").vmid == 104
+
+
+def test_a_guest_from_its_replica_is_copied_to_a_third_node(tmp_path):
+    with adopted(tmp_path, "lis", privileges=["REPLICATION"]) as site:
+        lose_node(site, wait_s=60)
+        assert "replication of lis is disabled on purpose" in flat(site.type("qlop status --all"))
+
+        site.add("lis", "replication: {every: 15m}")
+        site.sleep_through(120)
+
+        assert jobs(site) == [("106-0", "pve2", True), ("106-1", "pve3", False)], site.type(
+            "qlop status"
+        )
