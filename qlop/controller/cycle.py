@@ -50,6 +50,7 @@ from qlop.planner.unchanged import is_unchanged
 from qlop.ports import Clock, Ids
 from qlop.pve.reads.limits import WantedReads
 from qlop.rules import stranded_actions
+from qlop.rules.dead_node import old_disks
 from qlop.rules.existence import lost_time
 from qlop.rules.removal import backup_check
 from qlop.safety.audit import checked
@@ -221,12 +222,13 @@ class CycleRunner:
 
     async def _watch(self, statuses: WatchStatus, now: datetime, cycle: CycleId) -> CycleResult:
         """Return the result of a cycle without manifests and without a plan."""
-        observed = await self.observer.observe(self._reads_of_watcher())
+        observed = await self.observer.observe(self._reads_of_watcher(statuses.questions))
         clock = self.cluster_clock
         source = site_without_manifests(observed, now, clock.ahead if clock else timedelta())
         source = replace(source, orders=self.order_watch.read(), caller=self.caller)
         if self.watched_hardware is not None:
             source = self.watched_hardware.follow(replace(source, machine=self.machine))
+        after_failure, statuses.questions = old_disks.for_watcher(source)
         found = statuses.build(source, cycle, self.last.status if self.last is not None else None)
         found = replace(
             found,
@@ -234,6 +236,7 @@ class CycleRunner:
             findings=(
                 *cycle_warnings.of_pve_and_journal(self.observer.remark, source.history),
                 *(clock.findings() if clock else ()),
+                *after_failure,
             ),
             facts=status.facts(source, None, self.interval),
         )
@@ -241,10 +244,11 @@ class CycleRunner:
         found = replace(found, waits=self._waits.waits(found))
         return CycleResult(status=found, plan=None, source=source)
 
-    def _reads_of_watcher(self) -> WantedReads:
+    def _reads_of_watcher(self, asked: Questions) -> WantedReads:
         last = self.last.source if self.last is not None else None
         moved = relocation.unproven(self.order_watch.known, last.history if last else History())
-        return replace(self.features.reads_of_watcher(), power_of=frozenset(moved))
+        wanted = self.features.reads_of_watcher()
+        return replace(wanted, questions=wanted.questions.joined(asked), power_of=frozenset(moved))
 
     async def _without_manifests(
         self, active: ActiveManifests, now: datetime, cycle: CycleId

@@ -136,8 +136,8 @@ class Components:
         if self.executor is None and not is_only_watcher:
             return
         reasons = relocation.ended(source) | home_orders.ended(source)
-        if reasons:
-            ends = [*home_orders.begun(source), *ended_acceptance.ends_of(reasons, source.now)]
+        ends = [*home_orders.begun(source), *ended_acceptance.ends_of(reasons, source.now)]
+        if ends:
             with contextlib.suppress(PortError):  # The next cycle tries again.
                 self.book.extend(ends)
                 if runner.trail is not None:

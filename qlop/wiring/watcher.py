@@ -11,7 +11,15 @@ from qlop.controller.watched_hardware import FILE_NAME, WatchedHardware
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
 from qlop.journal.orderbook import SqliteOrderBook
-from qlop.model.orders.orders import Accept, NodeOff, Order, Relocate, Revoke
+from qlop.model.orders.orders import (
+    Accept,
+    CancelReturn,
+    NodeOff,
+    Order,
+    Relocate,
+    ReturnHome,
+    Revoke,
+)
 from qlop.model.status.event import Event
 from qlop.model.status.status import ONLY_WATCHES
 from qlop.ports import ErrorKind, PortError
@@ -53,7 +61,9 @@ def check_orders(orders: Iterable[Order], book: SqliteOrderBook) -> None:
 def _is_passive(order: Order) -> bool:
     if isinstance(order, Relocate):
         return bool(order.is_unmanaged)
-    return isinstance(order, Accept | NodeOff)
+    if isinstance(order, ReturnHome):
+        return not order.is_confirmed
+    return isinstance(order, Accept | CancelReturn | NodeOff)
 
 
 @contextmanager

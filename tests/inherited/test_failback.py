@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.inherited.site import adopted, part
+from tests.inherited.site import adopted, part, watched
 from tests.simulated.pasted_block import block_in, paste
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # Each has a daemon.
@@ -106,7 +106,7 @@ def test_guests_from_a_backup_a_replica_and_shared_storage_end_as_before(tmp_pat
 
         assert (guests(site), jobs(site)) == before, said
         assert volumes(site, 110) == []
-        assert "10000" in site.cluster.world.backup_jobs["backup-nightly"]["vmid"]
+        assert "10000" in site.cluster.world.jobs["backup-nightly"]["vmid"]
         assert_calm(site)
         assert len(site.told(f"Run `{FAILBACK}`")) == 1
 
@@ -177,7 +177,9 @@ def test_a_guest_whose_restore_has_failed_gets_its_own_disks_back(tmp_path):
 def test_a_guest_from_its_replica_is_copied_to_a_third_node(tmp_path):
     with adopted(tmp_path, "lis", privileges=["REPLICATION"]) as site:
         lose_node(site, wait_s=60)
-        assert "replication of lis is disabled on purpose" in flat(site.type("qlop status --all"))
+        assert "replication of lis is disabled on purpose" in flat(
+            site.type("qlop status --all")
+        ), site.type("qlop status --all")
 
         site.add("lis", "replication: {every: 15m}")
         site.sleep_through(120)
@@ -185,3 +187,44 @@ def test_a_guest_from_its_replica_is_copied_to_a_third_node(tmp_path):
         assert jobs(site) == [("106-0", "pve2", True), ("106-1", "pve3", False)], site.type(
             "qlop status"
         )
+
+
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_a_guest_that_ha_has_moved_without_its_disks_ends_at_home_and_in_ha(tmp_path, is_restored):
+    spec = changed(part("erp-app", "intranet"), "intranet", scsi0="nas:16", ide2="nas:cloudinit")
+    spec = replace(spec, guests=[replace(guest, ha=True) for guest in spec.guests])
+    with adopted(tmp_path, spec=spec) as site:
+        site.do("node pve2 down", wait_s=400)
+        if is_restored:
+            lose_node(site, wait_s=200)
+        site.do("node pve2 up", wait_s=90)
+        back_up(site)
+
+        said = failback(site, FREE if is_restored else "yes")
+
+        assert_calm(site)
+        assert guests(site)[0] == ("erp-app", "pve2", True), said
+        assert (site.guest("erp-app").vmid != 104) is is_restored
+        assert (site.guest("intranet").node == "pve2") is is_restored
+        assert [service.state for service in site.cluster.world.ha.services.values()] == [
+            "started"
+        ] * 2
+
+
+def test_beside_a_watcher_the_block_does_everything(tmp_path):
+    with watched(tmp_path, "erp-app", "lis", "mail") as site:
+        before = guests(site), jobs(site)
+        lose_node(site, wait_s=30)
+        stored = (volume.volid for volume in site.cluster.world.volumes.values())
+        backup = max(volume for volume in stored if "vzdump-qemu-104-" in volume)
+        site.as_root(f"qmrestore {backup} 130 --start 1", wait_s=120)
+        site.do("node pve2 up", wait_s=180)
+        assert "has the old disks of erp-app" in flat(site.type("qlop status"))
+        assert "destroy" not in site.type(f"{FAILBACK} --dry-run")
+        back_up(site)
+
+        said = failback(site, FREE)
+
+        assert (guests(site), jobs(site)) == before, said
+        assert (volumes(site, 104), site.guest("mail").config["onboot"]) == ([], "1")
+        assert_calm(site)

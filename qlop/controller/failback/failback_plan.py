@@ -80,9 +80,12 @@ def orders(source: PlanInput, wishes: Wishes, sign: Callable[[], Head]) -> list[
     for entry in _entries(PlanBuilder(source), wishes.node):
         if wishes.rescue or not entry.goes_home:
             continue
-        moves = _guest(entry, wishes).migration is not None
+        row = _guest(entry, wishes)
+        moves = row.migration is not None and row.move is None
         earlier = entry.order
-        if moves == bool(earlier and earlier.is_confirmed):
+        if earlier is None and row.migration is None:
+            continue
+        if earlier is not None and earlier.is_confirmed == moves:
             continue
         if earlier is not None:
             given.append(Revoke(**sign(), order=earlier.id))

@@ -5,7 +5,6 @@ from datetime import datetime
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.program import program_of
-from qlop.model.observed import listed_volumes
 from qlop.model.observed.job_coverage import storages_of_jobs
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.config_move import ConfigMove
@@ -37,7 +36,7 @@ def against_rejoin(entry: Returning, guest: ObservedGuest) -> str:
             f"Guest {others[0].vmid} may have taken its place. If so, give that guest the MAC"
             f" address of guest {guest.vmid}. Otherwise give it another name and MAC address."
         )
-    local = observed.local_among(config_of(guest).disk_volumes)
+    local = observed.local_disks_of(config_of(guest))
     if entry.want is None and all(entry.has(guest.node, guest.vmid, disk) for disk in local):
         move = ConfigMove(vmid=guest.vmid, kind=guest.kind, node=guest.node, target=entry.node)
         return (
@@ -93,8 +92,10 @@ def _still_needed(entry: Returning) -> str:
     for other in observed.guests.values():
         if other is entry.old or not isinstance(other.config, Known):
             continue
-        visible = {*entry.old_data} if other.node == entry.node else shared
-        if used := sorted(visible.intersection(other.config.value.volumes)):
+        have = other.config.value
+        everywhere = shared | ({*have.disk_volumes} - {*observed.local_disks_of(have)})
+        visible = {*entry.old_data} if other.node == entry.node else everywhere & {*entry.old_data}
+        if used := sorted(visible.intersection(have.volumes)):
             return (
                 f"Guest {other.vmid} uses the old disk {used[0]}. Give it a copy of its own in"
                 " PVE: Hardware > Disk Action > Move Storage, with Delete source."
@@ -116,7 +117,8 @@ def saved_at(entry: Returning, guest: ObservedGuest) -> datetime | None:
         since = max(since, mark.line[-1].since or since)
 
     builder.ask(Questions(archives=True))
-    for judged in judged_backup.by_hardware(source, guest):
+    listed = judged_backup.by_hardware(source, guest)
+    for judged in listed:
         backup = judged.backup
         if backup.taken_at <= since:
             break
@@ -126,7 +128,7 @@ def saved_at(entry: Returning, guest: ObservedGuest) -> datetime | None:
 
     # A read-only token sees only the times of backups.
     hidden = source.observed.hidden_backups
-    if hidden is None or not listed_volumes.are_hidden(source.observed, guest.vmid):
+    if hidden is None or listed:
         return None
     times = [newest[guest.vmid] for newest in hidden.newest.values() if guest.vmid in newest]
     return max((at for at in times if at > since and not source.is_future(at)), default=None)

@@ -49,7 +49,9 @@ def was_kept_off(entry: Returning) -> bool:
     if entry.relocation is None:
         return False
     order = entry.relocation.order
-    return bool(order.is_unmanaged) and order.means is Means.BACKUP
+    return (
+        bool(order.is_unmanaged) and order.means is Means.BACKUP and order.had_onboot is not False
+    )
 
 
 def rescue(entry: Returning, old: ObservedGuest) -> RootWork:
@@ -141,7 +143,9 @@ def _replicated(entry: Returning, guest: ObservedGuest) -> set[str]:
         return set()
     if entry.node not in replication_targets.jobs_of(guest, observed):
         return set()
-    disks = config_of(guest).disks.values()
+    # A disk that came back empty has no snapshot in common with the old one.
+    empty = entry.relocation.order.unsaved
+    disks = [disk for slot, disk in config_of(guest).disks.items() if slot not in empty]
     return {disk.volume for disk in disks if replication_targets.is_in_jobs(disk, guest, observed)}
 
 

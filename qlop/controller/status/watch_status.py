@@ -7,6 +7,7 @@ from qlop.controller.status.cycle_status import StatusBuilder
 from qlop.model.ids import CycleId
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.questions import NONE, Questions
 from qlop.model.status.status import Status
 
 NO_MANIFESTS = ActiveManifests(desired=None, findings=(), is_current=True)
@@ -17,6 +18,8 @@ class WatchStatus:
     """Makes statuses in which all guests are unmanaged. ``zone`` is the time zone for people."""
 
     zone: str
+    questions: Questions = NONE
+    """What the next cycle has to read about the guests of a failed node."""
     _builder: StatusBuilder = field(default_factory=StatusBuilder)
     _last: tuple[object, Plan] | None = None
 

@@ -15,12 +15,12 @@ def place_of(volume: str, vmid: VmId, node: NodeName) -> VolumePlace:
 def has(observed: Observed, place: VolumePlace, volume: str) -> bool | None:
     """Return whether a volume is at a place, None if that is unknown."""
     listed = observed.target_volumes.get(place)
-    if not isinstance(listed, Known) or are_hidden(observed, place.vmid):
+    if not isinstance(listed, Known) or is_hidden(observed, place):
         return None
     return start_needs.is_among(volume, [stored.volume for stored in listed.value])
 
 
-def are_hidden(observed: Observed, vmid: VmId) -> bool:
+def is_hidden(observed: Observed, place: VolumePlace) -> bool:
     """Return whether PVE silently leaves out the disks of a guest, as for a read-only token."""
     rights = observed.own_rights
-    return rights is not None and rights.lacks("VM.Config.Disk", f"/vms/{vmid}")
+    return rights is not None and not rights.sees_disks(place.vmid, place.storage)

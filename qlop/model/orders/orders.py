@@ -440,6 +440,8 @@ class Relocate(_Order):
     """Root's block has told PVE HA to ignore the guest."""
     is_unmanaged: bool | None = None
     """qlop never acts on the guest. The order only tracks its old disks."""
+    had_onboot: bool | None = None
+    """Whether an unmanaged guest started with its node, before root's block turned that off."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

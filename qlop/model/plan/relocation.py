@@ -185,7 +185,10 @@ class Relocation:
         guest = self.guest
         if guest is None or not isinstance(guest.config, Known):
             return self.order.volumes
-        return self.source.observed.local_among(guest.config.value.disk_volumes)
+        local = self.source.observed.local_among(guest.config.value.disk_volumes)
+        # Orders up to 1.3 also list the disks with ``shared=1``.
+        tracked = {*self.source.observed.local_disks_of(guest.config.value), *self.order.volumes}
+        return tuple(volume for volume in local if volume in tracked)
 
     @property
     def is_as_agreed(self) -> bool:
@@ -272,6 +275,11 @@ class Relocation:
         )
 
     @property
+    def _are_disks_hidden(self) -> bool:
+        observed = self.source.observed
+        return all(listed_volumes.is_hidden(observed, place) for place in self.places.values())
+
+    @property
     def has_lost_disks(self) -> bool:
         """Return whether the old disks are gone: the node was removed, or installed anew."""
         has_left = self.order.node not in self.source.observed.nodes
@@ -289,7 +297,7 @@ class Relocation:
         order = self.order
         has_left = order.node not in self.source.observed.nodes
         if self.guest is None:
-            if self.is_node_back and listed_volumes.are_hidden(self.source.observed, order.vmid):
+            if self.is_node_back and self._are_disks_hidden:
                 return True  # This token will never see that the disks are gone.
             return has_left or order.vmid in self.source.observed.guests or not self.old_volumes
         if self.was_migrated or (has_left and self.has_run):

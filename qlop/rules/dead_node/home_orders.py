@@ -1,5 +1,8 @@
 """Remember the home of a guest from the end of its relocation until it is back."""
 
+from collections.abc import Iterator
+
+from qlop.model.guest.guest import Power
 from qlop.model.ids import OrderId
 from qlop.model.orders.orders import NO_END, Head, ReturnHome
 from qlop.model.plan.plan import PlanInput
@@ -26,23 +29,49 @@ def order_for(entry: Returning, head: Head, *, is_confirmed: bool) -> ReturnHome
 
 
 def begun(source: PlanInput) -> list[ReturnHome]:
-    """Return an order for each guest that is away when its relocation ends. It moves nothing."""
+    """Return an order for each guest whose home nothing else remembers. It moves nothing."""
+    if not source.observed.complete:
+        return []
     orders = []
-    for order in source.orders.relocations.values():
-        relocation = Relocation(source, order)
-        if not (relocation.is_node_back and relocation.is_over) or relocation.was_migrated:
+    for entry in (*_after_relocation(source), *_recovered_by_ha(source)):
+        if entry.guest is None or not (entry.is_away and entry.is_open):
             continue
-        entry = returning.of_relocation(PlanBuilder(source), relocation)
-        if entry.is_away and entry.is_open and entry.order is None:
-            head = Head(
-                id=OrderId(f"{order.id}-home"),
-                at=source.now,
-                by="qlop",
-                reason="the node is back",
-                until=NO_END,
-            )
+        head = Head(
+            id=OrderId(f"home-{entry.guest.vmid}-{source.now:%Y%m%d%H%M%S}"),
+            at=source.now,
+            by="qlop",
+            reason="its node has failed",
+            until=NO_END,
+        )
+        # After a second failure, the first home stays.
+        if entry.guest.vmid not in source.orders.returns:
             orders.append(order_for(entry, head, is_confirmed=False))
     return orders
+
+
+def _after_relocation(source: PlanInput) -> Iterator[Returning]:
+    for order in source.orders.relocations.values():
+        relocation = Relocation(source, order)
+        if relocation.is_node_back and relocation.is_over and not relocation.was_migrated:
+            yield returning.of_relocation(PlanBuilder(source), relocation)
+
+
+def _recovered_by_ha(source: PlanInput) -> Iterator[Returning]:
+    """Yield the guests that needed no order when a person brought back the others of their node."""
+    ordered = {*source.orders.relocations, *source.orders.returns}
+    for off in source.orders.nodes_off:
+        for vmid, known in source.history.last_known.items():
+            guest = source.observed.guests.get(vmid)
+            if known.taken_from != off.node or vmid in ordered or guest is None:
+                continue
+            if guest.power is Power.RUNNING and isinstance(guest.config, Known):
+                yield Returning(
+                    builder=PlanBuilder(source),
+                    name=known.name,
+                    node=off.node,
+                    since=off.at,
+                    guest=guest,
+                )
 
 
 def ended(source: PlanInput) -> dict[OrderId, str]:

@@ -17,6 +17,7 @@ from qlop.model.plan.relocation import Relocation
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import power
+from qlop.rules.dead_node import taken_guest
 from qlop.rules.ownership import ha
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.placement import choose_node
@@ -230,22 +231,17 @@ def _left_by_ha(builder: PlanBuilder) -> Iterator[Returning]:
     """Yield the guests that PVE HA has taken from their disks, and for which no order was given."""
     source = builder.source
     for vmid, known in source.history.last_known.items():
-        if known.disks_on is None or vmid in builder.orders.relocations:
-            continue
         guest = source.observed.guests.get(vmid)
-        if guest is None or not isinstance(guest.config, Known) or guest.power is Power.RUNNING:
+        if guest is None or vmid in builder.orders.relocations:
             continue
-        if guest.node == known.disks_on or not source.observed.is_online(known.disks_on):
+        if known.taken_from is None or not source.observed.is_online(known.taken_from):
             continue
-        entry = Returning(
-            builder=builder,
-            name=known.name,
-            node=known.disks_on,
-            since=source.now,
-            guest=guest,
-            lacks_disks=True,
-        )
-        local = source.observed.local_among(guest.config.value.disk_volumes)
-        # With all its disks, it may have run from a replica, and would lose its new data.
-        if not all(entry.has(guest.node, vmid, volume) for volume in local):
-            yield entry
+        if node := taken_guest.disks_on(builder, guest):
+            yield Returning(
+                builder=builder,
+                name=known.name,
+                node=node,
+                since=source.now,
+                guest=guest,
+                lacks_disks=True,
+            )

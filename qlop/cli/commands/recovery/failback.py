@@ -6,11 +6,12 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import options, order_options, read_cluster, terminal
+from qlop.cli import options, order_options, terminal
 from qlop.cli.commands.features.drain.drain import STAY_FOR
 from qlop.cli.commands.features.drain.progress import Consent
 from qlop.cli.commands.recovery import follow_failback
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.recovery import node_reading
 from qlop.cli.recovery.follow_order import INTERRUPTED
 from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
@@ -21,6 +22,7 @@ from qlop.controller.prediction.preview import problem_of
 from qlop.model.ids import NodeName
 from qlop.model.plan.failback import Failback
 from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import BLOCK_LASTS
 from qlop.render import failback_block
 from qlop.render.failback import guest_document, plan_lines
@@ -150,18 +152,19 @@ def _read(wishes: Wishes, given: OrderOptions) -> PlanInput:
     settings = options.settings_of(given.config, given.overrides)
 
     def check(seen: CycleResult) -> None:
-        if problem := problem_of(seen):
+        if not seen.status.only_watches and (problem := problem_of(seen)):
             raise CommandError(problem)
+        if seen.source is None or not seen.source.observed.complete:
+            raise CommandError("The cluster can't be read completely.", "see `qlop status`")
 
     def source_of(seen: CycleResult) -> PlanInput:
         assert seen.source is not None, "the cluster was read"
         return seen.source
 
-    return source_of(
-        read_cluster.read_more(
-            settings, check, lambda seen: failback_plan.questions(source_of(seen), wishes)
-        )
-    )
+    def ask(seen: CycleResult) -> Questions:
+        return failback_plan.questions(source_of(seen), wishes)
+
+    return source_of(node_reading.read(settings, ask, check))
 
 
 def _document(plan: Failback) -> dict[str, Plain]:
