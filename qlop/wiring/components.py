@@ -20,6 +20,7 @@ from qlop.model.history.past import Past
 from qlop.model.history.selection import Records
 from qlop.model.ids import VmId
 from qlop.model.messages.finding import Finding
+from qlop.model.orders.orders import Order
 from qlop.model.plan import relocation
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.status import Status
@@ -136,7 +137,10 @@ class Components:
         if self.executor is None and not is_only_watcher:
             return
         reasons = relocation.ended(source) | home_orders.ended(source)
-        ends = [*home_orders.begun(source), *ended_acceptance.ends_of(reasons, source.now)]
+        ends: list[Order] = [
+            *home_orders.begun(source),
+            *ended_acceptance.ends_of(reasons, source.now),
+        ]
         if ends:
             with contextlib.suppress(PortError):  # The next cycle tries again.
                 self.book.extend(ends)

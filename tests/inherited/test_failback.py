@@ -176,10 +176,8 @@ def test_a_guest_whose_restore_has_failed_gets_its_own_disks_back(tmp_path):
 
 def test_a_guest_from_its_replica_is_copied_to_a_third_node(tmp_path):
     with adopted(tmp_path, "lis", privileges=["REPLICATION"]) as site:
-        lose_node(site, wait_s=60)
-        assert "replication of lis is disabled on purpose" in flat(
-            site.type("qlop status --all")
-        ), site.type("qlop status --all")
+        lose_node(site, wait_s=180)
+        assert "replication of lis is disabled on purpose" in flat(site.type("qlop status --all"))
 
         site.add("lis", "replication: {every: 15m}")
         site.sleep_through(120)

@@ -5,9 +5,17 @@ from dataclasses import dataclass, replace
 
 from qlop.controller.failback import obstacles, root_work
 from qlop.model.guest.guest import MigrationMode, Power
-from qlop.model.ids import NodeName
+from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import BackupContent, ObservedGuest
-from qlop.model.orders.orders import NO_END, CancelReturn, Head, Order, Revoke
+from qlop.model.orders.orders import (
+    NO_END,
+    CancelReturn,
+    Head,
+    Order,
+    Relocate,
+    ReturnHome,
+    Revoke,
+)
 from qlop.model.plan.failback import Failback, GuestReturn
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
@@ -124,15 +132,15 @@ def _plan(builder: PlanBuilder, wishes: Wishes) -> Failback:
 
 def _unreadable(source: PlanInput, node: NodeName) -> Iterator[GuestReturn]:
     """Yield the guests that can't be planned, so that they are not reported as done."""
-    names = {}
-    for order in (*source.orders.relocations.values(), *source.orders.returns.values()):
-        if order.node == node:
-            names[order.vmid] = order.name
-    for vmid, name in sorted(names.items()):
+    given: dict[VmId, Relocate | ReturnHome] = {
+        **source.orders.relocations,
+        **source.orders.returns,
+    }
+    for vmid, order in sorted(given.items()):
         guest = source.observed.guests.get(vmid)
-        if guest is not None and not isinstance(guest.config, Known):
+        if order.node == node and guest is not None and not isinstance(guest.config, Known):
             obstacle = f"Guest {vmid} can't be read. Check node {guest.node}."
-            yield GuestReturn(name=name, vmid=vmid, obstacle=obstacle)
+            yield GuestReturn(name=order.name, vmid=vmid, obstacle=obstacle)
 
 
 def _guest(entry: Returning, wishes: Wishes) -> GuestReturn:

@@ -29,9 +29,12 @@ class Progress:
 
     @property
     def is_busy(self) -> bool:
-        """Return whether PVE is moving or deleting a guest."""
-        tasks = self.source.observed.tasks
-        return any(task.verb in _TASKS and not task.exit_status for task in tasks)
+        """Return whether a task of the block is running. Its lock looks like an obstacle."""
+        vmids = set()
+        for guest in self.agreed.guests:
+            vmids |= {work.vmid for work in (guest.repair, guest.move) if work is not None}
+        running = (task for task in self.source.observed.tasks if not task.exit_status)
+        return any(task.verb in _TASKS and task.vmid in vmids for task in running)
 
     @property
     def stopped(self) -> list[str]:

@@ -16,6 +16,7 @@ from tests.laws.blindness.blind_api import Fault
 from tests.laws.blindness.law import Outcome, nones
 from tests.laws.blindness.virtual_machine import Machine
 from tests.scenarios import setup_token
+from tests.simulated.pasted_block import block_in, paste
 from tests.virtual_time import BEGAN
 
 CLUSTER = """\
@@ -76,6 +77,14 @@ _STEPS: Mapping[str, tuple[str, ...]] = {
     "swapped guest": ("usual day", "qlop restore db --swap --yes --wait"),
     "test copy": ("usual day", "qlop test-copy db --for 1h --wait"),
     "dead node": ("usual day", "node {db_node} down", "no guests of dead nodes", "qlop apply"),
+    "returned node": (
+        "usual day",
+        "node {db_node} down",
+        "qlop restore --node {db_node} --node-is-off --no-wait",
+        "qlop restore --node {db_node} --node-is-off",
+        "node {db_node} up",
+        "qlop backup db --wait",
+    ),
     "lost journal": ("usual day", "guest {db} destroy", "no journal"),
     "lost site": ("lost journal", "guest {web} destroy", "no tasks"),
 }
@@ -106,6 +115,8 @@ class _TapedCluster(Cluster):
         self.advance(now)
         if command == "no tasks":
             self.world.tasks.clear()
+        elif command.startswith("( node="):
+            paste(self, command, next(name for name, node in self.world.nodes.items() if node.up))
         elif command == "no guests of dead nodes":
             for guest in [*self.world.guests.values()]:
                 if not self.world.nodes[guest.node].up:
@@ -153,8 +164,10 @@ def _day(name: str) -> _Day:
                 for file in state.iterdir():
                     file.unlink()
             elif step.startswith("qlop "):
-                ended = machine.run(shlex.split(step)[1:])
+                ended = machine.run(shlex.split(step.format(**values))[1:])
                 assert ended.code in {0, 3}, ended.output
+                if "( node=" in ended.output:
+                    machine.cluster.do(block_in(ended.output), machine.now().timestamp())
             else:
                 machine.cluster.do(step.format(**values), machine.now().timestamp())
             machine.seconds += _PAUSE_S

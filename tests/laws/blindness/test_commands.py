@@ -26,6 +26,7 @@ CASES = (
     ("lost site", "apply", 3),
     ("lost site", "restore --all --yes --old-servers-off", 0),
     ("dead node", "restore --node {db_node} --yes --old-servers-off", 0),
+    ("returned node", "failback {db_node} --dry-run", 2),
 )
 """The day, the command, and its exit code without a fault."""
 

@@ -11,6 +11,7 @@ from qlop.cli.commands.features.drain import progress as drain_progress
 from qlop.cli.commands.features.drain.progress import Consent
 from qlop.controller.cycle import CycleResult
 from qlop.controller.failback.progress import Progress, shown_part
+from qlop.model.action.action_id import approval_key
 from qlop.model.features.drain import NodeDrain
 from qlop.model.plan.failback import Failback
 from qlop.model.plan.relocation import BLOCK_LASTS
@@ -46,7 +47,7 @@ def follow(first: Progress, look: Callable[[], Progress], consent: Consent) -> d
 
 def _await_root(now: Progress, look: Callable[[], Progress]) -> Progress:
     deadline = time.monotonic() + BLOCK_LASTS.total_seconds()
-    while now.awaits_root and time.monotonic() < deadline:
+    while (now.awaits_root or now.is_busy) and time.monotonic() < deadline:
         time.sleep(POLL_S)
         before = now
         now = look()
@@ -83,7 +84,8 @@ async def _carry_out(agreed: Failback, consent: Consent) -> NodeDrain | None:
             drain = next((node for node in status.drains if node.node == agreed.node), None)
             history = parts.cycle_runner.history()
             has_work = result.plan is not None and bool(shown_part(agreed, result.plan).actions)
-            if drain is not None and consent.approve(drain, [ask.action for ask in status.asks]):
+            asks = [approval_key(planned.action) for planned in status.awaiting_approval]
+            if drain is not None and consent.approve(drain, asks):
                 parts.triggers.request_cycle()
             elif history.inflight or history.objects_in_flight:
                 active_at = time.monotonic()
