@@ -7,15 +7,16 @@ order after the move.
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import cached_property
 
 from typing_extensions import override
 
-from qlop.controller import features
 from qlop.controller.cycle import CycleResult
 from qlop.controller.site_restore import copies, emergency_memory, ha_guests, new_home
 from qlop.controller.site_restore import stranded as stranded_guests
 from qlop.controller.site_restore.copy_choice import Choice, Copies
-from qlop.controller.site_restore.site_plan import SitePlan, Wishes, is_own_machine, with_hold
+from qlop.controller.site_restore.other_guests import OWN_MACHINE, OtherGuests
+from qlop.controller.site_restore.site_plan import SitePlan, Wishes, with_hold
 from qlop.controller.site_restore.stranded import Stranded
 from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource, Identity
 from qlop.model.guest.guest import Power
@@ -31,16 +32,9 @@ from qlop.model.plan.site_restore import Comeback, DataCopy, Way
 from qlop.model.verdict import Hold
 from qlop.rules.data.disk_data import DiskData
 from qlop.rules.dead_node import means
-from qlop.rules.dead_node.running_macs import RunningMacs
-from qlop.rules.existence import offline_guests
 from qlop.rules.preconditions import suspend
 from qlop.rules.restore import missing
 from qlop.rules.stops import memory
-
-_OWN_MACHINE = (
-    "It seems to be the machine of qlop, which must never run twice. Follow"
-    " docs/emergencies.md#qlop-was-on-the-dead-node."
-)
 
 
 class NodePlan(SitePlan):
@@ -59,13 +53,15 @@ class NodePlan(SitePlan):
         self._cycle, self._ha_choices = cycle, ha_choices or {}
         self._left_off = cycle.left_off if cycle is not None else {}
         self._staying: set[GuestName] = set()
-        self._running_macs = RunningMacs(source.observed)
-        self._outside_backups = features.outside_backups(source)
         self._by_ha: dict[GuestName, Comeback] = {}
         self.stranded: dict[GuestName, Stranded] = {}
         self.others: tuple[Comeback, ...] = ()
         """The rows of the unmanaged guests. Only root's block acts on them."""
         super().__init__(source, cycle, wishes)
+
+    @cached_property
+    def _unmanaged(self) -> OtherGuests:
+        return OtherGuests(self.builder, self.wishes)
 
     def rows(self) -> Iterator[tuple[Comeback, Stranded]]:
         """Yield the stranded guests, the managed ones first."""
@@ -136,22 +132,10 @@ class NodePlan(SitePlan):
         ways = {Way.RESTORE, Way.BUILD, Way.EMPTY}
         wanted = self.source.desired.guests
         new = [wanted[row.name] for row in self.guests if row.way in ways and not row.stays]
-        self.others = tuple(self._out_of_the_way(stranded, new) for stranded in unmanaged)
-
-    def _out_of_the_way(self, stranded: Stranded, new: Sequence[DesiredGuest]) -> Comeback:
-        """Return the row of an unmanaged guest. It must not keep qlop from making ``new`` guests."""
-        row = self._row(stranded)
-        if not row.stays or stranded.has_left:
-            return row
-        for want in new:
-            if not offline_guests.may_be(self.builder, want, stranded.guest):
-                continue
-            why = f"{want.name} waits for its move, because qlop must check that it is no copy."
-            if stranded.name in self.wishes.skip or is_own_machine(self.source, stranded.known):
-                return row.noting(why)
-            moved = replace(row, way=Way.MOVE, hold=None, node=self._parking(stranded))
-            return replace(moved, chore=row.note).noting(why)
-        return row
+        self.others = tuple(
+            self._unmanaged.out_of_the_way(stranded, self._row(stranded), new)
+            for stranded in unmanaged
+        )
 
     @override
     def _is_meant(self, want: DesiredGuest) -> bool:
@@ -219,22 +203,10 @@ class NodePlan(SitePlan):
 
     def _exception(self, stranded: Stranded, row: Comeback) -> Comeback | None:
         """Return the row of a guest whose start could make a second copy, else None."""
-        if stranded.want is not None:
-            note = self._why_left(stranded.want, self._gone(stranded))
-            return replace(row, way=Way.LEFT, note=note) if note else None
-        if twin := self._running_macs.copy_of(stranded.known):
-            note = f"Guest {twin.vmid} runs with its MAC address, so this one must stay off."
-            return replace(row, way=Way.OFF, node=self._parking(stranded), note=note)
-        if is_own_machine(self.source, stranded.known):
-            return replace(row, way=Way.LEFT, note=_OWN_MACHINE)
-        return None
-
-    def _parking(self, stranded: Stranded) -> NodeName:
-        """Return the node for a configuration that only has to be away from the dead node."""
-        if stranded.has_left:
-            return stranded.guest.node
-        observed = self.source.observed
-        return min(filter(observed.is_online, observed.nodes), default=self.node)
+        if stranded.want is None:
+            return self._unmanaged.exception(stranded, row)
+        note = self._why_left(stranded.want, self._gone(stranded))
+        return replace(row, way=Way.LEFT, note=note) if note else None
 
     def _with_own_disks(self, stranded: Stranded, row: Comeback) -> Comeback:
         if stranded.is_known:
@@ -279,7 +251,7 @@ class NodePlan(SitePlan):
             return row.noting(restore.note) if restore.hold else row
         restore = replace(restore, copies=listed.all, copy=choice.copy, kept=choice.kept)
         if stranded.want is None:
-            return self._kept_off(stranded, restore)
+            return self._unmanaged.kept_off(stranded, restore)
         return self._restored(stranded, stranded.want, restore)
 
     def _is_emptied(self, stranded: Stranded) -> bool:
@@ -316,12 +288,7 @@ class NodePlan(SitePlan):
         """Return the restore of the best backup, still without a node. Or why there is none."""
         want = stranded.want
         if want is None:
-            backup = self._outside_backups.of(stranded.guest, stranded.hardware, self.node)
-            row = Comeback(name=stranded.name, way=Way.LOST, copy=backup.copy)
-            if backup.copy is None and backup.doubt:
-                note = f"Its backups are unknown: {backup.doubt}."
-                return replace(row, hold=Hold.MISSING, note=note)
-            return row
+            return self._unmanaged.backup_row(stranded)
         row = self._from_backup(want, self._gone(stranded))
         if row.way is not Way.RESTORE:
             return row
@@ -335,22 +302,6 @@ class NodePlan(SitePlan):
             lacks=tuple(slot for slot in used if saved and slot not in saved),
         )
         return replace(row, copy=copy)
-
-    def _kept_off(self, stranded: Stranded, row: Comeback) -> Comeback:
-        """Return an unmanaged guest that leaves the node, so that a person can restore it."""
-        is_asked = stranded.name in self.wishes.from_backup or stranded.was_ordered(Means.BACKUP)
-        if row.copy is None and not is_asked:
-            return row.noting(
-                "" if row.hold else "No backup was found.",
-                f"Before you restore one in PVE, add `--from-backup {stranded.name}`. Otherwise"
-                " two copies would run.",
-            )
-        unsaved = row.copy.lacks if row.copy is not None else ()
-        row = replace(row, way=Way.OFF, hold=None, unsaved=unsaved)
-        return replace(row, node=self._parking(stranded)).needing(
-            "qlop restores no unmanaged guest. After root's block has moved the old guest, restore"
-            " its backup in PVE with a new VMID."
-        )
 
     def _restored(self, stranded: Stranded, want: DesiredGuest, row: Comeback) -> Comeback:
         if row.copy is None:
@@ -381,7 +332,7 @@ class NodePlan(SitePlan):
 
     @override
     def _own_text(self, want: DesiredGuest) -> str:
-        return _OWN_MACHINE if want.name in self.stranded else super()._own_text(want)
+        return OWN_MACHINE if want.name in self.stranded else super()._own_text(want)
 
     @override
     def _why_not_restored(

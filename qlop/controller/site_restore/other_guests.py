@@ -1,0 +1,89 @@
+"""Plan what differs for the unmanaged guests of a dead node. Only root's block acts on them."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from qlop.controller import features
+from qlop.controller.site_restore.site_plan import Wishes, is_own_machine
+from qlop.controller.site_restore.stranded import Stranded
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.means import Means
+from qlop.model.ids import NodeName
+from qlop.model.plan.site_restore import Comeback, Way
+from qlop.model.verdict import Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.dead_node.running_macs import RunningMacs
+from qlop.rules.existence import offline_guests
+
+OWN_MACHINE = (
+    "It seems to be the machine of qlop, which must never run twice. Follow"
+    " docs/emergencies.md#qlop-was-on-the-dead-node."
+)
+
+
+class OtherGuests:
+    """The rules for these guests, with the indexes that they share."""
+
+    def __init__(self, builder: PlanBuilder, wishes: Wishes) -> None:
+        self._builder, self._source, self._wishes = builder, builder.source, wishes
+        self._running_macs = RunningMacs(builder.source.observed)
+        self._backups = features.outside_backups(builder.source)
+
+    def exception(self, stranded: Stranded, row: Comeback) -> Comeback | None:
+        """Return the row of a guest whose start could make a second copy, else None."""
+        if twin := self._running_macs.copy_of(stranded.known):
+            note = f"Guest {twin.vmid} runs with its MAC address, so this one must stay off."
+            return replace(row, way=Way.OFF, node=self._parking(stranded), note=note)
+        if is_own_machine(self._source, stranded.known):
+            return replace(row, way=Way.LEFT, note=OWN_MACHINE)
+        return None
+
+    def backup_row(self, stranded: Stranded) -> Comeback:
+        """Return a row with the newest backup, or with the reason why that is unknown."""
+        backup = self._backups.of(stranded.guest, stranded.hardware, stranded.dead)
+        row = Comeback(name=stranded.name, way=Way.LOST, copy=backup.copy)
+        if backup.doubt:
+            return replace(
+                row, hold=Hold.MISSING, note=f"Its backups are unknown: {backup.doubt}."
+            )
+        return row
+
+    def kept_off(self, stranded: Stranded, row: Comeback) -> Comeback:
+        """Return a guest that leaves the node, so that a person can restore its backup."""
+        is_asked = stranded.name in self._wishes.from_backup or stranded.was_ordered(Means.BACKUP)
+        if row.copy is None and not is_asked:
+            if row.hold is None:
+                row = row.noting("No backup was found.")
+            return row.noting(
+                f"Before you restore one in PVE, add `--from-backup {stranded.name}`. Otherwise"
+                " two copies would run."
+            )
+        unsaved = row.copy.lacks if row.copy is not None else ()
+        row = replace(row, way=Way.OFF, hold=None, unsaved=unsaved, node=self._parking(stranded))
+        return row.needing(
+            "qlop restores no unmanaged guest. After root's block has moved the old guest, restore"
+            " its backup in PVE with a new VMID."
+        )
+
+    def out_of_the_way(
+        self, stranded: Stranded, row: Comeback, new: Sequence[DesiredGuest]
+    ) -> Comeback:
+        """Return a guest that moves after all, if it would keep qlop from making ``new`` guests."""
+        if not row.stays or stranded.has_left:
+            return row
+        for want in new:
+            if not offline_guests.may_be(self._builder, want, stranded.guest):
+                continue
+            why = f"{want.name} waits for its move, because qlop must check that it is no copy."
+            if stranded.name in self._wishes.skip or is_own_machine(self._source, stranded.known):
+                return row.noting(why)
+            moved = replace(row, way=Way.MOVE, hold=None, node=self._parking(stranded))
+            return replace(moved, chore=row.note).noting(why)
+        return row
+
+    def _parking(self, stranded: Stranded) -> NodeName:
+        """Return the node for a configuration that only has to be away from the dead node."""
+        if stranded.has_left:
+            return stranded.guest.node
+        observed = self._source.observed
+        return min(filter(observed.is_online, observed.nodes), default=stranded.dead)
