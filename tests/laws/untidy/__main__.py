@@ -67,6 +67,7 @@ def _numbers(text: str) -> list[int]:
 def _results(seed: int, numbers: Sequence[int], jobs: int) -> Iterator[tuple[int, law.Result]]:
     play = functools.partial(_play, seed)
     gc.freeze()  # The collector need not visit the imported modules again and again.
+    gc.set_threshold(50_000)
     with _warm_workers():
         if jobs == 1:
             yield from map(play, numbers)

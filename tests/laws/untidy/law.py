@@ -134,11 +134,11 @@ def _allows(promise: dict, slot: str, data_at: float) -> bool:
 def bring_home(site: UntidySite, known: Collection[tuple[str, str]] = ()) -> None:
     """Boot the node, and follow the status until it has only the problems that were ``known``."""
     site.note(f"{VICTIM} boots")
-    site.do(f"node {VICTIM} up", wait_s=120)
+    site.do(f"node {VICTIM} up", wait_s=90)
     for _ in range(_ROUNDS):
         problems = _new_problems(site, known)
         if not problems:
-            return
+            break
         for problem in problems:
             site.note(f"STATUS {problem['title']} {problem['message']} {problem['remedy']}")
         remedies = dict.fromkeys(problem["remedy"] for problem in problems)
@@ -146,7 +146,8 @@ def bring_home(site: UntidySite, known: Collection[tuple[str, str]] = ()) -> Non
             person.run(site, person.FAILBACK)
         else:
             person.follow(site, " ".join(remedies))
-        site.wait(120)
+        site.wait(40)
+    site.wait(90)  # The calm must last, and the last messages are sent.
     for problem in _new_problems(site, known):
         site.report(f"calm: {problem['code']}: {problem['title']} {problem['message']}")
 
