@@ -16,6 +16,7 @@ import pytest
 
 from pvesim.core.engine import World
 from pvesim.messages import SimRequest
+from qlop.telemetry.clock import SystemIds
 from tests.inherited.site import part
 from tests.laws.untidy import inventory, law, person
 from tests.laws.untidy.drawing import VICTIM, Layout
@@ -84,6 +85,8 @@ def test_recovery_ends_with_the_site_as_before(tmp_path: Path, stage: str, go_on
         before = replay(site, stage)
         shutil.copytree(STORED / "manifests", site.clone, dirs_exist_ok=True)
         shutil.copytree(STORED / stage, tmp_path / "state", dirs_exist_ok=True)
+        for _ in range(100):  # Each takes the next seed, and the stored ids come from the first.
+            SystemIds()
 
         site.start_daemon()
         if go_on is not None:
@@ -91,7 +94,9 @@ def test_recovery_ends_with_the_site_as_before(tmp_path: Path, stage: str, go_on
         site.wait(150)
 
         witness = site.witness
-        assert [name for name in GUESTS if witness.working(name)] == GUESTS
+        assert [name for name in GUESTS if witness.working(name)] == GUESTS, "\n".join(
+            site.transcript
+        )
         lost = {name: (witness.died_at - at) / 60 for (name, _), at in witness.went_back.items()}
         assert lost == pytest.approx(LOST_MINUTES, abs=1)
 

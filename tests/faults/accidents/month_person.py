@@ -21,7 +21,7 @@ from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.failback import failback_plan
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.prediction.preview import problem_of
-from qlop.controller.site_restore import refusals, review, site_orders
+from qlop.controller.site_restore import refusals, review, root_work, site_orders
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.shown_work import ShownWork
 from qlop.controller.site_restore.site_plan import Wishes
@@ -144,8 +144,10 @@ class RunWithPerson(StoryRun):
 
     async def _plan(self, node: NodeName) -> NodePlan:
         wishes = Wishes(node=node)
-        seen = await self._read(lambda seen: review.questions(NodePlan(seen, wishes)))
-        plan = NodePlan(seen, wishes)
+        seen = await self._read(
+            lambda seen: review.questions(NodePlan(seen.source, seen.plan, wishes))
+        )
+        plan = NodePlan(seen.source, seen.plan, wishes)
         refusals.check(plan)
         return plan
 
@@ -155,16 +157,20 @@ class RunWithPerson(StoryRun):
         for order in site_orders.orders(plan, self._sign, fold(self._disk.records)):
             self._environment.book.append(order)
         self._notify()
-        if plan.pending and await self._goes_on_after(_TYPING_S):
-            block = move_block.block(plan.pending, plan.source.now + relocation.BLOCK_LASTS)
-            pasted = paste(self._cluster, block, plan.pending[0].target)
+        moves = root_work.pending(plan)
+        if moves and await self._goes_on_after(_TYPING_S):
+            block = move_block.block(plan.node, moves, plan.source.now + relocation.BLOCK_LASTS)
+            pasted = paste(self._cluster, block, self._survivor(), wait=self._await_shell)
             self._script.line("> person", f"pastes the block: {'; '.join(pasted.commands)}")
             if pasted.status == 0:
-                self._invariants.month.note_moved([one.vmid for one in plan.pending])
+                self._invariants.month.note_moved([move.vmid for move in moves])
             elif not self._cluster.world.nodes[plan.node].up:
                 self._invariants.broken.append(f"the block has failed: {pasted.output}")
         if not self._daemons:
             await self._work_without_daemon(plan)
+
+    def _survivor(self) -> str:
+        return next(name for name, node in self._cluster.world.nodes.items() if node.up)
 
     def _sign(self) -> Head:
         now, name = self._world_clock.now(), OrderId(f"person-{next(self._numbers)}")
@@ -196,7 +202,7 @@ class RunWithPerson(StoryRun):
         seen = await self._read(lambda _: chores.QUESTIONS)
         for chore in chores.commands(PlanBuilder(seen.source)):
             self._script.line("> person", chore.text)
-            node_commands.run(self._cluster, chore.text)
+            node_commands.run(self._cluster, chore.text, self._survivor())
 
     async def _bring_home(self, node: NodeName) -> None:
         """Run ``qlop failback`` until nothing is left. The person rescues no data."""

@@ -102,6 +102,7 @@ class _Incident:
             if self._layout.is_watched or name in self._layout.unmanaged:
                 person.restore_in_pve(site, name)
         site.wait(3 * WRITE_S)
+        person.protect_own_restores(site)
         for name in self._before:
             if name not in self._running and site.witness.working(name):
                 site.report(f"restraint: {name} was off on purpose, and runs")

@@ -12,6 +12,8 @@ from tests.laws.untidy.witness import name_of
 RESTORE = f"qlop restore --node {VICTIM}"
 FAILBACK = f"qlop failback {VICTIM}"
 
+_OWN_VMIDS = 400
+"""The person adds this to the VMID of a guest for its restore."""
 _PROGRAM = r"(?:qm|qmrestore|pct|pvesh|pvesm|pvesr|pveum|ha-manager|mv) "
 _ROOT_LINE = re.compile(rf"^ +({_PROGRAM}.*)$", re.MULTILINE)
 _QUOTED = re.compile(rf"`((?:{_PROGRAM}|qlop backup )[^`]*)`")
@@ -47,7 +49,7 @@ def restore_in_pve(site: UntidySite, name: str) -> None:
         return
     if old.config.get("onboot") == "1":
         return
-    vmid = old.vmid + 400
+    vmid = old.vmid + _OWN_VMIDS
     script = f"qmrestore {backup.volid} {vmid}"
     if old.kind is Kind.LXC:
         storage = old.config["rootfs"].partition(":")[0]
@@ -59,6 +61,20 @@ def restore_in_pve(site: UntidySite, name: str) -> None:
     if site.world.guests[vmid].config.get("ide2", "").startswith("local:iso/"):
         site.as_root(f"qm set {vmid} --ide2 none,media=cdrom", old.node, wait_s=1)
     site.as_root(f"{'pct' if old.kind is Kind.LXC else 'qm'} start {vmid}", old.node, wait_s=1)
+
+
+def protect_own_restores(site: UntidySite) -> None:
+    """Run the commands that the status has for the guests that the person has restored."""
+    for vmid in [vmid for vmid in site.world.guests if _OWN_VMIDS < vmid < 2 * _OWN_VMIDS]:
+        named = re.compile(rf"\b{vmid}\b")
+        for problem in site.status()["problems"]:
+            if any(map(named.search, _QUOTED.findall(problem["remedy"]))):
+                follow(site, problem["remedy"])
+                site.wait(60)
+        for risk in site.status()["risks"]["risks"]:
+            if risk["kind"] in {"no-job", "no-recent-backup"}:
+                for script in filter(named.search, risk["commands"]):
+                    site.paste(script, "")
 
 
 def follow(site: UntidySite, remedy: str) -> None:
