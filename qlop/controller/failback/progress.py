@@ -22,10 +22,11 @@ class Progress:
     source: PlanInput
 
     @property
-    def awaits_root(self) -> frozenset[str]:
-        """Return the guests for which the block has not done its work."""
+    def awaits_root(self) -> dict[str, tuple[str, ...]]:
+        """Return the open steps of each guest for which the block has not done its work."""
         agreed = {guest.name for guest in self.agreed.guests if guest.needs_root}
-        return frozenset(agreed & {guest.name for guest in self.rest.guests if guest.needs_root})
+        waiting = (guest for guest in self.rest.guests if guest.needs_root)
+        return {guest.name: guest.steps for guest in waiting if guest.name in agreed}
 
     @property
     def is_busy(self) -> bool:

@@ -93,7 +93,8 @@ def clean_up(entry: Returning, guest: ObservedGuest) -> RootWork | None:
             vmid=moved.order.vmid, kind=guest.kind, node=None, proof="", commands=freeing
         )
     others = {*entry.unused.values(), *_replicated(entry, guest)}
-    loose = [volume for volume in (*entry.old_data, *entry.old_drives) if volume not in others]
+    loose = [volume for volume in entry.old_data if volume not in others]
+    loose += entry.old_drives  # No job copies a cloud-init drive.
     commands = [command("free", entry.node, volume) for volume in loose]
     commands += [command("unused", slot, volume) for slot, volume in entry.unused.items()]
     if entry.awaits_ha:

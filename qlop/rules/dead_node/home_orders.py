@@ -37,7 +37,7 @@ def begun(source: PlanInput) -> list[ReturnHome]:
         if entry.guest is None or not (entry.is_away and entry.is_open):
             continue
         head = Head(
-            id=OrderId(f"home-{entry.guest.vmid}-{source.now:%Y%m%d%H%M%S}"),
+            id=OrderId(f"home-{entry.guest.vmid}-{int(source.now.timestamp())}"),
             at=source.now,
             by="qlop",
             reason="its node has failed",

@@ -35,11 +35,18 @@ class Disks:
 
 
 _REPLICATED = "replication: {every: 15m, nodes: [pve2, pve3]}"
+_FROM_REPLICA = "--from-replica db@pve2"
+"""No daemon has seen the node fail, so qlop does not know the time of the replica, and asks."""
 DISKS = {
     "shared": Disks("san", "san", "shared storage", "last"),
-    "replica": Disks("zfs", "zfs", "replica", "copied", _REPLICATED),
+    "replica": Disks("zfs", "zfs", "replica", "copied", _REPLICATED, options=_FROM_REPLICA),
     "hand-made-replica": Disks(
-        "zfs", "zfs", "replica", "copied", by_hand=f"pvesr create-local-job {FIRST_VMID}-0 pve2"
+        "zfs",
+        "zfs",
+        "replica",
+        "copied",
+        by_hand=f"pvesr create-local-job {FIRST_VMID}-0 pve2",
+        options=_FROM_REPLICA,
     ),
     "unused-replica": Disks(
         "zfs", "zfs", "backup", "saved", _REPLICATED, options="--from-backup db"

@@ -94,6 +94,28 @@ def test_one_command_keeps_its_promise_and_the_old_disks_stay_until_they_are_fre
     assert site.cluster.serves("since"), site.story
 
 
+def test_a_killed_failback_is_finished_by_the_same_command(failed, sample):
+    def returned():
+        site = failed()
+        site.restore()
+        site.cluster.write("since"), site.boot(), site.wait(DAY_S)
+        site.cluster.written = {word for word in site.cluster.written if word.endswith(":since")}
+        site.steps.clear()
+        return site
+
+    whole = returned()
+    whole.failback(FREEING)
+    assert (whole.code, bool(whole.steps)) == (0, True), whole.story
+    for step in sample.part(range(len(whole.steps)), one_in=9):
+        site = returned()
+        site.at[step] = Site.kill
+        site.failback(FREEING)
+        site.wait(120)
+        site.failback(FREEING)
+        nodes = [guest.node for guest in site.cluster.serving()]
+        assert (site.code, nodes, site.cluster.serves("since")) == (0, ["pve3"], True), site.story
+
+
 def kill_and_boot(site):
     site.kill(), site.boot()
 

@@ -51,7 +51,7 @@ def _await_root(now: Progress, look: Callable[[], Progress]) -> Progress:
         time.sleep(POLL_S)
         before = now
         now = look()
-        for name in sorted(before.awaits_root - now.awaits_root - now.left().keys()):
+        for name in sorted(before.awaits_root.keys() - now.left().keys()):
             terminal.show_note(f"{name}: done.")
         if now.awaits_root != before.awaits_root:
             deadline = time.monotonic() + PATIENCE_S
