@@ -31,6 +31,8 @@ OF_THE_CORE = {
     "rules/data/disk_backups",
     "rules/data/judged_backup",
     "rules/existence/own_backups",
+    "rules/new_vmid/exposed_backups",
+    "rules/new_vmid/first_backup",
     "model/archives/backup_failure",
     "observer/plan_questions/opened_backups",
     "rules/removal/backup_check",

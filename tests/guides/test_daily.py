@@ -160,9 +160,7 @@ def test_daily_jobs(guide: Guide, desk: Desk) -> None:  # noqa: PLR0915 - one fo
         if one.config.get("name") == "erp-app" and one.is_running
     ] == [10000]
 
-    (remedy,) = re.findall(
-        "`(pvesh .+?,10000,.+?)`", (DOCS / "daily.md").read_text(encoding="utf-8")
-    )
+    (remedy,) = re.findall("`(pvesh .+?,10000)`", (DOCS / "daily.md").read_text(encoding="utf-8"))
     node_commands.run(desk.cluster, remedy)
     in_gui(desk, "POST", "/nodes/pve2/vzdump", vmid="10000", storage="pbs")
 

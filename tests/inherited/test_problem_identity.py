@@ -126,12 +126,12 @@ def test_each_hold_of_a_guest_begins_and_ends_by_itself(tmp_path: Path):
 
 def test_disabled_storage_does_not_resolve_backups_that_have_not_followed(tmp_path: Path):
     with adopted(tmp_path, "erp-app", settings=QUICK) as site:
-        site.type("qlop restore erp-app --swap --yes")
-        site.sleep_through(TOLD_S)
+        site.type("qlop restore erp-app --swap --yes --wait")
         (vmid,) = site.cluster.world.guests.keys() - {104}
         site.as_root(f"pvesh set /cluster/backup/backup-nightly --vmid {vmid}")
         site.as_root("qm set 104 --protection 0\nqm destroy 104", node="pve2", wait_s=TOLD_S)
-        assert site.titles("have not followed it")
+        site.sleep_through(TOLD_S)  # qlop reads the jobs every two minutes.
+        assert site.told("it has no backup yet")
 
         switch(site, "nas", is_on=False)
         site.sleep_through(600)

@@ -37,7 +37,7 @@ def _pool(builder: PlanBuilder, succession: Succession, old: ObservedGuest) -> I
     saving = [job.id for job in jobs if job.pool == old.pool]
     rights = builder.source.observed.own_rights
     # A token that is limited to pools would lose sight of the old guest, and could not undo a swap.
-    if saving and not (rights and rights.lacks("VM.PowerMgmt", "/vms")):
+    if saving and not (rights and rights.only_in(old.pool)):
         yield Chore(
             guests=(succession.want.name,),
             reason=f"job {saving[0]} saves the old guest {old.vmid} in pool {old.pool}",

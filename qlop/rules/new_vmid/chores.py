@@ -48,9 +48,9 @@ def find(builder: PlanBuilder) -> list[Chore]:
     moved = successions.find(builder)
     if not moved:
         return []
-    if any(succession.olds for succession in moved):
-        builder.ask(JOBS)
     chores = [*job_chores.find(builder, moved)]
+    if chores or any(succession.olds for succession in moved):
+        builder.ask(JOBS)
     for succession in moved:
         chores += access_chores.find(builder, succession)
         chores += replication_chores.find(builder, succession)

@@ -35,7 +35,9 @@ def findings(builder: PlanBuilder) -> Iterator[Finding]:
 
 def offer(builder: PlanBuilder, want: DesiredGuest) -> str:
     """Return how to protect the backups of the destroyed guests of a service, empty if it has none."""
-    backups = _unprotected(builder, want)
+    # PVE offers low VMIDs, as adopted guests have. qlop itself reuses none that has backups.
+    reusable = {want.vmid, *builder.source.observed.guests}
+    backups = [backup for backup in _unprotected(builder, want) if backup.vmid in reusable]
     if not backups:
         return ""
     vmids = " or ".join(map(str, sorted({backup.vmid for backup in backups})))
