@@ -24,6 +24,7 @@ from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.rules.by_hand import question
 from qlop.rules.changes import (
     migration,
+    missing_cds,
     pending_changes,
     plain_start,
     power,
@@ -49,7 +50,7 @@ from qlop.rules.config import (
 )
 from qlop.rules.creation import choose_vmid, first_boot, swapped_guest
 from qlop.rules.data.disk_data import DiskData
-from qlop.rules.dead_node import missing_cds, moved_guest
+from qlop.rules.dead_node import moved_guest
 from qlop.rules.existence import converted_guest, interrupted_creation
 from qlop.rules.ownership import left_vmid
 from qlop.rules.ownership.marks import config_of, is_pending, mark_of

@@ -71,7 +71,7 @@ def _copy_text(copy: DataCopy) -> str:
 
 def _cells(row: Comeback, node: NodeName, died_at: datetime) -> tuple[Span, Span, Span]:
     if row.way is Way.EXISTS:
-        return Span(f"on {row.node or 'its way'}"), Span("is back", Tone.DIM), Span("")
+        return Span(f"on {row.node or 'its way'}"), Span("is started", Tone.DIM), Span("")
     if row.way is Way.LEFT:
         return Span("stays"), Span("left out", Tone.WARN), Span("")
     if row.way is Way.HA and row.copy is not None:

@@ -335,7 +335,7 @@ def test_a_job_for_all_guests_gets_one_command_for_all_old_guests(tmp_path):
     assert "--exclude 10000,10001`" in said
     as_root(site, said, "pvesh set")
 
-    assert "old guests of a dead node" not in site.qlop("status")
+    assert "have not followed" not in site.qlop("status")
 
 
 def test_unread_tasks_prove_no_boot(tmp_path):

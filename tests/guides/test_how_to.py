@@ -115,7 +115,9 @@ def test_guests_of_a_dead_node_run_again(guide: Guide, hospital: Hospital) -> No
     command = guide.take("qlop restore").strip()
     assert "Nothing was changed" in shell.run(command, typed="off\n", code=1)
     block = block_in(shell.run(f"{command} --no-wait", typed="pve3 is off\n").replace("\r", ""))
-    for vmid, target in re.findall(r"^move qemu-server (\d+) (\w+)$", block, re.MULTILINE):
+    for vmid, target in re.findall(
+        r"^guest pve3 qemu-server (\d+) && move (\w+)", block, re.MULTILINE
+    ):
         hospital.site.do(f"guest {vmid} move {target}")
     assert "2 of 2 services are back" in shell.run(command)
     assert hospital.running().keys() == {800, 10001, 10002, 10003}

@@ -12,9 +12,10 @@ from qlop.model.ids import NodeName
 from qlop.model.plan.site_restore import Comeback
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import missing_cds
 from qlop.rules.config import can_start
 from qlop.rules.creation import creation_actions, restored_options
-from qlop.rules.dead_node import means, missing_cds
+from qlop.rules.dead_node import means
 from qlop.rules.placement import choose_node
 
 
@@ -128,7 +129,10 @@ def for_restore(
     )
     node = creation_actions.place(request, source.desired.cluster, lambda _: None)
     if isinstance(node, Held):
-        return with_hold(row, _with_remedy(node))
+        # Nobody should shut a guest down, and then learn that the disks do not fit either.
+        tiny = replace(request, guest=replace(request.guest, memory_bytes=0))
+        other = creation_actions.place(tiny, source.desired.cluster, lambda _: None)
+        return with_hold(row, other if isinstance(other, Held) else _with_remedy(node))
     row = replace(row, node=node)
     creation = creation_actions.propose_creation(request, node)
     if creation.held is not None:  # Its commands need the new VMID.
@@ -144,11 +148,9 @@ def for_restore(
 
 def _with_remedy(held: Held) -> Held:
     """Return a lack of memory with the remedy for an emergency."""
-    if held.reason is not Hold.NO_CAPACITY or choose_node.MEMORY_LEFT not in held.message:
+    if held.reason is not Hold.NO_CAPACITY:
         return held
     remedy = "To free memory, shut down less important guests, or leave them out with `--skip`."
-    if "--ignore-disk-size" in held.remedy:
-        remedy = f"{held.remedy} {remedy}"
     return replace(held, remedy=remedy)
 
 

@@ -105,7 +105,7 @@ class NodePlan(SitePlan):
         guests = [*stranded_guests.find(builder, self.node, records)]
         self.stranded = {stranded.name: stranded for stranded in guests}
         has_ha = any(stranded.guest.ha_state for stranded in guests)
-        builder.ask(Questions(replication=True, ha_services=has_ha))
+        builder.ask(Questions(replication=True, site=True, cpus=True, ha_services=has_ha))
         # Their backups are found in the same way as those of missing guests.
         lost = {
             stranded.want.replica: self._gone(stranded) for stranded in guests if stranded.want

@@ -9,8 +9,8 @@ from qlop.model.messages.remedy import Command, command
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.plan.config_move import ConfigMove
 from qlop.model.plan.site_restore import Comeback, Way
-from qlop.rules.changes import power
-from qlop.rules.dead_node import means, missing_cds
+from qlop.rules.changes import missing_cds, power
+from qlop.rules.dead_node import means
 
 _KIB = 1024
 

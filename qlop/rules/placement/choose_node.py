@@ -23,8 +23,6 @@ from qlop.rules.builder.capacity import Capacity
 from qlop.rules.builder.missing_privilege import VNET
 from qlop.rules.config import can_start, device_check
 
-MEMORY_LEFT = "of memory left for guests"
-
 _Reason = tuple[Hold, str] | can_start.Obstacle
 Refusal = _Reason | None
 """Why a node can't run a guest: the reason, and a text that follows the name of the node.
@@ -144,7 +142,7 @@ def _memory_refusal(node: NodeName, capacity: Capacity, memory_bytes: int) -> Re
         return None
     kept = capacity.for_failover.get(node, 0)
     return Hold.NO_CAPACITY, (
-        f"has {free / GIB:.1f}GiB {MEMORY_LEFT} ({memory_bytes / GIB:.1f}GiB required)"
+        f"has {free / GIB:.1f}GiB of memory left for guests ({memory_bytes / GIB:.1f}GiB required)"
         + (f", and keeps {kept / GIB:.1f}GiB free for a failover" if kept else "")
     )
 

@@ -53,7 +53,7 @@ from qlop.rules.config import (
 )
 from qlop.rules.creation import create_guest, swapped_guest
 from qlop.rules.data.disk_data import DiskData
-from qlop.rules.dead_node import kept_disks, moved_guest
+from qlop.rules.dead_node import moved_guest
 from qlop.rules.gates import address_conflicts, late_order
 from qlop.rules.ownership.marks import config_of, disks_to_move, mark_of
 from qlop.rules.ownership.ownership import generations, needs_hardware_id
@@ -63,6 +63,7 @@ from qlop.rules.replacement import (
     cancellation,
     following,
     handover,
+    kept_disks,
     other_changes,
     replacement_reason,
     unwanted,
