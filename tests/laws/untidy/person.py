@@ -71,10 +71,6 @@ def protect_own_restores(site: UntidySite) -> None:
             if any(map(named.search, _QUOTED.findall(problem["remedy"]))):
                 follow(site, problem["remedy"])
                 site.wait(60)
-        for risk in site.status()["risks"]["risks"]:
-            if risk["kind"] in {"no-job", "no-recent-backup"}:
-                for script in filter(named.search, risk["commands"]):
-                    site.paste(script, "")
 
 
 def follow(site: UntidySite, remedy: str) -> None:
