@@ -112,3 +112,15 @@ def test_problem_follows_its_guest_through_an_adoption():
     former_keys.follow(outbox, [replace(adopted, former_keys=(watched.key,))], 0)
 
     assert outbox.reported == {"down/db": Notice(problem=texts.told(adopted), since=NOW)}
+
+
+async def test_silent_storage_is_sent_although_the_backups_were_already_old(tmp_path):
+    """Otherwise a person frees the full storage, and expects the next backup in vain."""
+    people = People(tmp_path)
+
+    await people.run((backups(BackupState.LATE), 15), (backups(BackupState.UNKNOWN), 60))
+
+    assert people.titles() == [
+        f"[rs] NEEDS YOU: The newest backup of {DB} is too old.",
+        f"[rs] NEEDS YOU: qlop can't check the backups of {DB}.",
+    ]

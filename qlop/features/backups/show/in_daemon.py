@@ -55,7 +55,6 @@ def problems(status: Status) -> Problems:
             since=since_in(status, found),
             topic=Topic.BACKUPS,
             proof=Proof.BACKUP,
-            is_unknown=found.state is BackupState.UNKNOWN,
             part_of=_causes(found),
         )
 
