@@ -151,7 +151,7 @@ def _without_disks(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, held: Held
 ) -> Proposal:
     """Return the ordered replacement of a guest from a dead node. The guest itself stays off."""
-    if moved_guest.twin_hold(builder, guest) is not None:
+    if moved_guest.twin_hold(builder, guest) or moved_guest.awaits_root(builder, guest):
         return Proposal(held=held)
     have, new = config_of(guest), moved_guest.successor_of(builder, want, guest)
     if swapped_guest.is_ordered(want) or moved_guest.is_rebuilt(builder, guest):

@@ -99,6 +99,21 @@ def test_no_job_overwrites_the_old_disks_of_a_guest_that_ha_has_started(tmp_path
         assert "last" in {name_in(disk.software) for disk in site.cluster.world.volumes.values()}
 
 
+def test_stopped_guest_that_ha_has_moved_keeps_its_newest_disks(tmp_path):
+    spec = site_with(guest("erp-db", replicated_to=("pve1", "pve2")))
+    with adopted(tmp_path, spec=spec) as site:
+        write(site, "erp-db", "scsi1", "last")
+        site.as_root("ha-manager set vm:103 --state stopped", wait_s=60)
+        site.do("node pve3 down", wait_s=300)
+
+        bring_back(site)
+        site.do("node pve3 up", wait_s=60)
+        pass_without_daemon(site, 3600)
+
+        assert not running(site, "erp-db")
+        assert "last" in {name_in(disk.software) for disk in site.cluster.world.volumes.values()}
+
+
 @pytest.mark.parametrize("disk", ["local-lvm:32", "nas:32"])
 def test_forgotten_cd_is_left_out(tmp_path, disk):
     with adopted(tmp_path, spec=site_with(guest("pharmacy", {"scsi0": disk}))) as site:

@@ -118,7 +118,8 @@ def for_restore(
     source, content = builder.source, restored_options.content_of(builder, backup.volume)
     if isinstance(content, Held):
         return with_hold(row, content)
-    want = _placed(builder, stranded, _first_nodes(stranded, ()), ())
+    # From the node of its replica, the guest can later replicate to its home, and move there.
+    want = _placed(builder, stranded, _first_nodes(stranded, _job_targets(builder, stranded)), ())
     request = creation_actions.CreationRequest(
         cluster=source.desired.cluster.name,
         guest=replace(want, source=backup, kind=content.kind, memory_bytes=memory_of(stranded)),

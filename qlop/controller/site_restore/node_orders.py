@@ -16,7 +16,6 @@ from qlop.rules.changes import power
 _MEANS: Final = {
     Way.SHARED: Means.SHARED,
     Way.REPLICA: Means.REPLICA,
-    Way.HA: Means.REPLICA,
     Way.OFF: Means.BACKUP,
     Way.MOVE: Means.UNKNOWN,
     Way.RESTORE: Means.BACKUP,
@@ -54,14 +53,21 @@ def orders(plan: NodePlan, sign: Callable[[], Head]) -> list[Order]:
 def _relocations(plan: NodePlan, sign: Callable[[], Head]) -> Iterator[Relocate]:
     for row, stranded in plan.rows():
         given = plan.source.orders.relocations.get(stranded.guest.vmid)
-        if row.way is Way.LEFT and given is not None and given.means is not Means.UNKNOWN:
-            # Somebody may still paste an earlier block.
-            yield replace(given, **sign(), means=Means.UNKNOWN)
-        if row.stays:
-            continue
-        order = _relocation(plan, row, stranded, sign)
-        if order.jobs or row.way is not Way.HA:
-            yield order
+        if row.stays and given is not None and given.means is not Means.UNKNOWN:
+            if row.way is Way.LEFT:  # Somebody may still paste an earlier block.
+                yield replace(given, **sign(), means=Means.UNKNOWN)
+        elif row.way is Way.HA and power.is_in_own_ha(plan.builder, stranded.guest):
+            continue  # `survive` looks after it.
+        elif root_work.leaves_node(row, stranded):
+            yield _relocation(plan, row, stranded, sign)
+
+
+def _means_of(row: Comeback, stranded: Stranded) -> Means:
+    if row.stays:
+        return Means.UNKNOWN
+    if row.way is Way.HA:
+        return Means.REPLICA if stranded.local else Means.SHARED
+    return _MEANS[row.way]
 
 
 def _relocation(
@@ -69,10 +75,11 @@ def _relocation(
 ) -> Relocate:
     guest, earlier = stranded.guest, stranded.earlier
     jobs = {job.id for job in root_work.jobs_to_disable(plan, row, stranded)}
-    was_in_ha = row.way is not Way.HA and power.is_ha_managed(guest)
+    was_in_ha = root_work.is_moved_by_root(row) and power.is_ha_managed(guest)
     if earlier is not None:  # Its block may have done this already.
         jobs.update(earlier.jobs)
         was_in_ha |= bool(earlier.was_in_ha)
+    had_onboot = stranded.hardware.starts_at_boot or bool(earlier and earlier.had_onboot)
     is_unmanaged = stranded.want is None
     return Relocate(
         **sign(),
@@ -80,13 +87,14 @@ def _relocation(
         name=stranded.title,
         hardware_id=stranded.known.hardware_id,
         node=plan.node,
-        target=row.node or plan.ha_nodes(stranded)[0],
-        means=_MEANS[row.way],
+        target=row.node or min(plan.ha_nodes(stranded), default=guest.node),
+        means=_means_of(row, stranded),
         volumes=stranded.local,
         jobs=tuple(sorted(jobs)),
-        unsaved=row.unsaved,
+        unsaved=() if row.stays else row.unsaved,
         kept=row.kept or None,
         was_in_ha=was_in_ha or None,
+        had_onboot=had_onboot if row.way is Way.OFF else None,
         is_unmanaged=is_unmanaged or None,
     )
 

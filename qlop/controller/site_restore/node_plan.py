@@ -30,6 +30,7 @@ from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import is_off
 from qlop.model.plan.site_restore import Comeback, DataCopy, Way
 from qlop.model.verdict import Hold
+from qlop.rules.changes import power
 from qlop.rules.data.disk_data import DiskData
 from qlop.rules.dead_node import means
 from qlop.rules.preconditions import suspend
@@ -77,7 +78,9 @@ class NodePlan(SitePlan):
     def should_run(self, stranded: Stranded) -> bool:
         """Return whether people expect a guest to run."""
         want = stranded.want
-        if stranded.guest.ha_state in ha_guests.LEFT_OFF and stranded.earlier is None:
+        # An interrupted block may have left the guest `disabled`.
+        is_taken_from_ha = stranded.earlier is not None and stranded.earlier.was_in_ha
+        if stranded.guest.ha_state in ha_guests.LEFT_OFF and not is_taken_from_ha:
             return False
         if want is None:
             return stranded_guests.was_running(self.source, stranded)
@@ -216,6 +219,8 @@ class NodePlan(SitePlan):
             row = replace(row, way=Way.MOVE, note=note)
         if self.wishes.chooses_for(stranded.name) and stranded.is_known:
             row = row.noting("It keeps all its disks, so the options for a copy do not apply.")
+        if power.is_ha_managed(stranded.guest) and not self.should_run(stranded):
+            return replace(row, way=Way.LEFT, note="It was shut down on purpose, and stays off.")
         return self._exception(stranded, row) or self._as_it_is(stranded, row, ())
 
     def _as_it_is(self, stranded: Stranded, row: Comeback, among: Sequence[NodeName]) -> Comeback:

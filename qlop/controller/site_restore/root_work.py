@@ -19,12 +19,22 @@ def pending(plan: NodePlan) -> list[ConfigMove]:
     """Return the work that root still has to do, one entry for each guest."""
     moves = []
     for row, stranded in plan.rows():
-        if row.stays:
+        if not leaves_node(row, stranded):
             continue
         move = _move(plan, row, stranded)
         if move.node != move.target or move.jobs or move.leaves_ha or move.before or move.after:
             moves.append(move)
     return moves
+
+
+def leaves_node(row: Comeback, stranded: Stranded) -> bool:
+    """Return whether a configuration leaves the node. PVE HA also moves guests that should wait."""
+    return not row.stays or stranded.has_left or power.is_ha_managed(stranded.guest)
+
+
+def is_moved_by_root(row: Comeback) -> bool:
+    """Return whether the block moves a guest. For any other, it only protects the old disks."""
+    return not row.stays and row.way is not Way.HA
 
 
 def jobs_to_disable(plan: NodePlan, row: Comeback, stranded: Stranded) -> list[ReplicationJob]:
@@ -49,10 +59,10 @@ def jobs_to_disable(plan: NodePlan, row: Comeback, stranded: Stranded) -> list[R
 def _move(plan: NodePlan, row: Comeback, stranded: Stranded) -> ConfigMove:
     guest = stranded.guest
     jobs = jobs_to_disable(plan, row, stranded)
-    if stranded.has_left or row.way is Way.HA:
+    if stranded.has_left or not is_moved_by_root(row):
         jobs = [job for job in jobs if job.is_enabled]
     ids = tuple(job.id for job in jobs)
-    if row.way is Way.HA:
+    if not is_moved_by_root(row):
         return ConfigMove(
             vmid=guest.vmid, kind=guest.kind, node=guest.node, target=guest.node, jobs=ids
         )

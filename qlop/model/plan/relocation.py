@@ -131,7 +131,17 @@ class Relocation:
     def awaits_root(self) -> bool:
         """Return whether root may paste the commands at any moment."""
         is_recent = self.source.now < self.order.at + BLOCK_LASTS
-        return is_recent and self.guest is not None and not self.is_moved and self.is_confirmed
+        return is_recent and self.guest is not None and not self._is_pasted and self.is_confirmed
+
+    @property
+    def _is_pasted(self) -> bool:
+        """Return whether the guest is as root's block leaves it. PVE HA may have moved it before."""
+        guest, order = self.guest, self.order
+        if guest is None or not self.is_moved:
+            return False
+        if not order.was_in_ha or guest.power is Power.RUNNING:
+            return True
+        return guest.node == order.target and guest.ha_state in {"", IGNORED}
 
     @property
     def is_replaced(self) -> bool:
@@ -170,7 +180,8 @@ class Relocation:
         guest, known = self.guest, self.source.history.last_known.get(self.order.vmid)
         if guest is None or not self.is_moved:
             return False
-        if self.order.is_unmanaged and self.order.means in {Means.SHARED, Means.REPLICA}:
+        starts = self.order.is_unmanaged and self.order.means in {Means.SHARED, Means.REPLICA}
+        if starts and self._is_pasted:
             return True  # Root's block has started it, and maybe no daemon has seen that.
         return guest.power is Power.RUNNING or bool(known and known.ran_after == self.order.id)
 
@@ -193,12 +204,7 @@ class Relocation:
     @property
     def is_as_agreed(self) -> bool:
         """Return whether the guest has moved, with the disks and the confirmation of its plan."""
-        # Root's block removes the disks that a replica lacks, so the guest may have fewer.
-        has_agreed_disks = {*self.local_volumes} <= {*self.order.volumes}
-        if self.order.means is not Means.REPLICA:
-            # A guest whose disk has gone to shared storage must not be replaced by its backup.
-            has_agreed_disks = self.local_volumes == self.order.volumes
-        return self.is_moved and self.is_confirmed and has_agreed_disks
+        return self.is_moved and self.is_confirmed and self.local_volumes == self.order.volumes
 
     @property
     def may_be_replaced(self) -> bool:

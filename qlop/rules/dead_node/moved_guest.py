@@ -11,6 +11,7 @@ from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import Relocation, relocation_of
+from qlop.model.status.outage import restore_command
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.dead_node import taken_guest
@@ -87,6 +88,12 @@ def _disk_hold(found: Relocation, guest: ObservedGuest) -> Held | None:
     order, disks = found.order, ", ".join(found.local_volumes)
     if found.is_node_back:
         return _returned_hold(found, guest) if disks else None
+    if found.awaits_root:
+        return Held(
+            reason=Hold.NODE_OFFLINE,
+            message=f"PVE HA has moved the guest from {order.node}, and has not started it.",
+            remedy=Remedy("Paste the block of ", restore_command(order.node), " as root."),
+        )
     has_replica = order.means is Means.REPLICA and guest.node == order.target
     if found.is_confirmed and (not disks or (has_replica and found.is_as_agreed)):
         return None
@@ -120,6 +127,12 @@ def _returned_hold(found: Relocation, guest: ObservedGuest) -> Held:
         f" is on {guest.node}.",
         remedy=Remedy("Run as root on a node: ", found.way_back(guest).command, f".{then}"),
     )
+
+
+def awaits_root(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether root's block still has to take a guest from PVE HA."""
+    moved = relocation_of(builder.source, guest.vmid)
+    return moved is not None and moved.awaits_root
 
 
 def is_rebuilt(builder: PlanBuilder, guest: ObservedGuest) -> bool:
