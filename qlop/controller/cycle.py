@@ -14,6 +14,7 @@ from qlop.controller.cycle_records import (
     settle_dead_nodes,
     settle_lost,
 )
+from qlop.controller.failback.watched import open_work
 from qlop.controller.features import CycleFeatures, site_without_manifests
 from qlop.controller.git import commit_progress
 from qlop.controller.kept_addresses import KeptAddresses
@@ -50,7 +51,6 @@ from qlop.planner.unchanged import is_unchanged
 from qlop.ports import Clock, Ids
 from qlop.pve.reads.limits import WantedReads
 from qlop.rules import stranded_actions
-from qlop.rules.dead_node import old_disks
 from qlop.rules.existence import lost_time
 from qlop.rules.removal import backup_check
 from qlop.safety.audit import checked
@@ -228,7 +228,7 @@ class CycleRunner:
         source = replace(source, orders=self.order_watch.read(), caller=self.caller)
         if self.watched_hardware is not None:
             source = self.watched_hardware.follow(replace(source, machine=self.machine))
-        after_failure, statuses.questions = old_disks.for_watcher(source)
+        after_failure, statuses.questions = open_work(source)
         found = statuses.build(source, cycle, self.last.status if self.last is not None else None)
         found = replace(
             found,

@@ -2,7 +2,8 @@
 
 The rules of ``move_block`` apply. ``guest`` selects the guest for the functions after it, and fails
 if that is no longer the one of the plan. PVE's digest is the SHA-1 of the configuration file.
-PVE HA leaves the state ``error`` only through ``disabled``, and acts every ten seconds.
+PVE HA leaves the state ``error`` only through ``disabled``, and acts every ten seconds. A running
+replication holds the lock that a migration needs.
 """
 
 import re
@@ -40,7 +41,14 @@ unused() { grep -qxF "$1: $2" $file || return 0; has $at $2 || { free $node $2 &
 release() { ha-manager set $1 --state disabled && sleep 30 && ha-manager set $1 --state ignored && sleep 30; }
 home() { check; mv $file /etc/pve/nodes/$node/$folder/; }
 discard() { pvesh delete $api; }
-migrate() { pvesh create $api/migrate --target $node "$@"; }
+copying() { pvesh get /nodes/$at/replication --guest $id --output-format json | grep -q '"pid"'; }
+migrate() { while copying; do sleep 5; done; pvesh create $api/migrate --target $node "$@"; }
+arrived() {
+  for try in {1..60}; do
+    while grep -qsx 'lock: migrate' /etc/pve/nodes/*/$folder/$id.conf; do sleep 5; done
+    [ -e /etc/pve/nodes/$node/$folder/$id.conf ] && return; sleep 5
+  done; no "is not on $node."
+}
 """
 
 _BEGIN = """check; [ "$(date +%s)" -le $expires ] || stop "this block is too old. Run qlop failback again.\""""

@@ -164,9 +164,13 @@ def _guest(entry: Returning, wishes: Wishes) -> GuestReturn:
             saved_at=obstacles.saved_at(entry, guest),
             warnings=tuple(_warnings(entry, guest)),
         )
-    if wishes.stays or not entry.goes_home:
+    if entry.goes_home and not wishes.stays:
+        row = _with_move(row, entry, guest, wishes)
+    if not entry.awaits_ha:
         return row
-    return _with_move(row, entry, guest, wishes)
+    if row.move is not None:  # Before the move, PVE HA could begin a migration of its own.
+        return replace(row, move=root_work.then_into_ha(row.move, entry, guest))
+    return replace(row, repair=root_work.then_into_ha(row.repair, entry, guest))
 
 
 def _rejoin(row: GuestReturn, entry: Returning, guest: ObservedGuest) -> GuestReturn:
@@ -178,7 +182,8 @@ def _rejoin(row: GuestReturn, entry: Returning, guest: ObservedGuest) -> GuestRe
     return replace(
         row,
         steps=tuple(steps),
-        starts=should_run or root_work.was_kept_off(entry),
+        starts=(should_run and not root_work.stays_off(entry, guest))
+        or root_work.was_kept_off(entry),
         repair=root_work.rejoin(entry, guest),
         remnant=remnant,
     )
@@ -214,10 +219,10 @@ def _warnings(entry: Returning, guest: ObservedGuest) -> Iterator[str]:
         yield only_copy
     if unsaved := BackupContent(kind=guest.kind, config=config_of(guest)).left_out:
         yield f"The backups of guest {guest.vmid} leave out {', '.join(unsaved)}."
-    if entry.old is not None and entry.want is None:
+    if entry.old is not None and not isinstance(entry.builder.source.observed.permissions, Known):
         yield (
-            f"PVE removes guest {entry.old.vmid} from backup jobs, permissions and HA rules."
-            f" Add guest {guest.vmid} to them first."
+            f"PVE deletes the permissions on guest {entry.old.vmid}, and qlop can't read them."
+            f" Give them to guest {guest.vmid} first."
         )
     if undo := old_disks.undo_remedy(entry):
         yield undo
@@ -241,12 +246,14 @@ def _with_move(
     }[mode]
     if mode is MigrationMode.RESTART and config_of(guest).pending:
         how += f" and applies pending changes of {', '.join(sorted(config_of(guest).pending))}"
+    if entry.needs_job_home:
+        how += ", with a replication job only for this move"
     return replace(
         row,
         steps=(*row.steps, f"move from {guest.node} to {entry.node}, {how}"),
         migration=mode,
         starts=guest.power is Power.RUNNING,
-        move=root_work.move(guest) if entry.is_moved_by_root else None,
+        move=root_work.move(entry, guest) if entry.is_moved_by_root else None,
     )
 
 

@@ -7,14 +7,17 @@ from qlop.model.guest.health import Condition
 from qlop.model.guest.program import program_of
 from qlop.model.observed.job_coverage import storages_of_jobs
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.task_words import RESTORES
 from qlop.model.plan.config_move import ConfigMove
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import twins_of
 from qlop.model.reading import Known
 from qlop.rules.data import judged_backup
+from qlop.rules.dead_node import means
 from qlop.rules.dead_node.returning import Returning
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions.readiness import readiness_of
+from qlop.rules.stops import power_tasks
 
 
 def against_rejoin(entry: Returning, guest: ObservedGuest) -> str:
@@ -37,13 +40,28 @@ def against_rejoin(entry: Returning, guest: ObservedGuest) -> str:
             f" address of guest {guest.vmid}. Otherwise give it another name and MAC address."
         )
     local = observed.local_disks_of(config_of(guest))
-    if entry.want is None and all(entry.has(guest.node, guest.vmid, disk) for disk in local):
+    has_disks = bool(local) and all(entry.has(guest.node, guest.vmid, disk) for disk in local)
+    if entry.want is None and has_disks and not _is_unused_replica(entry, guest):
         move = ConfigMove(vmid=guest.vmid, kind=guest.kind, node=guest.node, target=entry.node)
         return (
             f"{guest.node} has its disks too, and they may be newer. If you use them, start the"
             f" guest there. Otherwise run on a node: `{move.command.text}`."
         )
     return against_change(guest)
+
+
+def _is_unused_replica(entry: Returning, guest: ObservedGuest) -> bool:
+    """Return whether the disks on the guest's node come from a job, and nothing has written there."""
+    observed = entry.builder.source.observed
+    older = observed.guest_tasks.get(guest.vmid)
+    if not isinstance(older, Known):
+        return False
+    if guest.node not in means.replica_nodes(guest.vmid, entry.node, observed):
+        return False
+    tasks = [task for task in (*observed.tasks, *older.value) if task.vmid == guest.vmid]
+    successful = [*filter(power_tasks.has_succeeded, tasks)]
+    last = power_tasks.newest(successful, power_tasks.STARTS | RESTORES)
+    return last is None or last.node == entry.node
 
 
 def against_change(guest: ObservedGuest) -> str:

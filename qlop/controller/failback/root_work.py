@@ -1,13 +1,17 @@
 """List the commands for root that make one guest as it was before its node failed."""
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from itertools import islice
 
+from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.guest.means import Means
 from qlop.model.guest.program import program_of
 from qlop.model.ids import NodeName
 from qlop.model.messages.remedy import Command, command
 from qlop.model.observed.ha_objects import IGNORED, sid_of
+from qlop.model.observed.replication import turned
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.failback import RootWork
 from qlop.rules.changes import migration, replication_targets
@@ -16,6 +20,7 @@ from qlop.rules.dead_node.returning import Returning
 from qlop.rules.existence import interrupted_creation
 from qlop.rules.new_vmid import replication_chores
 from qlop.rules.ownership.marks import config_of
+from qlop.rules.stops import memory
 
 
 def rejoin(entry: Returning, guest: ObservedGuest) -> RootWork:
@@ -29,6 +34,7 @@ def rejoin(entry: Returning, guest: ObservedGuest) -> RootWork:
     elif was_kept_off(entry):
         commands.append(command(program, "start", guest.vmid))
     commands += _enabling(entry, guest)
+    commands += _stray_drives(entry, guest)
     return _if_unchanged(guest, commands)
 
 
@@ -66,8 +72,6 @@ def removal(entry: Returning, old: ObservedGuest, guest: ObservedGuest) -> RootW
     """Return the end of a replaced guest. PVE frees its disks only on the node that has them."""
     program = program_of(old.kind)
     commands = [command("exists", guest.vmid, _identity(guest)), command("off")]
-    if entry.want is None:
-        commands += _inheritance(entry, old, guest)
     if config_of(old).options.get("onboot") == "1":  # The block may end before the guest is gone.
         commands.append(command("configure", "--onboot", 0))
     if old.node != entry.node:
@@ -77,10 +81,10 @@ def removal(entry: Returning, old: ObservedGuest, guest: ObservedGuest) -> RootW
     commands.append(command(program, "destroy", old.vmid, "--purge"))
     # PVE purges the replication jobs, and keeps their copies.
     observed = entry.builder.source.observed
-    for node in _replica_nodes(entry, old):
-        for volume in observed.local_among(entry.old_data):
-            if observed.is_online(node) and entry.has(node, old.vmid, volume) is not False:
-                commands.append(command("free", node, volume))
+    for node in filter(observed.is_online, _replica_nodes(entry, old)):
+        copies = entry.maybe_on(node, old.vmid, observed.local_among(entry.old_data))
+        commands += [command("free", node, volume) for volume in copies]
+    commands += _stray_drives(entry, old)
     return _if_unchanged(old, commands)
 
 
@@ -97,20 +101,33 @@ def clean_up(entry: Returning, guest: ObservedGuest) -> RootWork | None:
     loose += entry.old_drives  # No job copies a cloud-init drive.
     commands = [command("free", entry.node, volume) for volume in loose]
     commands += [command("unused", slot, volume) for slot, volume in entry.unused.items()]
-    if entry.awaits_ha:
-        commands.append(_into_ha(entry, guest))
     commands += _enabling(entry, guest)
+    if commands:
+        commands += _stray_drives(entry, guest)
     return _if_same(guest, commands) if commands else None
 
 
-def move(guest: ObservedGuest) -> RootWork:
+def move(entry: Returning, guest: ObservedGuest) -> RootWork:
     """Return the migration home. PVE passes it on to PVE HA, if that manages the guest."""
     options: tuple[str, ...] = ()
     if migration.mode_of(guest) is MigrationMode.RESTART:
         options = ("--restart", "1")
     elif guest.kind is GuestKind.VM:
         options = ("--online", "1", "--with-local-disks", "1")
-    return _if_same(guest, [command("migrate", *options)])
+    commands = [command("migrate", *options)]
+    if entry.needs_job_home:
+        job_id = _spare_job_id(entry, guest)
+        commands.insert(0, command("pvesr", "create-local-job", job_id, entry.node))
+        commands += [command("arrived"), command("pvesr", "delete", job_id)]
+    return _if_same(guest, commands)
+
+
+def _spare_job_id(entry: Returning, guest: ObservedGuest) -> str:
+    """Return an id that is still free after the chores have copied the jobs of the old guest."""
+    observed = entry.builder.source.observed
+    inherited = means.jobs_of(entry.old.vmid, observed) if entry.old else ()
+    ids = replication_chores.free_ids(guest.vmid, means.jobs_of(guest.vmid, observed))
+    return next(islice(ids, len(inherited), None))
 
 
 def _to_its_disks(entry: Returning, guest: ObservedGuest) -> Iterator[Command]:
@@ -122,19 +139,41 @@ def _to_its_disks(entry: Returning, guest: ObservedGuest) -> Iterator[Command]:
     yield command("home")
 
 
+def then_into_ha(work: RootWork | None, entry: Returning, guest: ObservedGuest) -> RootWork:
+    """Return this work, and after it the return of the guest in use to PVE HA."""
+    work = work or _if_same(guest, ())
+    return replace(work, commands=(*work.commands, _into_ha(entry, guest)))
+
+
+def stays_off(entry: Returning, guest: ObservedGuest) -> bool:
+    """Return whether a manifest or a person wants a guest to be off."""
+    if entry.want is not None and entry.want.power is Power.STOPPED:
+        return True
+    if guest.ha_state in {"stopped", "request_stop"}:
+        return True
+    return memory.stop_by_hand(entry.builder, guest) is not None
+
+
 def _into_ha(entry: Returning, guest: ObservedGuest) -> Command:
-    stays_off = entry.want is not None and entry.want.power is Power.STOPPED
-    if stays_off or guest.ha_state == "stopped":
-        return command("ha-manager", "set", sid_of(guest), "--state", "stopped")
-    return command("ha-manager", "set", sid_of(guest), "--state", "started")
+    state = "stopped" if stays_off(entry, guest) else "started"
+    return command("ha-manager", "set", sid_of(guest), "--state", state)
 
 
 def _enabling(entry: Returning, guest: ObservedGuest) -> list[Command]:
     """Return the commands for the jobs. The one to the node ends the relocation, so it is last."""
+    # PVE can't change a target. A forced deletion keeps the copies and their snapshots.
+    renewed = [job.id for job in entry.misdirected_jobs]
+    commands = [command("pvesr", "delete", job_id, "--force") for job_id in renewed]
+    node = entry.node if entry.lacks_disks else guest.node
+    for job, target_at_home in entry.misdirected_jobs.items():
+        target = turned(target_at_home, entry.node, node)
+        commands.append(replication_chores.creation(entry.builder, job.id, target, job))
+
     jobs = replication_targets.jobs_of(guest, entry.builder.source.observed)
     last = jobs[entry.node].id if entry.node in jobs else ""
-    ordered = sorted(entry.disabled_jobs, key=lambda job: job == last)
-    return [command("pvesr", "enable", job) for job in ordered]
+    ordered = sorted(entry.disabled_jobs, key=lambda job_id: job_id == last)
+    commands += [command("pvesr", "enable", job_id) for job_id in ordered if job_id not in renewed]
+    return commands
 
 
 def _replicated(entry: Returning, guest: ObservedGuest) -> set[str]:
@@ -150,29 +189,25 @@ def _replicated(entry: Returning, guest: ObservedGuest) -> set[str]:
     return {disk.volume for disk in disks if replication_targets.is_in_jobs(disk, guest, observed)}
 
 
-def _replica_nodes(entry: Returning, old: ObservedGuest) -> dict[NodeName, str]:
-    """Return the schedule of each node to which the old guest was replicated."""
-    schedules = {}
-    for job in means.jobs_of(old.vmid, entry.builder.source.observed):
-        # PVE turns a job round when its guest is moved to the target.
-        node = old.node if job.target == entry.node else job.target
-        schedules[node] = job.schedule
-    return schedules
+def _replica_nodes(entry: Returning, old: ObservedGuest) -> list[NodeName]:
+    """Return the nodes to which the old guest was replicated."""
+    assert entry.relocation is not None, "an old guest has an order"
+    jobs = means.jobs_of(old.vmid, entry.builder.source.observed)
+    return sorted(map(entry.relocation.target_at_home, jobs))
 
 
-def _inheritance(entry: Returning, old: ObservedGuest, guest: ObservedGuest) -> Iterator[Command]:
-    """Yield what gives an unmanaged successor the replication and the PVE HA of the old guest."""
+def _stray_drives(entry: Returning, guest: ObservedGuest) -> Iterator[Command]:
+    """Yield the removal of the cloud-init drives that failed starts by PVE HA have made."""
+    if not guest.ha_state:
+        return
     observed = entry.builder.source.observed
-    jobs = replication_targets.jobs_of(guest, observed)
-    ids = replication_chores.free_ids(guest.vmid, [*jobs.values()])
-    disks = config_of(guest).disks.values()
-    can_replicate = any(replication_targets.is_in_jobs(disk, guest, observed) for disk in disks)
-    for node, schedule in _replica_nodes(entry, old).items():
-        target = entry.node if node == guest.node else node
-        if can_replicate and target not in jobs:
-            yield command("pvesr", "create-local-job", next(ids), target, "--schedule", schedule)
-    if old.ha_state and not guest.ha_state:
-        yield command("ha-manager", "add", sid_of(guest), "--state", "started")
+    drives = filter(is_cloud_init_drive, config_of(guest).disks.values())
+    in_use = {entry.node} if entry.old or entry.lacks_disks else {entry.node, guest.node}
+    for volume in observed.local_among(drive.volume for drive in drives):
+        for node in sorted(observed.nodes.keys() - in_use):
+            storage = observed.storages.get((means.storage_of(volume), node))
+            if storage and storage.active and entry.maybe_on(node, guest.vmid, [volume]):
+                yield command("free", node, volume)
 
 
 def _identity(guest: ObservedGuest) -> str:

@@ -8,10 +8,13 @@ from qlop.controller.site_restore import root_work
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.stranded import Stranded
 from qlop.model.guest.means import Means
+from qlop.model.ids import NodeName
+from qlop.model.observed.replication import turned
 from qlop.model.orders.orders import NO_END, Head, NodeOff, Order, Relocate, Restore, Revoke
 from qlop.model.plan import relocation
 from qlop.model.plan.site_restore import Comeback, Way, with_dumps
 from qlop.rules.changes import power
+from qlop.rules.dead_node import means
 
 _MEANS: Final = {
     Way.SHARED: Means.SHARED,
@@ -96,7 +99,16 @@ def _relocation(
         was_in_ha=was_in_ha or None,
         had_onboot=had_onboot if row.way is Way.OFF else None,
         is_unmanaged=is_unmanaged or None,
+        job_targets=_job_targets(plan, stranded) or None,
     )
+
+
+def _job_targets(plan: NodePlan, stranded: Stranded) -> tuple[tuple[str, NodeName], ...]:
+    guest, earlier = stranded.guest, stranded.earlier
+    if earlier is not None and earlier.job_targets:
+        return earlier.job_targets
+    jobs = means.jobs_of(guest.vmid, plan.source.observed)
+    return tuple((job.id, turned(job.target, guest.node, plan.node)) for job in jobs)
 
 
 def _swap(

@@ -48,6 +48,11 @@ ReplicationJobs = Mapping[VmId, tuple[ReplicationJob, ...]]
 """The jobs of each guest that has some."""
 
 
+def turned(target: NodeName, old_node: NodeName, new_node: NodeName) -> NodeName:
+    """Return the target of a job after its guest has moved (``switch_replication_job_target``)."""
+    return old_node if target == new_node else target
+
+
 # Compare replication jobs without their times, which change every minute.
 
 

@@ -442,6 +442,8 @@ class Relocate(_Order):
     """qlop never acts on the guest. The order only tracks its old disks."""
     had_onboot: bool | None = None
     """Whether an unmanaged guest started with its node, before root's block turned that off."""
+    job_targets: tuple[tuple[str, NodeName], ...] | None = None
+    """The target of each replication job before the failure. PVE changes it with each move."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -455,6 +457,8 @@ class ReturnHome(_Order):
     since: datetime
     is_confirmed: bool = False
     """A person lets the guest move back, as soon as the node has no old data of it."""
+    awaits_ha: bool | None = None
+    """Root's block lets PVE HA ignore the guest until it is at home."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

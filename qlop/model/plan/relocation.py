@@ -19,7 +19,7 @@ from qlop.model.history.records import History
 from qlop.model.ids import NodeName, OrderId, VmId
 from qlop.model.observed import listed_volumes
 from qlop.model.observed.ha_objects import IGNORED
-from qlop.model.observed.replication import ReplicationJob
+from qlop.model.observed.replication import ReplicationJob, turned
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.vmid_uses import VolumePlace
 from qlop.model.orders.active_orders import Orders, in_force
@@ -168,6 +168,24 @@ class Relocation:
         if self.order.means in {Means.SHARED, Means.REPLICA} or not self.local_volumes:
             return []
         return twins_of(guest, self.source.observed)
+
+    @property
+    def successor_by_hand(self) -> ObservedGuest | None:
+        """Return the one of them that runs. None if there are several."""
+        running = [twin for twin in self.restored_by_hand if twin.power is Power.RUNNING]
+        return running[0] if len(running) == 1 else None
+
+    def is_against_ha_rule(self, successor: ObservedGuest) -> bool:
+        """Return whether PVE HA would move a successor at once, to a node that the plan has avoided."""
+        strict = self.source.observed.node_limits.strict
+        rule = strict.get(self.order.vmid) or strict.get(successor.vmid)
+        return rule is not None and not rule.allows(successor.node)
+
+    def target_at_home(self, job: ReplicationJob) -> NodeName:
+        """Return the target that a job had before the failure. Orders up to 1.3 do not have it."""
+        node = self.guest.node if self.guest else self.order.target
+        recorded = dict(self.order.job_targets or ())
+        return recorded.get(job.id) or turned(job.target, node, self.order.node)
 
     @property
     def awaits_ha(self) -> bool:

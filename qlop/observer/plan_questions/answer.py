@@ -79,6 +79,7 @@ class AnswerReader:
         self._site = SiteReader(api)
         self.firewalls = FirewallReader(api)
         self._objects = ObjectReader(api)
+        self._guests: frozenset[VmId] = frozenset()
         self._job_defaults = JobDefaultsReader(api)
         self._archives = ArchiveReader(api)
         self._disabled = DisabledStorageReader(api)
@@ -159,6 +160,9 @@ class AnswerReader:
             cpus=asked.cpus,
         )
         await self.firewalls.read_due(now, asked.firewalls)
+        if not self._guests <= guests:  # PVE has purged a deleted guest from its backup jobs.
+            self._objects.forget()
+        self._guests = guests
         await self._objects.read_due(now, asked.objects - SURVIVE_KINDS)
         if jobs := self._objects.found.get(SubjectKind.BACKUP_JOB):
             await self._job_defaults.read_due(now, jobs, wanted_reads.backup_storages, overview)

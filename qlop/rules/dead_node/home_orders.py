@@ -25,6 +25,7 @@ def order_for(entry: Returning, head: Head, *, is_confirmed: bool) -> ReturnHome
         node=entry.node,
         since=entry.since,
         is_confirmed=is_confirmed,
+        awaits_ha=entry.awaits_ha or None,
     )
 
 
@@ -34,7 +35,7 @@ def begun(source: PlanInput) -> list[ReturnHome]:
         return []
     orders = []
     for entry in (*_after_relocation(source), *_recovered_by_ha(source)):
-        if entry.guest is None or not (entry.is_away and entry.is_open):
+        if entry.guest is None or entry.guest.node == entry.node or not entry.is_open:
             continue
         head = Head(
             id=OrderId(f"home-{entry.guest.vmid}-{int(source.now.timestamp())}"),

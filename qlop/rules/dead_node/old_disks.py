@@ -19,8 +19,6 @@ from qlop.model.messages.finding import (
 from qlop.model.messages.remedy import Command, Remedy, command
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import BackupContent, ObservedGuest
-from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import Relocation, relocation_of, relocations
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
@@ -124,15 +122,6 @@ def findings(builder: PlanBuilder) -> tuple[Finding, ...]:
         waiting.pop(twin.order.node, None)
     returned = (_returned(node, entries) for node, entries in sorted(waiting.items()))
     return (*_at_risk(builder), *_paused_jobs(builder), *_never_off(twins), *returned)
-
-
-def for_watcher(source: PlanInput) -> tuple[tuple[Finding, ...], Questions]:
-    """Return the findings of a cycle without a plan, and what the next cycle has to read."""
-    if not (source.orders.relocations or source.orders.returns):
-        return (), Questions()
-    builder = PlanBuilder(source)
-    moved_guest.watch(builder)
-    return findings(builder), builder.questions
 
 
 def _at_risk(builder: PlanBuilder) -> Iterator[Finding]:

@@ -7,16 +7,17 @@ from functools import cached_property
 
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import is_cloud_init_drive
-from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.observed import listed_volumes
+from qlop.model.observed.ha_objects import IGNORED
+from qlop.model.observed.replication import ReplicationJob, turned
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import ReturnHome
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import Relocation
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.changes import power
+from qlop.rules.changes import power, replication_targets
 from qlop.rules.dead_node import taken_guest
 from qlop.rules.ownership import ha
 from qlop.rules.ownership.marks import config_of
@@ -36,7 +37,7 @@ class Returning:
     relocation: Relocation | None = None
     """None if no old data has to be protected."""
     lacks_disks: bool = False
-    """Only its configuration has left the node, and nothing has run in its place."""
+    """Only its configuration has left the node, and nothing has run in its place. Or it is stuck."""
 
     @property
     def old(self) -> ObservedGuest | None:
@@ -75,8 +76,8 @@ class Returning:
 
     @property
     def is_moved_by_root(self) -> bool:
-        """Return whether qlop may not migrate the guest: it is unmanaged, or in people's PVE HA."""
-        if self.guest is None or self.want is None:
+        """Return whether the guest is unmanaged, or its move needs people's PVE HA or replication."""
+        if self.guest is None or self.want is None or self.needs_job_home:
             return True
         if self.old and self.old.ha_state and not ha.is_own(self.builder, self.old):
             return True
@@ -86,7 +87,57 @@ class Returning:
     @property
     def awaits_ha(self) -> bool:
         """Return whether PVE HA still ignores the guest in use, as root has told it."""
-        return self.relocation is not None and self.old is None and self.relocation.awaits_ha
+        moved, guest = self.relocation, self.guest
+        if guest is None:
+            return False
+        if moved is None:
+            return bool(self.order and self.order.awaits_ha) and guest.ha_state == IGNORED
+        if self.old is None:
+            return moved.awaits_ha
+        is_inherited = bool(self.old.ha_state) and not ha.is_own(self.builder, self.old)
+        return is_inherited and moved.is_against_ha_rule(guest)
+
+    @cached_property
+    def misdirected_jobs(self) -> dict[ReplicationJob, NodeName]:
+        """Return the jobs that would not get their old targets back at home, with these targets.
+
+        That happens if PVE HA has moved the guest to one node, and root to another one.
+        """
+        if self.relocation is None or self.guest is None:
+            return {}
+        misdirected = {}
+        for target, job in self._jobs_of_people(self.guest).items():
+            wanted = self.relocation.target_at_home(job)
+            if (
+                job.id in self.disabled_jobs
+                and turned(target, self.guest.node, self.node) != wanted
+            ):
+                misdirected[job] = wanted
+        return misdirected
+
+    @cached_property
+    def needs_job_home(self) -> bool:
+        """Return whether the guest is replicated after root's work, but only to other nodes.
+
+        PVE then refuses a live migration, and the jobs would lose their common snapshots.
+        """
+        guest, moved, observed = self.guest, self.relocation, self.builder.source.observed
+        if guest is None or not self.is_away:
+            return False
+        disks = config_of(guest).disks.values()
+        if not any(replication_targets.is_in_jobs(disk, guest, observed) for disk in disks):
+            return False
+        targets = set()
+        for target, job in self._jobs_of_people(guest).items():
+            targets.add(self.misdirected_jobs.get(job, target))
+        if moved is not None and self.old is not None:  # The chores give it these jobs.
+            targets.update(map(moved.target_at_home, self._jobs_of_people(self.old).values()))
+        return bool(targets) and targets.isdisjoint({self.node, guest.node})
+
+    def _jobs_of_people(self, guest: ObservedGuest) -> dict[NodeName, ReplicationJob]:
+        jobs = replication_targets.jobs_of(guest, self.builder.source.observed)
+        own = ha.own_jobs(self.builder)
+        return {target: job for target, job in jobs.items() if job.id not in own}
 
     @property
     def disabled_jobs(self) -> tuple[str, ...]:
@@ -193,6 +244,10 @@ def of_relocation(builder: PlanBuilder, relocation: Relocation) -> Returning:
     guest = relocation.guest
     if relocation.is_replaced and not relocation.has_run:
         guest = _successor(builder, relocation)
+    if relocation.local_volumes:
+        lacks_disks = relocation.awaits_start
+    else:
+        lacks_disks = taken_guest.is_stuck(builder, guest, relocation.order.node)
     return Returning(
         builder=builder,
         name=relocation.order.name,
@@ -200,14 +255,13 @@ def of_relocation(builder: PlanBuilder, relocation: Relocation) -> Returning:
         since=relocation.order.at,
         guest=guest if guest and isinstance(guest.config, Known) else None,
         relocation=None if relocation.is_over else relocation,
-        lacks_disks=relocation.awaits_start and bool(relocation.local_volumes),
+        lacks_disks=lacks_disks,
     )
 
 
 def _successor(builder: PlanBuilder, relocation: Relocation) -> ObservedGuest | None:
     if relocation.is_unmanaged:
-        running = [twin for twin in relocation.restored_by_hand if twin.power is Power.RUNNING]
-        return running[0] if len(running) == 1 else None
+        return relocation.successor_by_hand
     if relocation.guest is not None:
         replica = builder.replicas.get(relocation.guest.vmid)
         return builder.ownership.owned.get(replica) if replica else None
@@ -223,7 +277,12 @@ def of_order(builder: PlanBuilder, order: ReturnHome) -> Returning:
         if not is_read or config_of(guest).hardware_id != order.hardware_id:
             guest = None
     return Returning(
-        builder=builder, name=order.name, node=order.node, since=order.since, guest=guest
+        builder=builder,
+        name=order.name,
+        node=order.node,
+        since=order.since,
+        guest=guest,
+        lacks_disks=taken_guest.is_stuck(builder, guest, order.node),
     )
 
 
@@ -236,7 +295,8 @@ def _left_by_ha(builder: PlanBuilder) -> Iterator[Returning]:
             continue
         if known.taken_from is None or not source.observed.is_online(known.taken_from):
             continue
-        if node := taken_guest.disks_on(builder, guest):
+        node = known.taken_from
+        if taken_guest.disks_on(builder, guest) or taken_guest.is_stuck(builder, guest, node):
             yield Returning(
                 builder=builder,
                 name=known.name,

@@ -57,6 +57,18 @@ def disks_on(builder: PlanBuilder, guest: ObservedGuest) -> NodeName | None:
     return None if guest.node in means.replica_nodes(guest.vmid, node, observed) else node
 
 
+def is_stuck(builder: PlanBuilder, guest: ObservedGuest | None, home: NodeName) -> bool:
+    """Return whether a guest on shared storage is off and away, and PVE would not migrate it."""
+    if guest is None or guest.node == home or not isinstance(guest.config, Known):
+        return False
+    observed, hardware = builder.source.observed, means.hardware_of(guest)
+    if guest.power is not Power.STOPPED or means.local_volumes(hardware, observed):
+        return False
+    return guest.ha_state == "error" or bool(
+        observed.local_among(cd.volume for cd in hardware.cds)
+    )
+
+
 def hold(builder: PlanBuilder, guest: ObservedGuest, node: NodeName) -> Held:
     """Return the hold of a guest whose disks are on ``node``."""
     is_back = builder.source.observed.is_online(node)

@@ -23,9 +23,10 @@ def _pool(builder: PlanBuilder, succession: Succession, old: ObservedGuest) -> I
         return
     guest = succession.guest
     modify = ("pveum", "pool", "modify", old.pool, "--vms")
-    if guest.pool is None and succession.want.pool is None:
+    is_declared = succession.want is not None and succession.want.pool is not None
+    if guest.pool is None and not is_declared:
         yield Chore(
-            guests=(succession.want.name,),
+            guests=(succession.name,),
             reason=f"pool {old.pool} lacks guest {guest.vmid}",
             commands=(command(*modify, guest.vmid),),
         )
@@ -39,7 +40,7 @@ def _pool(builder: PlanBuilder, succession: Succession, old: ObservedGuest) -> I
     # A token that is limited to pools would lose sight of the old guest, and could not undo a swap.
     if saving and not (rights and rights.only_in(old.pool)):
         yield Chore(
-            guests=(succession.want.name,),
+            guests=(succession.name,),
             reason=f"job {saving[0]} saves the old guest {old.vmid} in pool {old.pool}",
             commands=(command(*modify, old.vmid, "--delete", 1),),
         )
@@ -57,7 +58,7 @@ def _permissions(
     for missing in sorted(permissions.value.get(old.vmid, frozenset()) - given):
         options = (f"--{missing.kind}s", missing.who, "--roles", missing.role)
         yield Chore(
-            guests=(succession.want.name,),
+            guests=(succession.name,),
             reason=f"{missing.kind} {missing.who} has the role {missing.role} only on the old"
             f" guest {old.vmid}",
             commands=(command("pveum", "acl", "modify", f"/vms/{vmid}", *options),),

@@ -28,9 +28,9 @@ def enabled_jobs(facts: PlanFacts) -> Sequence[Job] | Unknown:
     return [job for job in jobs if job.is_enabled]
 
 
-def follows(facts: PlanFacts, want: DesiredGuest, job: Job) -> bool:
+def follows(facts: PlanFacts, want: DesiredGuest | None, job: Job) -> bool:
     """Return whether a job should get the next guest. Not if it could prune the declared backups."""
-    policy = facts.source.desired.services[want.service].backup
+    policy = facts.source.desired.services[want.service].backup if want else None
     if policy is None or policy.storage != job.found.options.get(backup_job.STORAGE):
         return True
     jobs = known_jobs(facts)

@@ -7,6 +7,7 @@ from qlop.model.messages.remedy import Command, command
 from qlop.model.observed.ha_objects import IGNORED, objects_of, resource_of, sid_of
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
+from qlop.model.plan.relocation import relocation_of
 from qlop.model.subject import SubjectKind
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.new_vmid.successions import Chore, Succession
@@ -30,7 +31,8 @@ def find(builder: PlanBuilder, successions: Sequence[Succession]) -> Iterator[Ch
             continue
 
         old_sids = sorted(map(sid_of, in_ha))
-        commands = [*_resource(builder, succession, in_ha[-1])]
+        state = _state(builder, succession.guest, in_ha[-1])
+        commands = [*_resource(builder, succession.guest, in_ha[-1], state)]
         for rule in rules:
             if members[rule.name].isdisjoint(old_sids):
                 continue
@@ -40,12 +42,16 @@ def find(builder: PlanBuilder, successions: Sequence[Succession]) -> Iterator[Ch
             commands.append(
                 command("ha-manager", "rules", "set", rule.kind, rule.name, *resources)
             )
-        commands += [command("ha-manager", "remove", sid) for sid in old_sids]
-        yield Chore(
-            guests=(succession.want.name,),
-            reason=f"PVE HA has the old {', '.join(old_sids)}",
-            commands=tuple(commands),
-        )
+        reason = f"PVE HA has the old {', '.join(old_sids)}"
+        if state == IGNORED:  # The old resource stays, and shows that this is not finished.
+            reason += (
+                " (it will ignore the new guest until `qlop failback`, because its rule forbids"
+                f" {succession.guest.node})"
+            )
+        else:
+            commands += [command("ha-manager", "remove", sid) for sid in old_sids]
+        if commands:
+            yield Chore(guests=(succession.name,), reason=reason, commands=tuple(commands))
 
 
 def _may_follow(builder: PlanBuilder, succession: Succession, old: ObservedGuest) -> bool:
@@ -55,7 +61,8 @@ def _may_follow(builder: PlanBuilder, succession: Succession, old: ObservedGuest
     if observed.node_limits_error or not is_read:
         return False
     # PVE HA would start a guest that still waits for a disk or for its dependencies.
-    if succession.want.power is Power.RUNNING and succession.guest.power is not Power.RUNNING:
+    should_run = succession.want is not None and succession.want.power is Power.RUNNING
+    if should_run and succession.guest.power is not Power.RUNNING:
         return False
     strict = observed.node_limits.strict.get(old.vmid)
     if strict is None or strict.is_negative:
@@ -63,14 +70,19 @@ def _may_follow(builder: PlanBuilder, succession: Succession, old: ObservedGuest
     return any(map(observed.is_online, strict.nodes))
 
 
+def _state(builder: PlanBuilder, guest: ObservedGuest, old: ObservedGuest) -> str:
+    """Return the state in which PVE HA neither starts nor moves the guest in use."""
+    relocation = relocation_of(builder.source, old.vmid)
+    if relocation is not None and relocation.is_against_ha_rule(guest):
+        return IGNORED
+    return "started" if guest.power is Power.RUNNING else "stopped"
+
+
 def _resource(
-    builder: PlanBuilder, succession: Succession, old: ObservedGuest
+    builder: PlanBuilder, guest: ObservedGuest, old: ObservedGuest, state: str
 ) -> Iterator[Command]:
     """Yield the command that lets PVE HA manage the guest in use, with the options of the old one."""
-    guest = succession.guest
-    # Without --state, HA would start a guest that should be stopped.
-    state = "started" if guest.power is Power.RUNNING else "stopped"
-    if guest.ha_state == IGNORED:
+    if guest.ha_state == IGNORED and state != IGNORED:
         yield command("ha-manager", "set", sid_of(guest), "--state", state)
     if guest.ha_state:
         return

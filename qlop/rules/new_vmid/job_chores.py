@@ -40,7 +40,7 @@ def _with_list(
         if foreign_jobs.follows(builder, succession.want, job):
             vmids.add(succession.guest.vmid)
         elif succession.guest.vmid not in vmids:
-            left_out.append(succession.want.name)
+            left_out.append(succession.name)
 
     if vmids:
         edit = _edit(job, "--vmid", vmids_text(vmids))
@@ -55,7 +55,7 @@ def _with_list(
             f" (the command does not add {', '.join(left_out)}, because the job could delete the"
             " backups that the manifest declares on the same storage)"
         )
-    names = tuple(succession.want.name for succession in behind)
+    names = tuple(succession.name for succession in behind)
     yield Chore(guests=names, reason=reason, commands=(edit,))
 
 
@@ -67,7 +67,7 @@ def _for_all_guests(
     for succession in successions:
         changed = _exclusions(builder, job, succession, excluded)
         if changed != excluded:
-            names.append(succession.want.name)
+            names.append(succession.name)
         excluded = changed
     if not names:
         return

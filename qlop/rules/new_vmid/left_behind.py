@@ -26,22 +26,16 @@ from qlop.rules.new_vmid import (
     old_archives,
     successions,
 )
-from qlop.rules.new_vmid.successions import Chore, Succession, archives_of
+from qlop.rules.new_vmid.successions import Succession, archives_of
 from qlop.rules.ownership.marks import mark_of
 
 
 def findings(builder: PlanBuilder) -> tuple[Finding, ...]:
     """Return one problem for all chores, and one for each guest whose backups need more."""
-    open_chores = chores.find(builder)
-    names: set[GuestName] = set()
-    for chore in open_chores:
-        names.update(chore.guests)
-    moved = successions.find(builder)
-    behind = [succession for succession in moved if succession.want.name in names]
-
-    problems = [_of_chores(open_chores, behind)] if open_chores else []
-    for succession in moved:
-        if succession.former and succession.want.name not in names:
+    problems = of_chores(builder)
+    behind = {guest.vmid for problem in problems for guest in problem.guests}
+    for succession in successions.find(builder):
+        if succession.former and succession.guest.vmid not in behind:
             problems += _of_backups(builder, succession)
     return (*problems, *old_archives.findings(builder), *exposed_backups.findings(builder))
 
@@ -61,7 +55,15 @@ def is_backed_up(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest)
     return any(one.is_restorable for one in found)
 
 
-def _of_chores(open_chores: Sequence[Chore], behind: Sequence[Succession]) -> Finding:
+def of_chores(builder: PlanBuilder) -> list[Finding]:
+    """Return the one problem with the command for all chores, if any is open."""
+    open_chores = chores.find(builder)
+    if not open_chores:
+        return []
+    names: set[GuestName] = set()
+    for chore in open_chores:
+        names.update(chore.guests)
+    behind = [succession for succession in successions.find(builder) if succession.name in names]
     guests = tuple(map(_warned, behind))
     which = ", ".join(f"{guest.name} ({guest.vmid})" for guest in guests)
     finding = titled_warning(
@@ -70,22 +72,24 @@ def _of_chores(open_chores: Sequence[Chore], behind: Sequence[Succession]) -> Fi
         detail="; ".join(chore.reason for chore in open_chores),
         hint=Remedy("Run as root on a node: ", chained(chores.commands_of(open_chores)), "."),
     )
-    return replace(finding, guests=guests)
+    return [replace(finding, guests=guests)]
 
 
 def _warned(succession: Succession) -> WarnedGuest:
     title = _title(succession)
     vmid = succession.guest.vmid
-    return WarnedGuest(vmid=vmid, name=succession.want.name, title=title, message=title, detail="")
+    return WarnedGuest(vmid=vmid, name=succession.name, title=title, message=title, detail="")
 
 
 def _title(succession: Succession) -> str:
-    name = succession.want.name
+    name = succession.name
     return f"The backups of {name} have not followed it to VMID {succession.guest.vmid}"
 
 
 def _of_backups(builder: PlanBuilder, succession: Succession) -> Iterator[Finding]:
     want = succession.want
+    if want is None:
+        return  # "Are we safe?" judges the backups of an unmanaged guest.
     olds = sorted(succession.former)
     jobs = foreign_jobs.enabled_jobs(builder)
     known = () if isinstance(jobs, Unknown) else jobs

@@ -6,7 +6,7 @@ from itertools import count
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.messages.remedy import Command, command
 from qlop.model.observed.ha_objects import objects_of
-from qlop.model.observed.replication import REPLICATES, ReplicationJob
+from qlop.model.observed.replication import REPLICATES, ReplicationJob, turned
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import relocation_of
@@ -32,12 +32,14 @@ def find(builder: PlanBuilder, succession: Succession) -> Iterator[Chore]:
             if target in covered or not _can_replicate(builder, guest, target):
                 continue
             covered.add(target)
-            commands = [_creation(builder, next(ids), target, job)]
+            # The lists are then read each minute. The command would fail a second time.
+            builder.ask(Questions(ha_rules=True))
+            commands = [creation(builder, next(ids), target, job)]
             # After a dead node, the deletion of the job would delete the newest data on that node.
             if relocation_of(builder.source, old.vmid) is None:
                 commands.append(command("pvesr", "delete", job.id))
             yield Chore(
-                guests=(succession.want.name,),
+                guests=(succession.name,),
                 reason=f"guest {guest.vmid} is not replicated to {target}",
                 commands=tuple(commands),
             )
@@ -67,12 +69,8 @@ def _targets(
         builder.ask(QUESTIONS)
         if job.id in ha.own_jobs(builder) or not (job.is_enabled or job.id in paused):
             continue
-        target = job.target
-        if target == home:  # PVE turns a job round when its guest is moved to the target.
-            target = old.node
-        if target == guest.node:
-            target = home
-        yield job, target
+        target = relocation.target_at_home(job) if relocation else job.target
+        yield job, turned(target, home, guest.node)
 
 
 def _can_replicate(builder: PlanBuilder, guest: ObservedGuest, target: NodeName) -> bool:
@@ -86,7 +84,8 @@ def _can_replicate(builder: PlanBuilder, guest: ObservedGuest, target: NodeName)
     return observed.is_online(target) and plugins == {REPLICATES}
 
 
-def _creation(builder: PlanBuilder, job_id: str, target: NodeName, old: ReplicationJob) -> Command:
+def creation(builder: PlanBuilder, job_id: str, target: NodeName, old: ReplicationJob) -> Command:
+    """Return the command for a job with the settings of an old one."""
     options = ["--schedule", old.schedule]
     listed = objects_of(builder.source.observed, SubjectKind.REPLICATION)
     settings = listed.get(Subject(SubjectKind.REPLICATION, old.id).object_id)

@@ -1,4 +1,4 @@
-"""Find the guests in use that had another VMID before. Only the cluster is read, not the journal."""
+"""Find the guests in use that had another VMID before. A lost journal changes nothing."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -9,6 +9,7 @@ from qlop.model.ids import GuestName, ReplicaId, VmId
 from qlop.model.messages.remedy import Command
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
+from qlop.model.plan.relocation import relocations
 from qlop.model.reading import Unknown
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.new_vmid.foreign_jobs import enabled_jobs
@@ -21,7 +22,9 @@ from qlop.rules.ownership.marks import mark_of
 class Succession:
     """A guest in use, and the guests that were in its place."""
 
-    want: DesiredGuest
+    name: GuestName
+    want: DesiredGuest | None
+    """None for an unmanaged guest of a dead node that a person has restored."""
     guest: ObservedGuest
     former: frozenset[VmId]
     """Its earlier VMIDs, except those that other guests have now."""
@@ -41,9 +44,28 @@ class Chore:
 
 
 def find(builder: PlanBuilder) -> list[Succession]:
-    """Return the successions, in the order of their services."""
+    """Return the successions in the order of their services, and then the unmanaged ones."""
+    return [*_managed(builder), *_by_hand(builder)]
+
+
+def _by_hand(builder: PlanBuilder) -> Iterator[Succession]:
+    for relocation in relocations(builder.source):
+        old, guest = relocation.guest, relocation.successor_by_hand
+        if old is None or guest is None:
+            continue
+        yield Succession(
+            name=GuestName(relocation.order.name),
+            want=None,
+            guest=guest,
+            former=frozenset({old.vmid}),
+            olds=(old,),
+            previous=old,
+        )
+
+
+def _managed(builder: PlanBuilder) -> list[Succession]:
     deleted = [*_deleted_in_jobs(builder)]
-    successions = []
+    successions = {}
     for replica, guest in builder.ownership.owned.items():
         want = builder.wanted.get(replica)
         if want is None:
@@ -54,15 +76,15 @@ def find(builder: PlanBuilder) -> list[Succession]:
         vmids.discard(guest.vmid)
         if not (vmids or olds):
             continue
-        succession = Succession(
+        successions[replica] = Succession(
+            name=want.name,
             want=want,
             guest=guest,
             former=frozenset(vmid for vmid in vmids if not is_reused(builder, replica, vmid)),
             olds=olds,
             previous=ownership.previous(builder.ownership, replica),
         )
-        successions.append(succession)
-    return sorted(successions, key=lambda succession: succession.want.replica)
+    return [successions[replica] for replica in sorted(successions)]
 
 
 def is_reused(builder: PlanBuilder, replica: ReplicaId, vmid: VmId) -> bool:
