@@ -91,6 +91,9 @@ def test_guests_from_a_backup_a_replica_and_shared_storage_end_as_before(tmp_pat
         lose_node(site)
         site.do("node pve2 up", wait_s=90)
         assert f"`{FAILBACK}`" in flat(site.type("qlop status"))
+        stored = (volume.volid for volume in site.cluster.world.volumes.values())
+        *_, _nightly, first = sorted(volume for volume in stored if "vzdump-qemu-106-" in volume)
+        site.as_root(f"pvesm free {first}")
         assert "Guest 106 has no sound backup" in flat(site.type(f"{FAILBACK} --dry-run"))
         back_up(site)
 
