@@ -38,7 +38,7 @@ needs() { has $node $1 || no "$node lacks $1."; }
 free() { if has $1 $2; then pvesh delete /nodes/$1/storage/${2%%:*}/content/$2; fi; }
 configure() { pvesh set $api/config "$@"; }
 unused() { grep -qxF "$1: $2" $file || return 0; has $at $2 || { free $node $2 && configure --delete $1; }; }
-release() { ha-manager set $1 --state disabled && sleep 30 && ha-manager set $1 --state ignored && sleep 30; }
+ha() { ha-manager set $1 --state $2 && sleep 30; }
 home() { check; mv $file /etc/pve/nodes/$node/$folder/; }
 discard() { pvesh delete $api; }
 copying() { pvesh get /nodes/$at/replication --guest $id --output-format json | grep -q '"pid"'; }

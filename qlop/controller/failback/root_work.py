@@ -131,11 +131,17 @@ def _spare_job_id(entry: Returning, guest: ObservedGuest) -> str:
 
 
 def _to_its_disks(entry: Returning, guest: ObservedGuest) -> Iterator[Command]:
-    for volume in entry.builder.source.observed.local_among(config_of(guest).disk_volumes):
+    observed, have = entry.builder.source.observed, config_of(guest)
+    for volume in observed.local_among(have.disk_volumes):
         yield command("needs", volume)
     yield command("off")
     if guest.ha_state not in {"", IGNORED}:
-        yield command("release", sid_of(guest))
+        yield command("ha", sid_of(guest), "disabled")
+        # qlop would start an ignored guest that has all its disks. PVE HA also follows the move of
+        # a disabled one (`next_state_stopped` in PVE/HA/Manager.pm).
+        if observed.local_disks_of(have):
+            yield command("ha", sid_of(guest), IGNORED)
+        yield command("off")
     yield command("home")
 
 

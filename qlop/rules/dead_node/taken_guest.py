@@ -13,6 +13,7 @@ from qlop.model.status import trouble_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.dead_node import means
+from qlop.rules.ownership import ha
 
 
 def taken_from(builder: PlanBuilder, guest: ObservedGuest) -> NodeName | None:
@@ -61,6 +62,8 @@ def is_stuck(builder: PlanBuilder, guest: ObservedGuest | None, home: NodeName) 
     """Return whether a guest on shared storage is off and away, and PVE would not migrate it."""
     if guest is None or guest.node == home or not isinstance(guest.config, Known):
         return False
+    if ha.is_own(builder, guest):
+        return False  # qlop could start it while root moves its configuration.
     observed, hardware = builder.source.observed, means.hardware_of(guest)
     if guest.power is not Power.STOPPED or means.local_volumes(hardware, observed):
         return False
