@@ -49,7 +49,7 @@ from qlop.rules.builder.decisions import Phase
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.by_hand import detection, left_off, question
 from qlop.rules.creation import create_guest
-from qlop.rules.dead_node import moved_guest, old_disks
+from qlop.rules.dead_node import moved_guest
 from qlop.rules.existence import (
     journal_gap,
     last_seen,
@@ -58,6 +58,7 @@ from qlop.rules.existence import (
     restore_by_hand,
     unreadable_guest,
 )
+from qlop.rules.failback import old_disks
 from qlop.rules.gates import (
     address_conflicts,
     budgets,

@@ -28,8 +28,8 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.rules.changes import power, replication_targets
 from qlop.rules.config import existing_volumes
-from qlop.rules.dead_node import old_disks
 from qlop.rules.existence import last_seen
+from qlop.rules.failback import old_disks
 from qlop.rules.ownership import ownership
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.ownership.ownership import needs_hardware_id

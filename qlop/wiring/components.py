@@ -31,7 +31,7 @@ from qlop.observer.observer import Observer
 from qlop.ports import PathProber, PortError
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.reads.booting_agents import BootingAgents
-from qlop.rules.dead_node import home_orders
+from qlop.rules.failback import home_orders
 from qlop.secrets.store import SecretStore
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock, SystemIds

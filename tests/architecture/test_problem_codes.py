@@ -24,7 +24,7 @@ COMPUTED = {
         kind.value for kind in RiskKind if need_of(kind) is not Need.INFO
     ],
     "features/gateways/show/in_daemon.py": [FAILING, UNWANTED_PEER],
-    "rules/dead_node/old_disks.py": ["move-back", "old-disks"],
+    "rules/failback/old_disks.py": ["move-back", "old-disks"],
     "controller/fleet_member.py": [COMMIT_WAITING, REPORTS_FAILED],
     "controller/status/cycle_warnings.py": ["pve-version", "journal-incomplete"],
     "render/problems/own_work.py": ["git-failed"],

@@ -23,8 +23,9 @@ from qlop.model.plan.relocation import relocations
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import migration
-from qlop.rules.dead_node import home_orders, moved_guest, old_disks, returning
-from qlop.rules.dead_node.returning import Returning
+from qlop.rules.dead_node import moved_guest
+from qlop.rules.failback import home_orders, old_disks, returning
+from qlop.rules.failback.returning import Returning
 from qlop.rules.new_vmid import chores
 from qlop.rules.ownership.marks import config_of
 

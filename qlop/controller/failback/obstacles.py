@@ -14,7 +14,7 @@ from qlop.model.plan.relocation import twins_of
 from qlop.model.reading import Known
 from qlop.rules.data import judged_backup
 from qlop.rules.dead_node import means
-from qlop.rules.dead_node.returning import Returning
+from qlop.rules.failback.returning import Returning
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions.readiness import readiness_of
 from qlop.rules.stops import power_tasks

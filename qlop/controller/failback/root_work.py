@@ -16,8 +16,8 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.failback import RootWork
 from qlop.rules.changes import migration, replication_targets
 from qlop.rules.dead_node import means
-from qlop.rules.dead_node.returning import Returning
 from qlop.rules.existence import interrupted_creation
+from qlop.rules.failback.returning import Returning
 from qlop.rules.new_vmid import replication_chores
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.stops import memory

@@ -4,7 +4,8 @@ from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.dead_node import moved_guest, old_disks
+from qlop.rules.dead_node import moved_guest
+from qlop.rules.failback import old_disks
 from qlop.rules.new_vmid import left_behind
 
 

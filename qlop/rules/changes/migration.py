@@ -25,7 +25,7 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, in_sequence, on_guest
 from qlop.rules.changes import ha_move, leftovers, pending_changes, power, replication_targets
 from qlop.rules.config import allowed_changes, can_start, device_check
-from qlop.rules.dead_node import old_disks
+from qlop.rules.dead_node import old_replicas
 from qlop.rules.ownership import ha, ownership
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.placement import choose_node
@@ -177,7 +177,7 @@ def _refusal(
     observed, capacity = builder.source.observed, builder.capacity
     if node == guest.node:
         return Hold.NO_NODE, "is its present node"
-    if why := old_disks.move_refusal(builder, guest, node):
+    if why := old_replicas.move_refusal(builder, guest, node):
         return Hold.NO_NODE, why
     needs = can_start.needs_of(guest, want)
     later = replace(can_start.declared(want), home=guest.node)

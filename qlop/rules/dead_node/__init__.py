@@ -1,1 +1,1 @@
-"""Bring the guests of a dead node back on other nodes, and keep their old disks."""
+"""Bring the guests of a dead node back on other nodes."""

@@ -36,7 +36,7 @@ from qlop.model.plan.questions import Questions
 from qlop.observer.observer import Observer
 from qlop.render import failback_block, move_block, site_progress
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.dead_node import home_orders
+from qlop.rules.failback import home_orders
 from qlop.rules.new_vmid import chores
 from qlop.sources import files
 from qlop.telemetry.clock import SystemIds

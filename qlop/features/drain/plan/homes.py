@@ -12,7 +12,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import power
-from qlop.rules.dead_node import returning
+from qlop.rules.failback import returning
 from qlop.rules.ownership import ha
 from qlop.rules.placement import choose_node
 

@@ -14,7 +14,7 @@ from qlop.rules.builder.capacity import promised_bytes, storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import ha_move, migration, replication_targets
 from qlop.rules.config import can_start
-from qlop.rules.dead_node import old_disks
+from qlop.rules.dead_node import old_replicas
 from qlop.rules.ownership import ha
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.placement import choose_node
@@ -185,7 +185,7 @@ def job_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
     """Return why the replication of a guest excludes a node, as a text after its name."""
     guest, is_own = move.guest, ha.is_own(builder, move.guest)
     is_bound = move.is_recovery or is_own or move.mode is MigrationMode.ONLINE
-    why = old_disks.move_refusal(builder, guest, node) or replication_targets.refusal(
+    why = old_replicas.move_refusal(builder, guest, node) or replication_targets.refusal(
         guest, builder.source.observed, node, is_bound=is_bound
     )
     return why or (

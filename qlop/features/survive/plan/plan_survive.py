@@ -29,7 +29,7 @@ from qlop.model.verdict import Converged, Held, Hold
 from qlop.rules.around import objects as by_hand
 from qlop.rules.around.surroundings import Part
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.dead_node import old_disks
+from qlop.rules.failback import old_disks
 from qlop.rules.ownership import marks
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions import suspend

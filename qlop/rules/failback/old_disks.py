@@ -23,8 +23,9 @@ from qlop.model.plan.relocation import Relocation, relocation_of, relocations
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.dead_node import moved_guest, returning
-from qlop.rules.dead_node.returning import Returning
+from qlop.rules.dead_node import moved_guest, old_replicas
+from qlop.rules.failback import returning
+from qlop.rules.failback.returning import Returning
 from qlop.rules.ownership import ownership
 from qlop.rules.ownership.marks import config_of, mark_of
 
@@ -71,24 +72,8 @@ def replication_hold(builder: PlanBuilder, vmid: VmId) -> Held | None:
     )
 
 
-def _stolen_jobs(builder: PlanBuilder, vmid: VmId) -> list[ReplicationJob]:
-    """Return the jobs that look as root leaves them: disabled, and never run on the guest's node.
-
-    They show a move whose order is lost, or was given to another qlop.
-    """
-    found = builder.source.observed.replication
-    jobs = found.value.get(vmid, ()) if isinstance(found, Known) else ()
-    return [
-        job
-        for job in jobs
-        if not (job.is_enabled or job.is_being_removed or job.synced_at or job.tried_at)
-        and vmid in builder.source.observed.guests
-        and job.target in builder.source.observed.nodes
-    ]
-
-
 def _unordered_hold(builder: PlanBuilder, vmid: VmId) -> Held | None:
-    if not (jobs := _stolen_jobs(builder, vmid)):
+    if not (jobs := old_replicas.stolen_jobs(builder, vmid)):
         return None
     enable = _listed(command("pvesr", "enable", one.id) for one in jobs)
     return Held(
@@ -99,16 +84,6 @@ def _unordered_hold(builder: PlanBuilder, vmid: VmId) -> Held | None:
             "To overwrite the copies, and to replicate again, run on a node: ", enable, "."
         ),
     )
-
-
-def move_refusal(builder: PlanBuilder, guest: ObservedGuest, node: NodeName) -> str:
-    """Return why a guest must not migrate to its old node, as a text after the node's name."""
-    found = relocation_of(builder.source, guest.vmid)
-    if found is None and any(node == job.target for job in _stolen_jobs(builder, guest.vmid)):
-        return "may have newer data of the guest, because the replication to it is disabled"
-    if found is None or not found.is_moved or node != found.order.node:
-        return ""
-    return f"has an old copy of the guest, which the move would overwrite (see `qlop failback {node}`)"
 
 
 def findings(builder: PlanBuilder) -> tuple[Finding, ...]:

@@ -9,8 +9,8 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.relocation import Relocation
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.dead_node import returning
-from qlop.rules.dead_node.returning import Returning
+from qlop.rules.failback import returning
+from qlop.rules.failback.returning import Returning
 from qlop.rules.ownership.marks import config_of
 
 
