@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from tests.inherited.site import adopted, part, watched
+from tests.laws.untidy.drawing import LOCAL_ISO
 from tests.simulated.pasted_block import block_in, paste
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # Each has a daemon.
@@ -210,6 +211,25 @@ def test_a_guest_that_ha_has_moved_without_its_disks_ends_at_home_and_in_ha(tmp_
         assert [service.state for service in site.cluster.world.ha.services.values()] == [
             "started"
         ] * 2
+
+
+@pytest.mark.parametrize("is_planned", [False, True])
+def test_a_guest_that_ha_has_moved_without_its_cd_gets_home(tmp_path, is_planned):
+    """After a plan, qlop ejects the CD, so the guest could start while root moves it."""
+    spec = changed(part("erp-app"), "erp-app", scsi0="nas:16", ide2=LOCAL_ISO)
+    spec = replace(spec, guests=[replace(guest, node="pve3", ha=True) for guest in spec.guests])
+    with adopted(tmp_path, spec=spec) as site:
+        site.do("node pve3 down", wait_s=300)
+        if is_planned:
+            site.type("qlop restore --node pve3 --node-is-off --no-wait --skip erp-app")
+        site.do("node pve3 up", wait_s=90)
+
+        said = site.type("qlop failback pve3 --no-wait", "yes")
+        assert pasted(site, said, "pve3").status == 0
+        site.wait(60)
+
+        assert guests(site) == [("erp-app", "pve3", True)], said
+        assert not site.cluster.world.left_running
 
 
 def test_beside_a_watcher_the_block_does_everything(tmp_path):

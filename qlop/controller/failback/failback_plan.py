@@ -195,6 +195,9 @@ def _obstacle(entry: Returning, wishes: Wishes) -> str:
         return "You have skipped it."
     if entry.guest is not None and entry.lacks_disks:
         return obstacles.against_rejoin(entry, entry.guest)
+    moving = entry.guest if entry.goes_home and not wishes.stays else None
+    if moving is not None and (obstacle := obstacles.against_move(entry, moving)):
+        return obstacle
     if not (entry.old_data or entry.old):
         return ""
     if obstacle := obstacles.against_freeing(entry):

@@ -2,7 +2,7 @@
 
 from datetime import datetime
 
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.program import program_of
 from qlop.model.observed.job_coverage import storages_of_jobs
@@ -72,6 +72,24 @@ def against_change(guest: ObservedGuest) -> str:
         return (
             f"Guest {guest.vmid} is locked ({guest.lock}). If no task is running, run on"
             f" {guest.node}: `{program_of(guest.kind)} unlock {guest.vmid}`."
+        )
+    return ""
+
+
+def against_move(entry: Returning, guest: ObservedGuest) -> str:
+    """Return why PVE would refuse the move home. The old disks are then kept too."""
+    stay = "To leave the guests where they are, add `--stay`."
+    rule = entry.builder.source.observed.node_limits.strict.get(guest.vmid)
+    if entry.is_moved_by_root and rule is not None and not rule.allows(entry.node):
+        return f"Its HA rule forbids {entry.node}. Allow that node under Datacenter > HA. {stay}"
+
+    empty = entry.relocation.order.unsaved if entry.relocation and not entry.old else ()
+    snapshot = config_of(guest).options.get("parent")
+    if empty and snapshot and guest.kind is GuestKind.VM:
+        return (
+            f"{', '.join(empty)} came back empty, so PVE can neither roll back to its older"
+            f" snapshots, nor migrate the guest with them. {stay} To delete the last snapshot for"
+            f" good, run on {guest.node}: `qm delsnapshot {guest.vmid} {snapshot} --force`."
         )
     return ""
 

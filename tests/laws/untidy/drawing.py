@@ -10,7 +10,7 @@ from tests.inherited.site import part
 VICTIM = "pve3"
 SURVIVORS = ("pve1", "pve2")
 USER = "budi@pve"
-_LOCAL_ISO = "local:iso/debian-11.6.0-amd64-netinst.iso,media=cdrom"
+LOCAL_ISO = "local:iso/debian-11.6.0-amd64-netinst.iso,media=cdrom"
 
 
 @dataclass(kw_only=True)
@@ -103,7 +103,7 @@ def _untidy(guest: GuestSpec, node: str, layout: Layout, chance: random.Random) 
     for share, habit in _HABITS:
         if chance.random() < share:
             habit(draft)
-    if node != VICTIM and draft.config.get("ide2") == _LOCAL_ISO:
+    if node != VICTIM and draft.config.get("ide2") == LOCAL_ISO:
         del draft.config["ide2"]  # Only the victim has this file.
     return replace(draft.guest, config=draft.config)
 
@@ -130,7 +130,7 @@ def _cloud_init(draft: _Draft) -> None:
 
 def _forgotten_cd(draft: _Draft) -> None:
     if draft.is_vm:
-        draft.config.setdefault("ide2", _LOCAL_ISO)
+        draft.config.setdefault("ide2", LOCAL_ISO)
 
 
 def _privileged(draft: _Draft) -> None:

@@ -66,11 +66,11 @@ def restore_in_pve(site: UntidySite, name: str) -> None:
 def protect_own_restores(site: UntidySite) -> None:
     """Run the commands that the status has for the guests that the person has restored."""
     for vmid in [vmid for vmid in site.world.guests if _OWN_VMIDS < vmid < 2 * _OWN_VMIDS]:
+        site.wait(70)  # Until its next cycles, the status lacks the last start or command.
         named = re.compile(rf"\b{vmid}\b")
         for problem in site.status()["problems"]:
             if any(map(named.search, _QUOTED.findall(problem["remedy"]))):
                 follow(site, problem["remedy"])
-                site.wait(60)
 
 
 def follow(site: UntidySite, remedy: str) -> None:

@@ -50,3 +50,59 @@ def test_return_of_a_node_with_nine_guests_takes_three_steps_at_most(tmp_path):
     assert result.counts["promised"] == len(managed)
     assert result.counts["back with a flag, or by hand"] == len(unmanaged)
     assert result.counts["steps of the return"] <= 3
+
+
+@pytest.mark.parametrize("is_watched", [False, True])
+def test_guests_return_from_a_node_that_never_had_their_replicas(tmp_path, is_watched):
+    """Their backups are newer than their replicas on the full pve2. A CD makes PVE HA fail."""
+    spec = part("dc2", "lis", "proxy")
+    guests = []
+    for guest in spec.guests:
+        is_vm = guest.kind == "qemu"
+        disks = {"scsi0": "tank:16", "ide2": drawing.LOCAL_ISO} if is_vm else {"rootfs": "tank:4"}
+        config = {**guest.config, **disks, "memory": "4096"}
+        guests.append(
+            replace(guest, node=VICTIM, config=config, replicated_to=("pve2",), ha=is_vm)
+        )
+    nodes = [replace(node, memory_gib=3) if node.name == "pve2" else node for node in spec.nodes]
+    rule = "--rule dc --type node-affinity --resources vm:102 --nodes pve2,pve3 --strict 1"
+    layout = Layout(
+        spec=replace(spec, guests=tuple(guests), nodes=tuple(nodes)),
+        by_root=[
+            *(f"pvesh set /cluster/replication/{guest.vmid}-0 --schedule sat" for guest in guests),
+            f"pvesh create /cluster/ha/rules {rule}",
+            f"pveum acl modify /vms/123 --users {USER} --roles PVEVMUser",
+        ],
+        unmanaged=["proxy"],
+        is_watched=is_watched,
+        away_s=DAY_S,
+    )
+
+    result = law.play(tmp_path, layout)
+
+    assert result.faults == [], result.text()
+    assert result.counts["promised"] + result.counts["back with a flag, or by hand"] == len(guests)
+    assert result.counts["steps of the return"] == 2, result.text()
+
+
+def test_vm_with_a_snapshot_returns_from_a_replica_that_lacked_a_disk(tmp_path):
+    """PVE HA first moves it to pve1, which has no replica. That turns its job to a wrong node."""
+    (guest,) = part("booking").guests
+    disks = {
+        "scsi0": "tank:16",
+        "scsi1": "local-lvm:20,replicate=0,backup=0",
+        "ide2": "tank:cloudinit",
+    }
+    guest = replace(
+        guest,
+        node=VICTIM,
+        config={**guest.config, **disks},
+        replicated_to=("pve2",),
+        ha=True,
+        snapshots={"before-update": 30},
+    )
+
+    result = law.play(tmp_path, Layout(spec=replace(part("booking"), guests=(guest,))))
+
+    assert result.faults == [], result.text()
+    assert result.counts["back with a flag, or by hand"] == 1

@@ -7,6 +7,7 @@ is UTC.
 """
 
 import datetime as dt
+import functools
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -101,6 +102,7 @@ def _values(allowed: Allowed, limit: int) -> list[int]:
     return list(range(limit)) if allowed is None else sorted(allowed)
 
 
+@functools.lru_cache(maxsize=256)  # The schedulers ask for each job in each round.
 def parse(text: str) -> CalendarEvent:
     """Return the parsed schedule.
 
