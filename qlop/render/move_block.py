@@ -46,6 +46,14 @@ is_off() {
 }
 """
 
+# pvesh ends with 0 also if its task fails.
+_RUNS = r"""
+runs() {
+  pvesh get /nodes/$1/${kind%-server}/$id/status/current --output-format json |
+    grep -q '"status": *"running"' || { echo "$id has not started on $1."; fail; }
+}
+"""
+
 # In the state `error`, PVE accepts only `disabled` (`check_service_state`, API2/HA/Resources.pm).
 # Its manager looks every ten seconds, and may start or move the guest until then.
 _LEAVE_HA = r"""
@@ -59,7 +67,7 @@ leave_ha() {
 """
 
 _END = """
-[ -z "$failed" ] || stop "could not move$failed. Run qlop restore again."
+[ -z "$failed" ] || stop "could not finish$failed. See qlop status, or run qlop restore again."
 echo "Done. Copies of the files are in $saved."
 """
 
@@ -70,6 +78,8 @@ def block(node: NodeName, moves: Sequence[ConfigMove], until: datetime) -> str:
     lines = [f"( {values} jobs=/etc/pve/replication.cfg failed=", _FUNCTIONS.strip()]
     if any(_leaves_working_node(node, move) for move in moves):
         lines.append(_IS_OFF.strip())
+    if any(move.starts for move in moves):
+        lines.append(_RUNS.strip())
     if any(move.leaves_ha for move in moves):
         lines.append(_LEAVE_HA.strip())
     # No guest waits for the slow steps of another one.
@@ -95,6 +105,8 @@ def _steps(dead: NodeName, move: ConfigMove) -> Iterator[str]:
         yield shlex.join(("move", move.target))
     for step in move.after:
         yield f"run {step.text}"
+    if move.starts:
+        yield shlex.join(("runs", move.target))
 
 
 def _leaves_working_node(dead: NodeName, move: ConfigMove) -> bool:

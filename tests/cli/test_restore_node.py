@@ -43,6 +43,15 @@ def brought_back(site, more="", code=0):
     return site.qlop(f"{NODE} {more}", code)
 
 
+def fail_back(site, more=""):
+    ended = site.machine.run(shlex.split(f"failback pve3 --yes --no-wait {more}"))
+    pasted = paste(
+        site.cluster, block_in(re.sub(r"\x1b\[[\d;]*m", "", ended.output)), "pve3", wait=site.wait
+    )
+    assert pasted.status == 0, pasted.output
+    site.wait(30)
+
+
 def as_root(site, text, beginning, node="pve1"):
     for command in re.findall(f"`({beginning}[^`]*)`", text):
         node_commands.run(site.cluster, command, node)
@@ -189,26 +198,25 @@ def test_the_old_guest_returns_only_together_with_its_disks(tmp_path):
     assert "is on the offline node pve3" in site.qlop(UNDO, 1)
     site.do("node pve3 up")
 
-    as_root(site, site.qlop(UNDO, 1), "mv ")
+    assert "`qlop failback pve3 --rescue db`" in site.qlop(UNDO, 1)
+    fail_back(site, "--rescue db")
     site.qlop(UNDO)
 
     assert (site.in_use(), site.most_running) == (["last"], 1)
     assert "old disks" not in site.qlop("status")
 
 
-@pytest.mark.parametrize("way", ["pvesm free", "qlop revoke"])
-def test_old_disks_are_named_although_somebody_has_deleted_their_guest(tmp_path, way):
+def test_old_disks_are_named_although_somebody_has_deleted_their_guest(tmp_path):
     site = dead(tmp_path, vm("db", SAVED))
     brought_back(site)
     site.do("guest 10000 forget"), site.qlop("apply", None), site.do("node pve3 up")
 
     said = site.qlop("status")
     assert "Node pve3 has the old disks of db" in said
-    if way == "pvesm free":
-        as_root(site, said, way, "pve3")
-    else:
-        site.follow(said, "revoke", "")
+    site.qlop("backup db --wait", None), site.qlop("apply", None)
+    fail_back(site, "--free-old-disks")
 
+    assert not [disk for disk in site.world.volumes.values() if ":vm-10000-disk" in disk.volid]
     assert "old disks" not in site.qlop("status")
 
 
@@ -239,8 +247,8 @@ def test_a_return_before_the_restore_is_a_problem_of_its_own(tmp_path):
     site.do("node pve3 up")
 
     said = site.qlop("status")
-    assert "some of its guests wait for you: db" in said
-    as_root(site, said, "mv ")
+    assert "its guests wait for you" in said
+    fail_back(site)
     site.qlop("apply")
 
     assert site.in_use() == ["last"]
@@ -321,9 +329,11 @@ def test_undo_is_offered_only_for_the_guest_that_it_would_start(tmp_path):
     site = dead(tmp_path, vm("db", SAVED))
     brought_back(site), site.do("node pve3 up"), site.qlop("apply", None), site.qlop(SWAP)
 
-    said = site.qlop("status")
+    site.qlop("backup db --wait", None), site.qlop("apply", None)
 
-    assert "qm destroy 10000" in said
+    said = site.qlop("failback pve3 --dry-run", None)
+
+    assert "destroy the old guest 10000" in said
     assert "--undo" not in said
 
 

@@ -122,6 +122,8 @@ def test_guests_of_a_dead_node_run_again(guide: Guide, hospital: Hospital) -> No
     assert "2 of 2 services are back" in shell.run(command)
     assert hospital.running().keys() == {800, 10001, 10002, 10003}
 
+    assert "Node pve3 is offline" in shell.run(guide.take("qlop failback").strip(), code=1)
+
     shell.path("/etc/pve/nodes/pve3").mkdir(parents=True)
     shell.path("/root").mkdir()
     guide.run(shell, "pvecm delnode")

@@ -116,7 +116,9 @@ def test_stopped_guest_that_ha_has_moved_keeps_its_newest_disks(tmp_path):
 
 @pytest.mark.parametrize("disk", ["local-lvm:32", "nas:32"])
 def test_forgotten_cd_is_left_out(tmp_path, disk):
-    with adopted(tmp_path, spec=site_with(guest("pharmacy", {"scsi0": disk}))) as site:
+    with adopted(
+        tmp_path, spec=site_with(guest("pharmacy", {"scsi0": disk, "boot": "order=scsi0"}))
+    ) as site:
         assert promises(site)["pharmacy"]["is_restorable"]
         site.do("node pve3 down", wait_s=60)
         assert "It starts without the CD local:iso/debian-11" in plan(site)
@@ -124,6 +126,8 @@ def test_forgotten_cd_is_left_out(tmp_path, disk):
         bring_back(site)
 
         assert in_use(site, "pharmacy").config["ide2"] == "none,media=cdrom"
+        assert in_use(site, "pharmacy").config["boot"] == "order=scsi0"
+        assert "changed in PVE" not in " ".join(site.type("qlop status").split())
 
 
 def test_lack_of_memory_is_known_before_and_a_shutdown_in_the_gui_ends_it(tmp_path):

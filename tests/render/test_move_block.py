@@ -96,7 +96,7 @@ def test_a_guest_stays_if_its_job_is_not_disabled(cluster):
     do(cluster, "root pve1 pvesr delete 100-1 --force")
     pasted = paste(cluster, BLOCK)
     assert (pasted.status, places(cluster)) == (1, ["pve3", "pve30"])
-    assert "could not move 100." in pasted.output
+    assert "could not finish 100." in pasted.output
 
 
 def typed(folder):

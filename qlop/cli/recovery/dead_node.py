@@ -105,7 +105,7 @@ def others_lines(plan: NodePlan) -> list[Line]:
         if row.hold or row.way in {Way.LOST, Way.MOVE}:
             lines.append(line(name, f" is not back. {row.note}"))
         elif row.chore:
-            lines.append(line(name, f" is not back. {row.chore}"))
+            lines.append(line(name, f": {row.chore} Skip this if you have done it meanwhile."))
     if not all(row.stays for row in plan.others):
         lines.append(line("`qlop status` shows whether the unmanaged guests work."))
     return lines

@@ -76,7 +76,13 @@ def _move(plan: NodePlan, row: Comeback, stranded: Stranded) -> ConfigMove:
         leaves_ha=power.is_ha_managed(guest),
         before=tuple(_empty_disks(plan, row, stranded)),
         after=tuple(_for_unmanaged(plan, row, stranded)),
+        starts=_is_started_by_root(plan, row, stranded),
     )
+
+
+def _is_started_by_root(plan: NodePlan, row: Comeback, stranded: Stranded) -> bool:
+    has_disks = row.way in {Way.SHARED, Way.REPLICA}
+    return stranded.want is None and has_disks and plan.should_run(stranded)
 
 
 def _empty_disks(plan: NodePlan, row: Comeback, stranded: Stranded) -> Iterator[Command]:
@@ -99,13 +105,11 @@ def _empty_disks(plan: NodePlan, row: Comeback, stranded: Stranded) -> Iterator[
 
 def _for_unmanaged(plan: NodePlan, row: Comeback, stranded: Stranded) -> Iterator[Command]:
     """Yield what qlop does itself for a managed guest."""
-    if stranded.want is not None or row.way is Way.MOVE:
-        return
     path = f"/nodes/{row.node}/{stranded.guest.kind.value}/{stranded.guest.vmid}"
     if row.way is Way.OFF:
         if stranded.hardware.starts_at_boot or not stranded.has_left:
             yield command("pvesh", "set", f"{path}/config", "--onboot", 0)
-    elif plan.should_run(stranded):
+    elif _is_started_by_root(plan, row, stranded):
         for slot in row.cds:
             yield command("pvesh", "set", f"{path}/config", f"--{slot}", missing_cds.EMPTY_DRIVE)
         yield command("pvesh", "create", f"{path}/status/start")

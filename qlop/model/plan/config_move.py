@@ -21,6 +21,8 @@ class ConfigMove:
     before: tuple[Command, ...] = ()
     after: tuple[Command, ...] = ()
     """More commands around the move. Each works on any node."""
+    starts: bool = False
+    """The last of them starts the guest."""
 
     @property
     def folder(self) -> str:

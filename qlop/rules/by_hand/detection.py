@@ -32,7 +32,7 @@ from qlop.rules.existence import lost_time
 from qlop.rules.existence.interrupted_creation import never_started
 from qlop.rules.ownership.marks import config_of, is_pending
 from qlop.rules.ownership.ownership import needs_hardware_id
-from qlop.rules.reverts.fields import ISO, key_of, with_values
+from qlop.rules.reverts.fields import key_of, with_values
 from qlop.rules.stops import during_trial, memory, power_tasks
 from qlop.rules.stops.why_off import Cause, read_older, why_off
 
@@ -370,7 +370,7 @@ def _written(
     slots = [*filter(after.is_slot, expected)]
     by_pve = [slot + SIZE for slot in slots]
     # PVE also appends a CD drive to the boot order when it gets another medium, or none.
-    if slots or any(name.endswith(f".{ISO}") for name in expected):
+    if slots or any("media=cdrom" in text.split(",") for text in written.values()):
         by_pve.append("boot.order")
     by_pve += ["machine.type"] if "ostype" in keys else []
     return (

@@ -1,13 +1,13 @@
 """Start a VM of a dead node without the CDs that its new node lacks. PVE would refuse the start.
 
-The manifest keeps the CD, so qlop inserts it again when the VM is at home.
+If the manifest names the file, qlop inserts the CD again when the VM is at home.
 """
 
 from dataclasses import replace
 
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.device import NO_MEDIUM
+from qlop.model.guest.device import NO_MEDIUM, boot_order
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.start_needs import StartNeeds
@@ -52,12 +52,27 @@ def ejection(
         return None
     have = config_of(guest)
     cds = [cd for cd in have.disks.values() if is_missing(builder, cd.volume, guest.node)]
-    if not cds:
-        return None
-    emptied = {cd.slot: EMPTY_DRIVE for cd in cds}
+    if cds:
+        emptied = {cd.slot: EMPTY_DRIVE for cd in cds}
+        files = ", ".join(sorted(cd.volume for cd in cds))
+        return _write(want, guest, emptied, f"{guest.node} lacks {files}")
+    # PVE appends each written CD drive to the boot order (``update_vm_api``, API2/Qemu.pm).
+    declared, order = boot_order(want.options), boot_order(have.options)
+    empty = {slot for slot, drive in have.disks.items() if drive.volume == NO_MEDIUM}
+    appended = order[len(declared) :]
+    if declared and appended and order == declared + appended and empty.issuperset(appended):
+        reason = "PVE has added the empty CD drive to the boot order"
+        return _write(want, guest, {"boot": f"order={';'.join(declared)}"}, reason)
+    return None
+
+
+def _write(
+    want: DesiredGuest, guest: ObservedGuest, options: dict[str, str], reason: str
+) -> ProposedAction:
+    have = config_of(guest)
     return ProposedAction(
-        action=ConfigureGuest(**on_guest(want.name, guest), digest=have.digest, set=emptied),
-        reason=f"{guest.node} lacks {', '.join(sorted(cd.volume for cd in cds))}",
+        action=ConfigureGuest(**on_guest(want.name, guest), digest=have.digest, set=options),
+        reason=reason,
         impact=Impact.NONE,
         precondition=precondition_of(have, Power.STOPPED),
     )

@@ -11,6 +11,7 @@ from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import Relocation, relocation_of
+from qlop.model.status import trouble_text
 from qlop.model.status.outage import restore_command
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -120,12 +121,15 @@ def _returned_hold(found: Relocation, guest: ObservedGuest) -> Held:
             message=f"Node {node} is back, but it no longer has the disks of guest {guest.vmid}.",
             remedy=Remedy("Restore its backup: ", swap, "."),
         )
-    then = "" if found.is_replaced else " The guest then starts there, and has lost nothing."
+    remedy = trouble_text.way_to_disks(node, is_back=True)
+    if found.is_replaced:
+        rescue = command("qlop", "failback", node, "--rescue", found.order.name)
+        remedy = Remedy("Run ", rescue, ".")
     return Held(
         reason=Hold.NODE_RETURNED,
         message=f"Node {node} is back with the disks of guest {guest.vmid}, but its configuration"
         f" is on {guest.node}.",
-        remedy=Remedy("Run as root on a node: ", found.way_back(guest).command, f".{then}"),
+        remedy=remedy,
     )
 
 

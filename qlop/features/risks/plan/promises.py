@@ -29,6 +29,8 @@ def losses(
             continue
         is_running = guest.power is not Power.STOPPED
         obstacle = row.note if row.stays else row.chore
+        if row.hold is Hold.MISSING:
+            obstacle = ""  # A failed read is a risk of its own, and a first read needs nobody.
         if guest.node not in spare:
             obstacle = _without_quorum(guest.node, offline)
         comes_back = is_running and guest.node in spare and not (row.stays or row.chore)
