@@ -97,7 +97,7 @@ def _loss(row: Comeback, died_at: datetime) -> tuple[str, str]:
         span = max(died_at, row.taken_at) - row.taken_at
         return f"from the backup of {at}", f"loses {age_text(whole_minutes(span) or span)}"
     if row.way is Way.OFF:
-        if row.copy is None or row.copy.taken_at is None or not row.chore:
+        if row.copy is None or row.copy.taken_at is None:
             return "and stays off", ""
         return "and stays off", f"a restore loses the data since {utc_text(row.copy.taken_at)}"
     return {

@@ -12,6 +12,7 @@ from datetime import datetime
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName
 from qlop.model.plan.config_move import ConfigMove
+from qlop.model.plan.relocation import BLOCK_LASTS
 
 _FUNCTIONS = r"""
 stop() { echo "Stopped: $1" >&2; exit 1; }
@@ -46,8 +47,18 @@ is_off() {
 }
 """
 
+# After the plan, a colleague may restore the guest. Or the node may boot, start it, and lose its
+# network: a working node writes `lrm_status` every five seconds (`work`, PVE/HA/LRM.pm).
 # pvesh ends with 0 also if its task fails.
-_RUNS = r"""
+_AROUND_START = r"""
+alone() {
+  seen=$(grep -soE '"timestamp": *[0-9]+' /etc/pve/nodes/$node/lrm_status | tr -dc 0-9)
+  [ ${seen:-0} -le $confirmed ] || stop "$node has run since the plan. Run qlop restore again."
+  macs=$(grep ^net $file | grep -oiE '([0-9a-f]{2}:){5}[0-9a-f]{2}') || return 0
+  for other in $(grep -liF "$macs" /etc/pve/nodes/*/$kind/*.conf); do
+    grep -qw $(basename $other .conf) <<<"$*" || { echo "$other has the MAC of $id."; fail; return; }
+  done
+}
 runs() {
   pvesh get /nodes/$1/${kind%-server}/$id/status/current --output-format json |
     grep -q '"status": *"running"' || { echo "$id has not started on $1."; fail; }
@@ -79,7 +90,8 @@ def block(node: NodeName, moves: Sequence[ConfigMove], until: datetime) -> str:
     if any(_leaves_working_node(node, move) for move in moves):
         lines.append(_IS_OFF.strip())
     if any(move.starts for move in moves):
-        lines.append(_RUNS.strip())
+        lines.append(f"confirmed={int((until - BLOCK_LASTS).timestamp())}")
+        lines.append(_AROUND_START.strip())
     if any(move.leaves_ha for move in moves):
         lines.append(_LEAVE_HA.strip())
     # No guest waits for the slow steps of another one.
@@ -93,6 +105,8 @@ def _steps(dead: NodeName, move: ConfigMove) -> Iterator[str]:
         yield f"id={move.vmid}"  # PVE HA moves it at any moment.
     else:
         yield shlex.join(("guest", move.node, move.folder, str(move.vmid)))
+    if move.starts:
+        yield shlex.join(("alone", *map(str, move.same_mac)))
     if move.leaves_ha:
         yield f"leave_ha {'vm' if move.kind is GuestKind.VM else 'ct'}:{move.vmid}"
     for job in move.jobs:

@@ -1,6 +1,7 @@
 """One plan for a dead node: "Are we safe?" promises what ``qlop restore --node`` then does."""
 
 import json
+import re
 from dataclasses import replace
 
 import pytest
@@ -252,6 +253,61 @@ def test_block_keeps_a_guest_off_that_somebody_has_restored_already(tmp_path):
 
         assert in_use(site, "erp-app").vmid == 200
         assert site.cluster.world.guests[104].config["onboot"] == "0"
+
+
+def test_block_starts_no_guest_that_a_colleague_has_restored_after_the_plan(tmp_path):
+    with watched(tmp_path, spec=site_with(guest("erp-app", {"scsi0": "nas:32"}))) as site:
+        site.do("node pve3 down", wait_s=60)
+        printed = block(site)
+        restore_in_gui(site, 104, 200)
+
+        pasted = paste(site.cluster, printed, wait=site.wait)
+
+        assert (pasted.status, in_use(site, "erp-app").vmid) == (1, 200)
+
+
+def test_block_starts_no_guest_if_its_node_has_run_after_the_plan(tmp_path):
+    with watched(tmp_path, spec=site_with(guest("erp-app", {"scsi0": "nas:32"}))) as site:
+        site.do("node pve3 down", wait_s=60)
+        printed = block(site)
+        site.do("node pve3 up", wait_s=60)
+        site.do("node pve3 isolate", wait_s=60)
+
+        pasted = paste(site.cluster, printed, wait=site.wait)
+
+        assert (pasted.status, site.guest("erp-app").node) == (1, "pve3")
+
+
+def test_managed_guest_that_a_colleague_has_restored_is_taken_into_use(tmp_path):
+    with adopted(tmp_path, spec=site_with(guest("erp-app"))) as site:
+        site.do("node pve3 down", wait_s=60)
+        restore_in_gui(site, 104, 200)
+        remedy = re.findall(r"`(qlop (?:release|claim) [^`]*)`", plan(site))
+
+        bring_back(site)
+        for command in remedy:
+            site.type(command, "erp-app")
+            site.wait(30)
+        site.add("erp-app", "vmid: 200")
+        site.do("node pve3 up", wait_s=60)
+        site.do("guest 200 crash", wait_s=90)
+
+        assert in_use(site, "erp-app").vmid == 200
+        assert site.cluster.world.guests.keys() == {104, 200}
+        assert site.cluster.world.guests[104].config["onboot"] == "0"
+
+
+def test_kept_guest_of_an_earlier_swap_holds_no_restore(tmp_path):
+    large = {"memory": "30000"}
+    guests = guest("dc1", large, node="pve1"), guest("erp-app"), guest("mail", large, node="pve2")
+    with adopted(tmp_path, spec=site_with(*guests)) as site:
+        site.type("qlop restore erp-app --swap --yes --wait")
+        assert in_use(site, "erp-app").node == "pve3"
+        site.do("node pve3 down", wait_s=60)
+
+        bring_back(site)
+
+        assert in_use(site, "erp-app").node != "pve3"
 
 
 def test_watcher_prints_no_block_while_the_node_answers(tmp_path):

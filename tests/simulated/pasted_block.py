@@ -159,4 +159,7 @@ def _publish(world: World, node: str, folder: Path) -> None:
             f'"version": 3, "nodes": {len(world.nodes)}, "quorate": {world.is_quorate():d} }},\n'
             f'"nodelist": {{\n{rows}\n  }}\n}}\n'
         )
+    for name, heard_at in world.ha.heard_at.items():
+        report = f'{{"mode":"active","timestamp":{int(heard_at + world.clock_offset_s)}}}'
+        (folder / "etc/pve/nodes" / name / "lrm_status").write_text(report)
     (folder / "now").write_text(str(world.stamp()))

@@ -65,7 +65,7 @@ def taken_over(row: Comeback, stranded: Stranded, nodes: Sequence[NodeName]) -> 
     if row.copy is not None and (faster := _oldest_replica(nodes, replicas)):
         row = replace(row, copy=row.copy.or_worse(faster))  # PVE HA may start it before the paste.
     if row.stays:
-        return row.noting("PVE HA moves its configuration anyway. `qlop failback` returns it.")
+        return row.noting("PVE HA moves it anyway, and may start it. `qlop failback` returns it.")
     return row.noting("PVE HA does not bring it back reliably, so the block lets HA ignore it.")
 
 

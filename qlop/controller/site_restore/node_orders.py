@@ -66,7 +66,7 @@ def _relocations(plan: NodePlan, sign: Callable[[], Head]) -> Iterator[Relocate]
 
 
 def _means_of(row: Comeback, stranded: Stranded) -> Means:
-    if row.stays:
+    if row.stays or (row.way is Way.OFF and stranded.want is not None):
         return Means.UNKNOWN
     if row.way is Way.HA:
         return Means.REPLICA if stranded.local else Means.SHARED

@@ -75,6 +75,10 @@ class NodePlan(SitePlan):
         """Return whether the configuration of a guest is gone, as after the removal of the node."""
         return any(row.vmid is None and row.way is not Way.EXISTS for row in self.guests)
 
+    def with_same_mac(self, stranded: Stranded) -> set[VmId]:
+        """Return a guest, and the others with its MAC address that the plan has considered."""
+        return {stranded.guest.vmid, *self._unmanaged.macs.anywhere(stranded.known)}
+
     def should_run(self, stranded: Stranded) -> bool:
         """Return whether people expect a guest to run."""
         want = stranded.want
@@ -155,7 +159,13 @@ class NodePlan(SitePlan):
     def _comeback(self, want: DesiredGuest) -> Comeback:
         stranded = self.stranded.get(want.name)
         if stranded is None:
-            return super()._comeback(want)
+            row = super()._comeback(want)
+            if row.way is Way.EXISTS and self.wishes.chooses_for(want.name):
+                return row.noting(
+                    "It has started already. To go back to its backup now:"
+                    f" `qlop restore {want.name} --swap`."
+                )
+            return row
         row = self._row(stranded)
         if row.stays:
             self._staying.add(row.name)
@@ -182,13 +192,13 @@ class NodePlan(SitePlan):
         """Return the plan for one guest, whether qlop manages it or not."""
         name, wishes = stranded.name, self.wishes
         row = Comeback(name=name, way=Way.SHARED, vmid=stranded.guest.vmid)
-        if name in wishes.skip:
-            return replace(row, way=Way.LEFT, note="It was left out with --skip.")
         if name in self._by_ha:
             return self._with_backup_named(stranded, self._by_ha[name])
         if stranded.is_template and (stranded.local or not stranded.is_known):
             return replace(row, way=Way.LEFT, note=f"This template needs {self.node}.")
-        if not stranded.local:
+        if name in wishes.skip:
+            row = replace(row, way=Way.LEFT, note="It was left out with --skip.")
+        elif not stranded.local:
             row = self._with_own_disks(stranded, row)
         elif copies.may_have_unread_replica(self.source.observed, stranded):
             note = "The replication jobs could not be read. Try again in a minute."
@@ -199,13 +209,17 @@ class NodePlan(SitePlan):
 
     def _with_backup_named(self, stranded: Stranded, row: Comeback) -> Comeback:
         """Return the row of a guest that PVE HA starts, with the backup that may be newer."""
-        if self.wishes.chooses_for(stranded.name):
-            row = row.noting("PVE HA starts it, so the options for a copy do not apply.")
+        if self.wishes.chooses_for(stranded.name) or stranded.name in self.wishes.skip:
+            row = row.noting(
+                "PVE HA starts it, so --skip and the options for a copy do not apply."
+            )
         backup = self._backup_row(stranded).copy if stranded.local else None
         return replace(row, copies=(*row.copies, backup)) if backup is not None else row
 
     def _exception(self, stranded: Stranded, row: Comeback) -> Comeback | None:
         """Return the row of a guest whose start could make a second copy, else None."""
+        if kept_off := self._unmanaged.beside_twin(stranded, row):
+            return kept_off
         if stranded.want is None:
             return self._unmanaged.exception(stranded, row)
         note = self._why_left(stranded.want, self._gone(stranded))

@@ -7,12 +7,15 @@ from qlop.controller import features
 from qlop.controller.site_restore.site_plan import Wishes, is_own_machine
 from qlop.controller.site_restore.stranded import Stranded
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
 from qlop.model.guest.means import Means
 from qlop.model.ids import NodeName
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.site_restore import Comeback, Way
+from qlop.model.reading import Known
 from qlop.model.verdict import Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.dead_node.running_macs import RunningMacs
+from qlop.rules.dead_node.same_macs import SameMacs
 from qlop.rules.existence import offline_guests
 
 OWN_MACHINE = (
@@ -26,13 +29,33 @@ class OtherGuests:
 
     def __init__(self, builder: PlanBuilder, wishes: Wishes) -> None:
         self._builder, self._source, self._wishes = builder, builder.source, wishes
-        self._running_macs = RunningMacs(builder.source.observed)
+        self.macs = SameMacs(builder.source)
         self._backups = features.outside_backups(builder.source)
+
+    def beside_twin(self, stranded: Stranded, row: Comeback) -> Comeback | None:
+        """Return the row of any guest that somebody has restored in PVE, else None."""
+        for twin in self.macs.twins(stranded.known):
+            if twin.vmid in self._builder.replicas and stranded.want is not None:
+                continue  # qlop has restored it, and never runs both.
+            if not _runs_or_will(twin):
+                continue
+            row = replace(row, way=Way.OFF, node=self._parking(stranded)).needing(
+                f"Guest {twin.vmid} has its MAC address, so this one stays off. To get this one"
+                f" back instead, stop guest {twin.vmid}, turn its Start at boot off, and plan again."
+            )
+            if stranded.want is None:
+                return row
+            return row.noting(
+                f"To go on with guest {twin.vmid}, run after the paste: `qlop release"
+                f" {stranded.name}`, and then `qlop claim {stranded.name} {twin.vmid}`."
+                f" If its manifest has a VMID, write `vmid: {twin.vmid}` there."
+            )
+        return None
 
     def exception(self, stranded: Stranded, row: Comeback) -> Comeback | None:
         """Return the row of a guest whose start could make a second copy, else None."""
-        if twin := self._running_macs.copy_of(stranded.known):
-            note = f"Guest {twin.vmid} runs with its MAC address, so this one must stay off."
+        if stranded.known.replica in self._builder.wanted:
+            note = "Another guest has taken its place, so it must not start with its node."
             return replace(row, way=Way.OFF, node=self._parking(stranded), note=note)
         if is_own_machine(self._source, stranded.known):
             return replace(row, way=Way.LEFT, note=OWN_MACHINE)
@@ -62,7 +85,7 @@ class OtherGuests:
         row = replace(row, way=Way.OFF, hold=None, unsaved=unsaved, node=self._parking(stranded))
         return row.needing(
             "qlop restores no unmanaged guest. After root's block has moved the old guest, restore"
-            " its backup in PVE with a new VMID."
+            " its backup in PVE with a new VMID, and without Unique."
         )
 
     def out_of_the_way(
@@ -87,3 +110,9 @@ class OtherGuests:
             return stranded.guest.node
         observed = self._source.observed
         return min(filter(observed.is_online, observed.nodes), default=stranded.dead)
+
+
+def _runs_or_will(guest: ObservedGuest) -> bool:
+    if not isinstance(guest.config, Known):
+        return False
+    return guest.power is not Power.STOPPED or guest.config.value.options.get("onboot") == "1"

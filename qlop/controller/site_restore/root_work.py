@@ -75,7 +75,8 @@ def _move(plan: NodePlan, row: Comeback, stranded: Stranded) -> ConfigMove:
         jobs=ids,
         leaves_ha=power.is_ha_managed(guest),
         before=tuple(_empty_disks(plan, row, stranded)),
-        after=tuple(_for_unmanaged(plan, row, stranded)),
+        after=tuple(_after_move(plan, row, stranded)),
+        same_mac=tuple(sorted(plan.with_same_mac(stranded))),
         starts=_is_started_by_root(plan, row, stranded),
     )
 
@@ -103,8 +104,8 @@ def _empty_disks(plan: NodePlan, row: Comeback, stranded: Stranded) -> Iterator[
         yield command("pvesh", "create", f"/nodes/{row.node}/storage/{storage}/content", *options)
 
 
-def _for_unmanaged(plan: NodePlan, row: Comeback, stranded: Stranded) -> Iterator[Command]:
-    """Yield what qlop does itself for a managed guest."""
+def _after_move(plan: NodePlan, row: Comeback, stranded: Stranded) -> Iterator[Command]:
+    """Yield what keeps a guest off, or starts an unmanaged one."""
     path = f"/nodes/{row.node}/{stranded.guest.kind.value}/{stranded.guest.vmid}"
     if row.way is Way.OFF:
         if stranded.hardware.starts_at_boot or not stranded.has_left:

@@ -82,14 +82,17 @@ def find(
                 vmid=vmid, kind=guest.kind, name=guest.name, node=dead, replica=None
             )
         known = builder.renames.known(known, source.desired.services)
-        if _is_unused(builder, known):
+        want = builder.wanted.get(known.replica) if known.replica else None
+        if _is_displaced(builder, guest, known, dead):
+            want = None
+        elif _is_unused(builder, known):
             continue
         hardware = means.hardware_of(guest) if isinstance(guest.config, Known) else known.hardware
         yield Stranded(
             dead=dead,
             guest=guest,
             known=known,
-            want=builder.wanted.get(known.replica) if known.replica else None,
+            want=want,
             hardware=hardware or KnownHardware(),
             is_known=hardware is not None,
             local=means.local_volumes(hardware or KnownHardware(), source.observed),
@@ -121,6 +124,16 @@ def _was_taken(
     if known is None or known.taken_from != dead:
         return False
     return known.disks_on == dead or power.is_ha_managed(guest)
+
+
+def _is_displaced(
+    builder: PlanBuilder, guest: ObservedGuest, known: KnownGuest, dead: NodeName
+) -> bool:
+    """Return whether a person has claimed another guest in its place, and its node would start it."""
+    in_use = builder.ownership.owned.get(known.replica) if known.replica else None
+    if in_use is None or in_use.vmid == guest.vmid or guest.node != dead:
+        return False
+    return known.hardware is not None and known.hardware.starts_at_boot
 
 
 def _is_unused(builder: PlanBuilder, known: KnownGuest) -> bool:

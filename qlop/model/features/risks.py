@@ -95,6 +95,7 @@ class GuestLoss:
     is_recovered_by_ha: bool = False
     obstacle: str = ""
     """Why a running guest would need more than that, with the remedy."""
+    lacks_room: bool = False
     is_running: bool = True
     age: timedelta | None = None
 

@@ -23,6 +23,8 @@ class ConfigMove:
     """More commands around the move. Each works on any node."""
     starts: bool = False
     """The last of them starts the guest."""
+    same_mac: tuple[VmId, ...] = ()
+    """The guests that had its MAC address at the time of the plan."""
 
     @property
     def folder(self) -> str:

@@ -27,7 +27,7 @@ class Way(Enum):
     HA = "pve-ha"
     """PVE HA starts it on another node, or has done so."""
     OFF = "kept-off"
-    """An unmanaged guest leaves a dead node and stays off. A person restores its backup."""
+    """It leaves a dead node and stays off. A person restores its backup, or has done so."""
     LOST = "no-backup"
     LEFT = "left-out"
 

@@ -89,7 +89,9 @@ def way_to_disks(node: NodeName, *, is_back: bool, awaits_restore: bool = False)
         failback = command("qlop", "failback", node)
         return Remedy(failback, " returns it to its disks, so that it loses nothing.")
     if awaits_restore:
-        return Remedy(f"Restore its backup in PVE with a new VMID, or wait for {node}.")
+        return Remedy(
+            f"Restore its backup in PVE with a new VMID and without Unique, or wait for {node}."
+        )
     return Remedy(f"Bring node {node} back.", if_dead(node))
 
 

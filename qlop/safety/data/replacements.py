@@ -23,6 +23,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark, parse_mark, strip_mark
 from qlop.model.ids import ReplicaId, VmId
 from qlop.model.messages.finding import Finding
+from qlop.model.plan import relocation
 from qlop.model.plan.plan import OtherGuest, Plan, PlanInput, PlannedAction
 from qlop.safety.data.disk_data import NEW_VOLUME, is_approved_loss
 from qlop.safety.finding import refused
@@ -337,6 +338,7 @@ def _check_start(
             and [turn.vmid for turn in own.mark.line[-1:]] == [own.guest.vmid]
             and bool(mark.next_build)
         )
+        is_retired |= relocation.is_retired(source, other.guest)  # It is on a dead node.
         stays_off = is_retired and other.config.options.get("onboot") != "1"
         is_off = other.guest.power is Power.STOPPED or (
             stays_off and other.guest.power is Power.UNKNOWN

@@ -7,12 +7,12 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.means import Means
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.relocation import relocation_of
-from qlop.rules.dead_node.running_macs import RunningMacs
+from qlop.rules.dead_node.same_macs import SameMacs
 
 
 def note(memory: Memory, source: PlanInput) -> None:
     """Name that node in their troubles. End the trouble of a guest whose restored copy runs."""
-    macs = RunningMacs(source.observed)
+    macs = SameMacs(source)
     for vmid, troubled in [*memory.troubled.items()]:
         known, guest = source.history.last_known.get(vmid), source.observed.guests.get(vmid)
         if known is None or guest is None or known.replica is not None:
@@ -23,7 +23,7 @@ def note(memory: Memory, source: PlanInput) -> None:
             awaits_restore = moved.order.means is Means.BACKUP
             if guest.power is not Power.RUNNING and (awaits_restore or moved.local_volumes):
                 node = moved.order.node
-        if node is not None and macs.copy_of(known):
+        if node is not None and any(twin.power is Power.RUNNING for twin in macs.twins(known)):
             memory.give_up(vmid)
             memory.guests[vmid].ran_at = None
             memory.guests[vmid].left_off_at = source.cluster_now

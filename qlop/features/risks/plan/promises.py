@@ -11,6 +11,8 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.site_restore import Comeback, Rehearsal, Way
 from qlop.model.verdict import Hold
 
+_NO_ROOM = frozenset({Hold.NO_CAPACITY, Hold.NO_STORAGE, Hold.NO_BRIDGE, Hold.NO_NODE})
+
 
 def losses(
     guests: Iterable[ObservedGuest],
@@ -45,6 +47,7 @@ def losses(
             is_restorable=comes_back and row.way not in {Way.HA, Way.OFF, Way.MOVE},
             is_recovered_by_ha=comes_back and row.way is Way.HA and guest.vmid not in unsure_of_ha,
             obstacle=obstacle if is_running else "",
+            lacks_room=is_running and guest.node in spare and row.hold in _NO_ROOM,
             is_running=is_running,
             age=source.cluster_now - since if since else None,
         )

@@ -166,17 +166,21 @@ def _others(status: Status, report: RiskReport) -> Iterator[Safety]:
         bool(one.shared_storage) for one in status.backups
     )
     found["backed up only while qlop runs"] = sum(one.needs_qlop for one in status.backups)
-    parts = [
-        f"no room for {names_text([guest.name for guest in one.lacking])} if {one.node} fails"
-        for one in status.node_failures
-        if one.lacking
-    ][:1]
+    parts = _without_room(report)[:1]
     parts += [f"{counted(count, 'guest')} {text}" for text, count in found.items() if count]
     if parts:
         texts = [_also(parts, count) for count in range(len(parts), 0, -1)]
         text = next((one for one in texts if len(one) <= WIDTH - 2), texts[-1])
         tone = Tone.BAD if report.guests_with(RiskKind.KEY_MISSING) else Tone.WARN
         yield Safety(topic="other", text=text, tone=tone)
+
+
+def _without_room(report: RiskReport) -> list[str]:
+    names: dict[str, list[str]] = {}
+    for guest in report.losses:
+        if guest.lacks_room:
+            names.setdefault(guest.node, []).append(guest.name)
+    return [f"no room for {names_text(names[node])} if {node} fails" for node in sorted(names)]
 
 
 def _also(parts: Sequence[str], shown: int) -> str:
