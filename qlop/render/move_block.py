@@ -94,9 +94,9 @@ def block(node: NodeName, moves: Sequence[ConfigMove], until: datetime) -> str:
         lines.append(_AROUND_START.strip())
     if any(move.leaves_ha for move in moves):
         lines.append(_LEAVE_HA.strip())
-    # No guest waits for the slow steps of another one.
-    quick_first = sorted(moves, key=lambda move: (bool(move.after), move.leaves_ha))
-    lines += (" && ".join(_steps(node, move)) for move in quick_first)
+    # PVE HA may move its guests at any moment, and the start of a container may take a minute.
+    urgent_first = sorted(moves, key=lambda move: (move.starts, not move.leaves_ha))
+    lines += (" && ".join(_steps(node, move)) for move in urgent_first)
     return "\n".join((*lines, _END.strip(), ")"))
 
 

@@ -64,6 +64,7 @@ GROUPS = {
     },
     "moving": {
         "maintain": ("features.drain.maintain.maintain", "Drain, patch and reboot nodes in turn"),
+        "failback": ("recovery.failback.failback", "Give a repaired node its guests back"),
         "rebalance": ("features.drain.rebalance.rebalance", "Move VMs from full nodes to emptier ones"),
         "copy-server": ("moving_in.copy_server.copy_server", "Copy a Linux server into a new guest"),
         "copy-vms": ("moving_in.copy_vms.copy_vms", "Copy VMs of another PVE into this cluster"),
@@ -77,7 +78,6 @@ GROUPS = {
         "restart": ("features.healing.restart.restart", "Restart a guest or service"),
         "keep": ("orders.keep.keep", "Keep changes from the GUI, or a removed guest"),
         "recreate": ("recovery.recreate.recreate", "Create an empty guest for a missing one"),
-        "failback": ("recovery.failback.failback", "Give a repaired node its guests back"),
         "confirm-missing": ("recovery.confirm_missing.confirm_missing", "Confirm the list of missing guests"),
         "dump": ("features.dumps.dumps.dump", "Take a dump of databases now"),
         "restore-dump": ("features.dumps.restore_dump.restore_dump", "Restore databases from a dump"),

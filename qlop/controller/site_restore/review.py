@@ -9,7 +9,7 @@ from qlop.controller.site_restore.site_plan import SitePlan
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Way
 from qlop.rules.new_vmid.references import References
-from qlop.text.line import Line
+from qlop.text.line import Line, line
 
 
 def questions(plan: SitePlan) -> Questions:
@@ -41,6 +41,11 @@ def _new_ids_of_moved(plan: NodePlan) -> Iterator[Line]:
             yield from new_identity.reference_lines(want, one.guest.vmid, texts)
         if row.way is Way.RESTORE:
             restored[row.name] = one.known.hardware_id
+    if names := [row.name for row, _ in plan.rows() if row.way in ways and not row.stays]:
+        yield line(
+            f"These guests get a new VMID: {', '.join(names)}. qlop then prints one command, with"
+            " which their backup jobs, permissions, HA and replication follow."
+        )
     yield from new_identity.new_uuids(restored)
 
 

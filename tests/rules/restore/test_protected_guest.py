@@ -20,7 +20,7 @@ def test_swap_keeps_the_protected_guest_and_counts_only_the_new_one(tmp_path):
     assert site.in_use() == ["monday"]
     assert [one.config["protection"] for one in site.guests()] == ["1", "1"]
     assert "1/1 guests match" in site.qlop("plan --strict")
-    site.wait(600)
+    site.wait(600), site.qlop("apply", None)  # The first backup is due.
     assert "1/1 guests match" in site.qlop("plan --strict")
 
 
