@@ -3,7 +3,7 @@
 The rules of ``move_block`` apply. ``guest`` selects the guest for the functions after it, and fails
 if that is no longer the one of the plan. PVE's digest is the SHA-1 of the configuration file.
 PVE HA leaves the state ``error`` only through ``disabled``, and acts every ten seconds. A running
-replication holds the lock that a migration needs.
+replication holds the lock that a migration needs. pvesh ends with 0 also if its task fails.
 """
 
 import re
@@ -35,12 +35,15 @@ has() {
   grep -qF "\"$2\"" <<<"$list"
 }
 needs() { has $node $1 || no "$node lacks $1."; }
-free() { if has $1 $2; then pvesh delete /nodes/$1/storage/${2%%:*}/content/$2; fi; }
+free() {
+  has $1 $2 || return 0
+  pvesh delete /nodes/$1/storage/${2%%:*}/content/$2 && ! has $1 $2 || no "$1 still has $2."
+}
 configure() { pvesh set $api/config "$@"; }
 unused() { grep -qxF "$1: $2" $file || return 0; has $at $2 || { free $node $2 && configure --delete $1; }; }
 ha() { ha-manager set $1 --state $2 && sleep 30; }
 home() { check; mv $file /etc/pve/nodes/$node/$folder/; }
-discard() { pvesh delete $api; }
+discard() { pvesh delete $api && [ ! -e $file ] || no "still exists."; }
 copying() { pvesh get /nodes/$at/replication --guest $id --output-format json | grep -q '"pid"'; }
 migrate() { while copying; do sleep 5; done; pvesh create $api/migrate --target $node "$@"; }
 arrived() {

@@ -57,6 +57,12 @@ def back_up(site):
     site.sleep_through(120)
 
 
+def restore_by_hand(site, options="--start 1"):
+    stored = (volume.volid for volume in site.cluster.world.volumes.values())
+    backup = max(volume for volume in stored if "vzdump-qemu-104-" in volume)
+    site.as_root(f"qmrestore {backup} 130 {options}", wait_s=120)
+
+
 def guests(site):
     listed = []
     for guest in site.cluster.world.guests.values():
@@ -236,9 +242,7 @@ def test_beside_a_watcher_the_block_does_everything(tmp_path):
     with watched(tmp_path, "erp-app", "lis", "mail") as site:
         before = guests(site), jobs(site)
         lose_node(site, wait_s=30)
-        stored = (volume.volid for volume in site.cluster.world.volumes.values())
-        backup = max(volume for volume in stored if "vzdump-qemu-104-" in volume)
-        site.as_root(f"qmrestore {backup} 130 --start 1", wait_s=120)
+        restore_by_hand(site)
         site.do("node pve2 up", wait_s=180)
         assert "has the old disks of erp-app" in flat(site.type("qlop status"))
         assert "destroy" not in site.type(f"{FAILBACK} --dry-run")
@@ -249,3 +253,117 @@ def test_beside_a_watcher_the_block_does_everything(tmp_path):
         assert (guests(site), jobs(site)) == before, said
         assert (volumes(site, 104), site.guest("mail").config["onboot"]) == ([], "1")
         assert_calm(site)
+
+
+def test_ha_gets_only_the_copy_of_a_guest_on_shared_storage(tmp_path):
+    spec = changed(part("erp-app"), "erp-app", scsi0="nas:16", ide2=LOCAL_ISO)
+    spec = replace(spec, guests=[replace(guest, node="pve3", ha=True) for guest in spec.guests])
+    with watched(tmp_path, spec=spec) as site:
+        world = site.cluster.world
+        site.do("node pve3 down", wait_s=300)
+        restore_by_hand(site, "")
+        site.as_root("qm set 130 --ide2 none,media=cdrom", wait_s=1)
+        site.as_root("qm start 130")
+        pasted(site, site.type("qlop restore --node pve3 --node-is-off --no-wait"), "pve1")
+        site.as_root("qm set 104 --ide2 none,media=cdrom", world.guests[104].node)
+        site.as_root("pvesh create /nodes/pve1/vzdump --vmid 130 --storage nas")
+        site.do("node pve3 up", wait_s=90)
+
+        said = site.type("qlop failback pve3 --no-wait --yes --free-old-disks")
+        assert pasted(site, said, "pve3").status == 0
+
+        assert guests(site) == [("erp-app", "pve3", True)], said
+        assert [service.sid for service in world.ha.services.values()] == ["vm:130"]
+
+
+def test_a_renamed_copy_with_another_mac_keeps_the_old_guest_off(tmp_path):
+    with watched(tmp_path, "erp-app", "dc1") as site:
+        lose_node(site, wait_s=10)
+        restore_by_hand(site, "--unique 1 --start 1")
+        site.as_root("qm set 130 --name other")
+        site.do("node pve2 up", wait_s=90)
+
+        said = flat(site.type(f"{FAILBACK} --yes --no-wait"))
+        assert "( node=" not in said
+        assert "Guest 130 may have taken its place" in said
+
+        pasted(site, site.type(f"{FAILBACK} --yes --no-wait --not-replaced 104"))
+        assert site.guest("erp-app").is_running
+
+
+def test_the_copy_of_a_managed_guest_gets_home_after_the_advice(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        site.do("node pve2 down")
+        restore_by_hand(site)
+        pasted(site, site.type("qlop restore --node pve2 --node-is-off --no-wait"), "pve1")
+        site.do("node pve2 up", wait_s=90)
+
+        plan = flat(site.type(f"{FAILBACK} --dry-run"))
+        for advice in re.findall(r"`(qlop (?:release|claim) [^`]*)`", plan):
+            site.type(advice, "erp-app")
+            site.wait(30)
+        site.add("erp-app", "vmid: 130")
+        back_up(site)
+        said = failback(site, FREE)
+
+        assert guests(site) == [("erp-app", "pve2", True)], said
+        assert volumes(site, 104) == []
+
+
+def test_a_guest_that_was_swapped_after_its_replica_gets_home(tmp_path):
+    with adopted(tmp_path, "lis") as site:
+        lose_node(site, wait_s=60)
+        site.type("qlop restore lis --swap --yes --wait")
+        site.do("node pve2 up", wait_s=90)
+        back_up(site)
+
+        said = failback(site, FREE)
+
+        assert "Its data from that time is deleted too" in said
+        assert guests(site) == [("lis", "pve2", True)], said
+        assert (volumes(site, 106), jobs(site)) == ([], [("10000-0", "pve1", False)])
+
+
+def test_a_second_failure_ends_the_confirmation_of_a_move(tmp_path):
+    with adopted(tmp_path, "lis") as site:
+        lose_node(site, wait_s=60)
+        site.do("node pve2 up", wait_s=90)
+        back_up(site)
+        pasted(site, site.type(f"{FAILBACK} --no-wait", FREE))
+
+        site.do("node pve2 down", wait_s=60)
+        site.do("node pve2 up", wait_s=180)
+        assert [task for task in site.tasks("lis") if "migrate" in task.upid] == []
+
+        site.type(f"{FAILBACK} --yes")
+        assert guests(site) == [("lis", "pve2", True)]
+
+
+def test_a_skipped_guest_that_an_earlier_block_has_moved_starts_again(tmp_path):
+    with watched(tmp_path, "erp-app") as site:
+        site.do("node pve2 down", wait_s=90)
+        restore = "qlop restore --node pve2 --node-is-off --no-wait"
+        first = site.type(restore)
+        site.type(f"{restore} --skip erp-app")
+        pasted(site, first, "pve1")
+        site.do("node pve2 up", wait_s=90)
+
+        failback(site, "yes")
+
+        assert guests(site) == [("erp-app", "pve2", True)]
+        assert site.guest("erp-app").config["onboot"] == "1"
+
+
+def test_the_block_notices_a_failed_task_of_pvesh(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        site.in_gui("erp-app", "POST", "/move_disk", disk="scsi0", storage="nas")
+        site.sleep_through(300)
+        lose_node(site, wait_s=60)
+        site.do("node pve2 up", wait_s=90)
+        back_up(site)
+        said = site.type(f"{FAILBACK} --no-wait", FREE)
+
+        result = pasted(site, said.replace("pvesh delete", "true"))
+
+        assert result.status == 1
+        assert "unused0" in site.guest("erp-app").config

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
-from qlop.controller.failback import obstacles, root_work
+from qlop.controller.failback import obstacles, root_work, second_copy
 from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import BackupContent, ObservedGuest
@@ -32,11 +32,12 @@ from qlop.rules.ownership.marks import config_of
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wishes:
-    """What a person has asked for. ``skip`` and ``rescue`` have names or VMIDs."""
+    """What a person has asked for. The sets have names or VMIDs."""
 
     node: NodeName
     skip: frozenset[str] = frozenset()
     rescue: frozenset[str] = frozenset()
+    not_replaced: frozenset[str] = frozenset()
     stays: bool = False
     frees: bool = True
     restarts: bool = True
@@ -75,7 +76,9 @@ def refusal(source: PlanInput, wishes: Wishes) -> tuple[str, str] | None:
 
     entries = _entries(PlanBuilder(source), node)
     known = {name for entry in entries for name in _names(entry)}
-    if entries and (unknown := sorted((wishes.skip | wishes.rescue) - known)):
+    if entries and (
+        unknown := sorted((wishes.skip | wishes.rescue | wishes.not_replaced) - known)
+    ):
         names = ", ".join(entry.name for entry in entries)
         return f"Guest {unknown[0]} does not return to {node}.", f"These do: {names}"
     return None
@@ -94,7 +97,7 @@ def orders(source: PlanInput, wishes: Wishes, sign: Callable[[], Head]) -> list[
         earlier = entry.order
         if earlier is None and row.migration is None:
             continue
-        if earlier is not None and earlier.is_confirmed == moves:
+        if earlier is not None and returning.is_confirmed(source, earlier) == moves:
             continue
         if earlier is not None:
             given.append(Revoke(**sign(), order=earlier.id))
@@ -193,6 +196,9 @@ def _rejoin(row: GuestReturn, entry: Returning, guest: ObservedGuest) -> GuestRe
 def _obstacle(entry: Returning, wishes: Wishes) -> str:
     if _names(entry) & wishes.skip:
         return "You have skipped it."
+    is_denied = bool(_names(entry) & wishes.not_replaced)
+    if entry.guest and (obstacle := second_copy.obstacle(entry, entry.guest, is_denied=is_denied)):
+        return obstacle
     if entry.guest is not None and entry.lacks_disks:
         return obstacles.against_rejoin(entry, entry.guest)
     moving = entry.guest if entry.goes_home and not wishes.stays else None
@@ -221,6 +227,11 @@ def _repair_steps(entry: Returning) -> Iterator[str]:
 def _warnings(entry: Returning, guest: ObservedGuest) -> Iterator[str]:
     if only_copy := old_disks.only_copies(entry):
         yield only_copy
+    if entry.old and entry.relocation and entry.relocation.has_run:
+        yield (
+            f"Guest {entry.old.vmid} has also run on {entry.old.node}, until it was replaced."
+            " Its data from that time is deleted too."
+        )
     if unsaved := BackupContent(kind=guest.kind, config=config_of(guest)).left_out:
         yield f"The backups of guest {guest.vmid} leave out {', '.join(unsaved)}."
     if entry.old is not None and not isinstance(entry.builder.source.observed.permissions, Known):

@@ -10,7 +10,6 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.task_words import RESTORES
 from qlop.model.plan.config_move import ConfigMove
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.relocation import twins_of
 from qlop.model.reading import Known
 from qlop.rules.data import judged_backup
 from qlop.rules.dead_node import means
@@ -23,22 +22,6 @@ from qlop.rules.stops import power_tasks
 def against_rejoin(entry: Returning, guest: ObservedGuest) -> str:
     """Return why a guest must not start on its old disks."""
     observed = entry.builder.source.observed
-    others = [twin for twin in twins_of(guest, observed) if twin.power is not Power.STOPPED]
-    if entry.want is None:
-        # A restore with "Unique" has another MAC address, and an offline node shows none.
-        for other in observed.guests.values():
-            if other.vmid != guest.vmid and other.name == guest.name:
-                others.append(other)
-            elif not isinstance(other.config, Known):
-                return (
-                    f"Guest {other.vmid} can't be read, and may run in its place."
-                    f" Check node {other.node}."
-                )
-    if others:
-        return (
-            f"Guest {others[0].vmid} may have taken its place. If so, give that guest the MAC"
-            f" address of guest {guest.vmid}. Otherwise give it another name and MAC address."
-        )
     local = observed.local_disks_of(config_of(guest))
     has_disks = bool(local) and all(entry.has(guest.node, guest.vmid, disk) for disk in local)
     if entry.want is None and has_disks and not _is_unused_replica(entry, guest):
@@ -187,5 +170,5 @@ def _backup_remedy(entry: Returning, guest: ObservedGuest) -> str:
         return f"Run `qlop backup {want.name} --storage {best}`."
     return (
         f"Run on a node: `pvesh create /nodes/{guest.node}/vzdump --vmid {guest.vmid}"
-        f" --storage {best} --remove 0`."
+        f" --storage {best} --compress zstd --remove 0`."
     )

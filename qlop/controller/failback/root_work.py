@@ -27,7 +27,7 @@ def rejoin(entry: Returning, guest: ObservedGuest) -> RootWork:
     """Return the way of a guest back to its own disks. qlop starts a managed one itself."""
     commands = [*_to_its_disks(entry, guest)]
     program = program_of(guest.kind)
-    if was_kept_off(entry):
+    if _has_lost_onboot(entry):
         commands.append(command(program, "set", guest.vmid, "--onboot", 1))
     if entry.awaits_ha or guest.ha_state not in {"", IGNORED}:
         commands.append(_into_ha(entry, guest))
@@ -52,12 +52,12 @@ def remnant(entry: Returning) -> RootWork | None:
 
 def was_kept_off(entry: Returning) -> bool:
     """Return whether the first block has turned off ``onboot`` of an unmanaged guest."""
-    if entry.relocation is None:
-        return False
-    order = entry.relocation.order
-    return (
-        bool(order.is_unmanaged) and order.means is Means.BACKUP and order.had_onboot is not False
-    )
+    return entry.want is None and _has_lost_onboot(entry)
+
+
+def _has_lost_onboot(entry: Returning) -> bool:
+    moved = entry.relocation
+    return moved is not None and moved.is_parked and moved.order.had_onboot is not False
 
 
 def rescue(entry: Returning, old: ObservedGuest) -> RootWork:
@@ -114,11 +114,11 @@ def move(entry: Returning, guest: ObservedGuest) -> RootWork:
         options = ("--restart", "1")
     elif guest.kind is GuestKind.VM:
         options = ("--online", "1", "--with-local-disks", "1")
-    commands = [command("migrate", *options)]
+    commands = [command("migrate", *options), command("arrived")]
     if entry.needs_job_home:
         job_id = _spare_job_id(entry, guest)
         commands.insert(0, command("pvesr", "create-local-job", job_id, entry.node))
-        commands += [command("arrived"), command("pvesr", "delete", job_id)]
+        commands.append(command("pvesr", "delete", job_id))
     return _if_same(guest, commands)
 
 
@@ -196,10 +196,13 @@ def _replicated(entry: Returning, guest: ObservedGuest) -> set[str]:
 
 
 def _replica_nodes(entry: Returning, old: ObservedGuest) -> list[NodeName]:
-    """Return the nodes to which the old guest was replicated."""
+    """Return the nodes to which the old guest was replicated, and the one on which it has run."""
     assert entry.relocation is not None, "an old guest has an order"
     jobs = means.jobs_of(old.vmid, entry.builder.source.observed)
-    return sorted(map(entry.relocation.target_at_home, jobs))
+    nodes = set(map(entry.relocation.target_at_home, jobs))
+    if entry.relocation.has_run:
+        nodes.add(old.node)
+    return sorted(nodes)
 
 
 def _stray_drives(entry: Returning, guest: ObservedGuest) -> Iterator[Command]:

@@ -160,12 +160,21 @@ class Relocation:
         return bool(self.order.is_unmanaged)
 
     @property
+    def is_parked(self) -> bool:
+        """Return whether root's block keeps the guest off, for a copy that a person restores."""
+        order = self.order
+        is_left_to_people = bool(order.is_unmanaged) and order.means is Means.BACKUP
+        return is_left_to_people or order.had_onboot is not None
+
+    @property
     def restored_by_hand(self) -> list[ObservedGuest]:
-        """Return the guests that may have taken the place of an unmanaged one without disks."""
+        """Return the guests that may have taken the place of an unmanaged one that is off."""
         guest = self.guest
         if guest is None or not self.is_unmanaged or self.has_run:
             return []
-        if self.order.means in {Means.SHARED, Means.REPLICA} or not self.local_volumes:
+        if self.order.means in {Means.SHARED, Means.REPLICA}:
+            return []
+        if not (self.local_volumes or self.is_parked):
             return []
         return twins_of(guest, self.source.observed)
 
@@ -333,6 +342,8 @@ class Relocation:
         if not self.is_moved:
             is_old = self.source.now >= order.at + BLOCK_LASTS
             return is_old and not (self.is_confirmed or self.disabled_jobs)
+        if self.is_parked and not self.has_run and twins_of(self.guest, self.source.observed):
+            return False  # A person has yet to choose one of them.
         has_disks = self.has_run or not self.local_volumes
         is_given_up = bool(self.harmful_jobs) or not (self.old_volumes or self.disabled_jobs)
         return has_disks and bool(self.has_node_booted) and is_given_up

@@ -1,9 +1,10 @@
 """Remember the home of a guest from the end of its relocation until it is back."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from qlop.model.guest.guest import Power
-from qlop.model.ids import OrderId
+from qlop.model.ids import OrderId, VmId
 from qlop.model.orders.orders import NO_END, Head, ReturnHome
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.relocation import Relocation
@@ -37,23 +38,39 @@ def begun(source: PlanInput) -> list[ReturnHome]:
     for entry in (*_after_relocation(source), *_recovered_by_ha(source)):
         if entry.guest is None or entry.guest.node == entry.node or not entry.is_open:
             continue
-        head = Head(
-            id=OrderId(f"home-{entry.guest.vmid}-{int(source.now.timestamp())}"),
-            at=source.now,
-            by="qlop",
-            reason="its node has failed",
-            until=NO_END,
-        )
+        head = _head(source, entry.guest.vmid)
         # After a second failure, the first home stays.
         if entry.guest.vmid not in source.orders.returns:
             orders.append(order_for(entry, head, is_confirmed=False))
+    for order in _outdated(source):
+        head = _head(source, order.vmid)
+        orders.append(replace(order, **head, is_confirmed=False))
     return orders
+
+
+def _head(source: PlanInput, vmid: VmId) -> Head:
+    return Head(
+        id=OrderId(f"home-{vmid}-{int(source.now.timestamp())}"),
+        at=source.now,
+        by="qlop",
+        reason="its node has failed",
+        until=NO_END,
+    )
+
+
+def _outdated(source: PlanInput) -> Iterator[ReturnHome]:
+    """Yield the moves that were confirmed before their node failed again."""
+    for order in source.orders.returns.values():
+        if order.is_confirmed and not returning.is_confirmed(source, order):
+            yield order
 
 
 def _after_relocation(source: PlanInput) -> Iterator[Returning]:
     for order in source.orders.relocations.values():
         relocation = Relocation(source, order)
-        if relocation.is_node_back and relocation.is_over and not relocation.was_migrated:
+        # The order also ends while the node is down, if a new guest gets the old VMID.
+        has_home = order.node in source.observed.nodes
+        if has_home and relocation.is_over and not relocation.was_migrated:
             yield returning.of_relocation(PlanBuilder(source), relocation)
 
 
@@ -81,7 +98,7 @@ def ended(source: PlanInput) -> dict[OrderId, str]:
     if not (observed.complete and source.orders.returns):
         return {}
     builder = PlanBuilder(source)
-    reasons = {}
+    reasons = {order.id: "the node has failed again" for order in _outdated(source)}
     for order in source.orders.returns.values():
         guest = observed.guests.get(order.vmid)
         if guest is not None and not isinstance(guest.config, Known):

@@ -222,6 +222,8 @@ def undo_remedy(entry: Returning) -> str:
     old = entry.old
     if old is None or entry.want is None:
         return ""
+    if entry.relocation is not None and entry.relocation.order.kept:
+        return ""  # The guest in use has taken some of its disks.
     is_last = ownership.previous(entry.builder.ownership, entry.want.replica) is old
     if not (is_last and may_return_to(mark_of(old))):
         return ""

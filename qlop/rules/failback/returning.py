@@ -13,6 +13,7 @@ from qlop.model.observed.ha_objects import IGNORED
 from qlop.model.observed.replication import ReplicationJob, turned
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import ReturnHome
+from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import Relocation
 from qlop.model.reading import Known
@@ -43,7 +44,7 @@ class Returning:
     def old(self) -> ObservedGuest | None:
         """Return the guest that was replaced."""
         moved = self.relocation
-        if moved is None or moved.has_run or not moved.is_replaced:
+        if moved is None or not moved.is_replaced:
             return None
         return moved.guest
 
@@ -188,7 +189,9 @@ class Returning:
     @property
     def is_on_its_way(self) -> bool:
         """Return whether qlop now moves the guest home, as after a drain."""
-        if self.order is None or not self.order.is_confirmed or self.relocation:
+        if self.order is None or self.relocation:
+            return False
+        if not is_confirmed(self.builder.source, self.order):
             return False
         return self.goes_home and not (self.has_leftovers or self.is_moved_by_root)
 
@@ -206,6 +209,13 @@ class Returning:
     def maybe_on(self, node: NodeName, vmid: VmId, volumes: Iterable[str]) -> tuple[str, ...]:
         """Return the volumes that a node has, or may have."""
         return tuple(volume for volume in volumes if self.has(node, vmid, volume) is not False)
+
+
+def is_confirmed(source: PlanInput, order: ReturnHome) -> bool:
+    """Return whether a person has allowed the move home, and the node has not failed again."""
+    if not (order.is_confirmed and source.observed.is_online(order.node)):
+        return False
+    return not source.has_booted_since(order.node, order.at + source.cluster_ahead)
 
 
 def find(builder: PlanBuilder) -> list[Returning]:
@@ -242,9 +252,9 @@ def _can_return(relocation: Relocation) -> bool:
 def of_relocation(builder: PlanBuilder, relocation: Relocation) -> Returning:
     """Return the guest of an order of ``qlop restore --node``."""
     guest = relocation.guest
-    if relocation.is_replaced and not relocation.has_run:
+    if relocation.is_replaced:
         guest = _successor(builder, relocation)
-    if relocation.local_volumes:
+    if relocation.local_volumes or relocation.is_replaced:
         lacks_disks = relocation.awaits_start
     else:
         lacks_disks = taken_guest.is_stuck(builder, guest, relocation.order.node)

@@ -51,6 +51,15 @@ class FailbackOptions:
             " the restore. Nothing is freed. May be given several times.",
         ),
     ] = None
+    not_replaced: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--not-replaced",
+            metavar="NAME",
+            help="Confirm that no restored guest has taken the place of this unmanaged one."
+            " May be given several times.",
+        ),
+    ] = None
     stay: Annotated[
         bool, typer.Option("--stay", help="Leave all working guests where they are, for good.")
     ] = False
@@ -103,6 +112,7 @@ def failback(
         node=NodeName(node),
         skip=frozenset(chosen.skip or ()),
         rescue=frozenset(chosen.rescue or ()),
+        not_replaced=frozenset(chosen.not_replaced or ()),
         stays=chosen.stay,
         frees=chosen.frees or not chosen.yes,
         restarts=chosen.restarts or not chosen.yes,

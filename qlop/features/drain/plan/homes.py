@@ -112,6 +112,12 @@ def _add_failbacks(builder: PlanBuilder, homes: dict[VmId, Home]) -> None:
     """Record the homes of the guests that a person lets return to a repaired node."""
     if not builder.orders.returns:
         return
+    for vmid, given in builder.orders.returns.items():
+        is_recorded = vmid in homes and homes[vmid].node == given.node
+        if is_recorded and not returning.is_confirmed(builder.source, given):
+            builder.journal_notes.append(
+                replace(homes.pop(vmid), at=builder.source.now, node=None)
+            )
     for entry in returning.find(builder):
         order, want = entry.order, entry.want
         if order is None or want is None or order.vmid in homes or not entry.is_on_its_way:

@@ -47,7 +47,7 @@ def step_of(source: PlanInput, plan: Plan, node: NodeName) -> MaintenanceStep:
     planned = (
         {} if obstacles else best_targets(source, [move for move in moves if not move.in_flight])
     )
-    at_risk = replicas_at_risk((move for move in moves if move.is_moved_by_ha), source.observed)
+    at_risk = replicas_at_risk((move for move in moves if move.is_moved_by_ha), source)
     nodes = len(source.observed.nodes)
     is_checked = not obstacles and nodes > 2  # Two nodes never have a spare one.
     lacking = tuple(_without_spare(after_moves(source, planned), node)) if is_checked else ()

@@ -16,6 +16,7 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import (
     PlanInput,
 )
+from qlop.model.plan.relocation import Relocation
 from qlop.model.reading import Known
 from qlop.rules.builder.capacity import promised_bytes
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -129,7 +130,7 @@ def _failure(
             for move, demand in demands.items()
             if demand.space and all(demand.space_on.values())
         ),
-        without_ha_rule=tuple(replicas_at_risk(moves, builder.source.observed)),
+        without_ha_rule=tuple(replicas_at_risk(moves, builder.source)),
         is_proven=placed.is_proven,
     )
 
@@ -228,8 +229,9 @@ def _emptiest(builder: PlanBuilder, room: FreeCapacity, moves: Sequence[Move]) -
 # PVE HA ignores replication jobs (``select_service_node``, PVE/HA/Manager.pm).
 
 
-def replicas_at_risk(moves: Iterable[Move], observed: Observed) -> Iterator[UnplacedGuest]:
+def replicas_at_risk(moves: Iterable[Move], source: PlanInput) -> Iterator[UnplacedGuest]:
     """Yield the guests that no rule keeps on the nodes of their replication jobs."""
+    observed = source.observed
     for move in moves:
         guest = move.guest
         jobs = replication_targets.jobs_of(guest, observed)
@@ -237,6 +239,7 @@ def replicas_at_risk(moves: Iterable[Move], observed: Observed) -> Iterator[Unpl
         if not targets or not power.is_ha_managed(guest):
             continue
         rule, good = observed.node_limits.strict.get(guest.vmid), targets | {guest.node}
+        good |= _failed_homes(move, source)  # A rule without them would forbid the way back.
         bad = [node for node in observed.nodes.keys() - good if rule is None or rule.allows(node)]
         if bad:
             yield UnplacedGuest(
@@ -246,6 +249,17 @@ def replicas_at_risk(moves: Iterable[Move], observed: Observed) -> Iterator[Unpl
                 f" ({', '.join(sorted(bad))}). The guest can't run there.",
                 remedy=_remedy(guest, ",".join(sorted(good)), observed),
             )
+
+
+def _failed_homes(move: Move, source: PlanInput) -> set[NodeName]:
+    nodes = set()
+    for order in source.orders.relocations.values():
+        successor = Relocation(source, order).successor_by_hand
+        if order.name == move.title or (successor and successor.vmid == move.guest.vmid):
+            nodes.add(order.node)
+    if home := source.orders.returns.get(move.guest.vmid):
+        nodes.add(home.node)
+    return nodes & source.observed.nodes.keys()
 
 
 def _remedy(guest: ObservedGuest, nodes: str, observed: Observed) -> str:
