@@ -470,6 +470,10 @@ NOT_HOLDS = (
     # tests/laws/recovery/test_new_vmid.py runs these.
     "new_vmid/left_behind: qlop backup",
     "new_vmid/references: commands",
+    # tests/inherited/test_failback.py and the law of untidy sites run these.
+    "dead_node/old_replicas: qlop failback",
+    "failback/old_disks: qlop failback",
+    "new_vmid/ha_chores: qlop failback",
     "existence/deleted_guests: qlop rename",
     "dumps/choose: commands",  # tests/features/dumps/zoo/test_plain.py runs them.
     "dumps/choose: qlop restore-dump",

@@ -143,7 +143,7 @@ def _snapshot(draft: _Draft) -> None:
 
 def _unused_disk(draft: _Draft) -> None:
     guest = draft.guest
-    if draft.is_vm and not guest.snapshots:
+    if draft.is_vm and not guest.snapshots and "protection" not in guest.config:
         draft.put("scsi5", draft.storages()[0], "8")
         path = f"/nodes/{guest.node}/qemu/{guest.vmid}/config"
         draft.layout.by_root.append(f"pvesh set {path} --delete scsi5")
