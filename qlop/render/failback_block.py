@@ -13,6 +13,7 @@ from datetime import datetime
 
 from qlop.model.guest.guest import GuestKind
 from qlop.model.plan.failback import Failback, RootWork
+from qlop.render import twin_guard
 
 _FUNCTIONS = r"""
 stop() { echo "Stopped: $1" >&2; exit 1; }
@@ -122,4 +123,6 @@ def _functions_for(body: str) -> list[str]:
         code = re.sub(r'(stop|no) "[^"]*"', r"\1", "\n".join((body, *used)))
         if re.search(rf"(^|\s){name}[\s;]", code):
             used.insert(0, function)
+    if " alone " in body:
+        used.append(twin_guard.FUNCTIONS)
     return used

@@ -13,6 +13,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName
 from qlop.model.plan.config_move import ConfigMove
 from qlop.model.plan.relocation import BLOCK_LASTS
+from qlop.render import twin_guard
 
 _FUNCTIONS = r"""
 stop() { echo "Stopped: $1" >&2; exit 1; }
@@ -29,8 +30,16 @@ fail() { failed+=" $id"; return 1; }
 run() { check; "$@" || fail; }
 guest() {
   check; from=$1 kind=$2 id=$3 file=/etc/pve/nodes/$1/$2/$3.conf
-  [ -e $file ] || { echo "$id has left $from already."; return 1; }
+  [ -e $file ] || return
   cp $file $saved/ || stop "can't save $file."
+}
+left() {
+  for job in "${@:2}"; do
+    entry=$(awk -v RS= -v job=$job '$2 == job' $jobs)
+    [ -z "$entry" ] || grep -qxE '\s*disable( 1)?' <<<"$entry" || run pvesr disable $job
+  done
+  [ -e /etc/pve/nodes/$1/$kind/$id.conf ] || { echo "$id was moved since the plan, but not to $1."; fail; return; }
+  echo "$id has left $from already."; from=$1
 }
 move() {
   check; grep -qx 'lock: backup' $file && sed -i '/^lock: backup$/d' $file
@@ -47,17 +56,13 @@ is_off() {
 }
 """
 
-# After the plan, a colleague may restore the guest. Or the node may boot, start it, and lose its
+# After the plan, the node may boot, start the guest, and lose its
 # network: a working node writes `lrm_status` every five seconds (`work`, PVE/HA/LRM.pm).
 # pvesh ends with 0 also if its task fails.
 _AROUND_START = r"""
-alone() {
+silent() {
   seen=$(grep -soE '"timestamp": *[0-9]+' /etc/pve/nodes/$node/lrm_status | tr -dc 0-9)
   [ ${seen:-0} -le $confirmed ] || stop "$node has run since the plan. Run qlop restore again."
-  macs=$(grep ^net $file | grep -oiE '([0-9a-f]{2}:){5}[0-9a-f]{2}') || return 0
-  for other in $(grep -liF "$macs" /etc/pve/nodes/*/$kind/*.conf); do
-    grep -qw $(basename $other .conf) <<<"$*" || { echo "$other has the MAC of $id."; fail; return; }
-  done
 }
 runs() {
   pvesh get /nodes/$1/${kind%-server}/$id/status/current --output-format json |
@@ -87,30 +92,48 @@ def block(node: NodeName, moves: Sequence[ConfigMove], until: datetime) -> str:
     """Return the block for a dead node. It refuses after ``until``, by the cluster's clock."""
     values = f"node={shlex.quote(node)} expires={int(until.timestamp())}"
     lines = [f"( {values} jobs=/etc/pve/replication.cfg failed=", _FUNCTIONS.strip()]
-    if any(_leaves_working_node(node, move) for move in moves):
+    if any(_leaves_working_node(node, move) or (move.parks and move.leaves_ha) for move in moves):
         lines.append(_IS_OFF.strip())
     if any(move.starts for move in moves):
         lines.append(f"confirmed={int((until - BLOCK_LASTS).timestamp())}")
         lines.append(_AROUND_START.strip())
+    if any(move.guard for move in moves):
+        lines.append(twin_guard.FUNCTIONS)
     if any(move.leaves_ha for move in moves):
         lines.append(_LEAVE_HA.strip())
     # PVE HA may move its guests at any moment, and the start of a container may take a minute.
     urgent_first = sorted(moves, key=lambda move: (move.starts, not move.leaves_ha))
-    lines += (" && ".join(_steps(node, move)) for move in urgent_first)
+    lines += (_line(node, move) for move in urgent_first)
     return "\n".join((*lines, _END.strip(), ")"))
 
 
+def _line(dead: NodeName, move: ConfigMove) -> str:
+    steps = " && ".join(_steps(dead, move))
+    has_work = move.leaves_ha or move.before or move.after or move.guard
+    if move.node == move.target and not has_work:
+        return f"id={move.vmid} && {steps}"  # PVE HA moves it at any moment.
+    selection = shlex.join(("guest", move.node, move.folder, str(move.vmid)))
+    return f"if {selection}; then {steps}\nelse {' && '.join(_if_gone(move))}; fi"
+
+
+def _if_gone(move: ConfigMove) -> Iterator[str]:
+    """Yield the steps for a guest that an earlier paste or PVE HA has moved."""
+    yield shlex.join(("left", move.target, *move.jobs))
+    if move.leaves_ha and move.starts:
+        yield shlex.join(("runs", move.target))
+    if move.leaves_ha and move.parks:
+        yield "is_off"
+
+
 def _steps(dead: NodeName, move: ConfigMove) -> Iterator[str]:
-    if move.node == move.target == dead:
-        yield f"id={move.vmid}"  # PVE HA moves it at any moment.
-    else:
-        yield shlex.join(("guest", move.node, move.folder, str(move.vmid)))
     if move.starts:
-        yield shlex.join(("alone", *map(str, move.same_mac)))
+        yield "silent"
     if move.leaves_ha:
         yield f"leave_ha {'vm' if move.kind is GuestKind.VM else 'ct'}:{move.vmid}"
     for job in move.jobs:
         yield shlex.join(("run", "pvesr", "disable", job))
+    if move.guard is not None:  # Also a refused guest must not be started by PVE HA, or copied.
+        yield f"run {move.guard.text}"
     for step in move.before:
         yield f"run {step.text}"
     if _leaves_working_node(dead, move):

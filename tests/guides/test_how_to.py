@@ -116,7 +116,7 @@ def test_guests_of_a_dead_node_run_again(guide: Guide, hospital: Hospital) -> No
     assert "Nothing was changed" in shell.run(command, typed="off\n", code=1)
     block = block_in(shell.run(f"{command} --no-wait", typed="pve3 is off\n").replace("\r", ""))
     for vmid, target in re.findall(
-        r"^guest pve3 qemu-server (\d+) && move (\w+)", block, re.MULTILINE
+        r"^if guest pve3 qemu-server (\d+); then .*move (\w+)", block, re.MULTILINE
     ):
         hospital.site.do(f"guest {vmid} move {target}")
     assert "2 of 2 services are back" in shell.run(command)

@@ -40,6 +40,7 @@ def added_to(
         from_backup=guests("from_backup"),
         from_replica=replicas,
         keep_disks=guests("keep_disks"),
+        not_replaced=guests("not_replaced"),
     )
     choices = Counter([*replicas, *wishes.keep_disks, *(wishes.from_backup | wishes.empty)])
     for name, count in sorted(choices.items()):

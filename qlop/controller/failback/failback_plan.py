@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
-from qlop.controller.failback import obstacles, root_work, second_copy
+from qlop.controller.failback import obstacles, root_work
 from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import BackupContent, ObservedGuest
@@ -160,7 +160,7 @@ def _guest(entry: Returning, wishes: Wishes) -> GuestReturn:
         row = replace(row, repair=root_work.removal(entry, entry.old, guest), destroys_guest=True)
     else:
         row = replace(row, repair=root_work.clean_up(entry, guest))
-    row = replace(row, steps=tuple(_repair_steps(entry)))
+    row = replace(row, steps=tuple(_repair_steps(entry, guest)))
     if entry.old_data:
         row = replace(
             row,
@@ -178,7 +178,7 @@ def _guest(entry: Returning, wishes: Wishes) -> GuestReturn:
 
 
 def _rejoin(row: GuestReturn, entry: Returning, guest: ObservedGuest) -> GuestReturn:
-    steps = ["go back to its own disks, and lose nothing", *_repair_steps(entry)]
+    steps = ["go back to its own disks, and lose nothing", *_repair_steps(entry, guest)]
     remnant = root_work.remnant(entry)
     if remnant is not None:
         steps.append(f"destroy the empty VM {remnant.vmid}, which its failed restore has left")
@@ -197,7 +197,9 @@ def _obstacle(entry: Returning, wishes: Wishes) -> str:
     if _names(entry) & wishes.skip:
         return "You have skipped it."
     is_denied = bool(_names(entry) & wishes.not_replaced)
-    if entry.guest and (obstacle := second_copy.obstacle(entry, entry.guest, is_denied=is_denied)):
+    if entry.guest and (
+        obstacle := obstacles.against_start(entry, entry.guest, is_denied=is_denied)
+    ):
         return obstacle
     if entry.guest is not None and entry.lacks_disks:
         return obstacles.against_rejoin(entry, entry.guest)
@@ -211,9 +213,10 @@ def _obstacle(entry: Returning, wishes: Wishes) -> str:
     return "" if wishes.frees else "Its old disks are kept, so it stays where it is."
 
 
-def _repair_steps(entry: Returning) -> Iterator[str]:
+def _repair_steps(entry: Returning, guest: ObservedGuest) -> Iterator[str]:
     if entry.old is not None:
-        yield f"destroy the old guest {entry.old.vmid}"
+        successor = f"{guest.name} ({guest.vmid})"
+        yield f"destroy the old guest {entry.old.vmid}, which {successor} has replaced"
     elif entry.old_data:
         yield "give up its old disks"
     if entry.old_drives:

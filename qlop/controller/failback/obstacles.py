@@ -10,6 +10,8 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.task_words import RESTORES
 from qlop.model.plan.config_move import ConfigMove
 from qlop.model.plan.questions import Questions
+from qlop.model.plan.relocation import relocations
+from qlop.model.plan.twins import choice_text
 from qlop.model.reading import Known
 from qlop.rules.data import judged_backup
 from qlop.rules.dead_node import means
@@ -17,6 +19,38 @@ from qlop.rules.failback.returning import Returning
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions.readiness import readiness_of
 from qlop.rules.stops import power_tasks
+
+
+def against_start(entry: Returning, guest: ObservedGuest, *, is_denied: bool) -> str:
+    """Return why a guest must stay off and away. With ``is_denied``, only a twin in use counts."""
+    builder, source = entry.builder, entry.builder.source
+    may_start = entry.lacks_disks or entry.awaits_ha
+    if guest.power is Power.RUNNING or entry.old or not (may_start or entry.goes_home):
+        return ""
+    for twin in builder.twins.in_use(guest):
+        if entry.want is None:
+            return choice_text(twin)
+        if twin.vmid not in builder.replicas:
+            return choice_text(twin, entry.want.name)
+        if twin.power is not Power.STOPPED:  # qlop has restored it, and never starts both.
+            return choice_text(twin)
+    if is_denied:
+        return ""
+
+    is_parked = entry.relocation is not None and entry.relocation.is_parked
+    expects_copy = entry.want is None and (may_start or is_parked)
+    for other in source.observed.guests.values():
+        if expects_copy and not isinstance(other.config, Known):
+            return (
+                f"Guest {other.vmid} can't be read, and may run in its place."
+                f" Check node {other.node}."
+            )
+    explained = {*builder.replicas, *source.orders.relocations, *source.orders.returns}
+    for moved in relocations(source):
+        explained.update(twin.vmid for twin in moved.restored_by_hand)
+    return builder.twins.doubt(
+        guest, entry.since, explained, builder.ask, expects_copy=expects_copy
+    )
 
 
 def against_rejoin(entry: Returning, guest: ObservedGuest) -> str:

@@ -25,7 +25,7 @@ from qlop.rules.stops import memory
 
 def rejoin(entry: Returning, guest: ObservedGuest) -> RootWork:
     """Return the way of a guest back to its own disks. qlop starts a managed one itself."""
-    commands = [*_to_its_disks(entry, guest)]
+    commands = [*_before_home(entry, guest), *_alone(entry, guest), command("home")]
     program = program_of(guest.kind)
     if _has_lost_onboot(entry):
         commands.append(command(program, "set", guest.vmid, "--onboot", 1))
@@ -57,12 +57,14 @@ def was_kept_off(entry: Returning) -> bool:
 
 def _has_lost_onboot(entry: Returning) -> bool:
     moved = entry.relocation
-    return moved is not None and moved.is_parked and moved.order.had_onboot is not False
+    if moved is None:
+        return False
+    return moved.is_parked if moved.order.had_onboot is None else moved.order.had_onboot
 
 
 def rescue(entry: Returning, old: ObservedGuest) -> RootWork:
     """Return the way of a replaced guest to its disks. It must not start at the next boot."""
-    commands = [*_to_its_disks(entry, old)]
+    commands = [*_before_home(entry, old), command("home")]
     if config_of(old).options.get("onboot") == "1":
         commands.insert(0, command("configure", "--onboot", 0))
     return _if_unchanged(old, commands)
@@ -119,7 +121,7 @@ def move(entry: Returning, guest: ObservedGuest) -> RootWork:
         job_id = _spare_job_id(entry, guest)
         commands.insert(0, command("pvesr", "create-local-job", job_id, entry.node))
         commands.append(command("pvesr", "delete", job_id))
-    return _if_same(guest, commands)
+    return _if_same(guest, [*_alone(entry, guest), *commands])
 
 
 def _spare_job_id(entry: Returning, guest: ObservedGuest) -> str:
@@ -130,7 +132,13 @@ def _spare_job_id(entry: Returning, guest: ObservedGuest) -> str:
     return next(islice(ids, len(inherited), None))
 
 
-def _to_its_disks(entry: Returning, guest: ObservedGuest) -> Iterator[Command]:
+def _alone(entry: Returning, guest: ObservedGuest) -> Iterator[Command]:
+    """Yield the check that nobody has restored a stopped guest since the plan."""
+    if guest.power is not Power.RUNNING and entry.old is None:
+        yield entry.builder.twins.guard(guest)
+
+
+def _before_home(entry: Returning, guest: ObservedGuest) -> Iterator[Command]:
     observed, have = entry.builder.source.observed, config_of(guest)
     for volume in observed.local_among(have.disk_volumes):
         yield command("needs", volume)
@@ -142,13 +150,12 @@ def _to_its_disks(entry: Returning, guest: ObservedGuest) -> Iterator[Command]:
         if observed.local_disks_of(have):
             yield command("ha", sid_of(guest), IGNORED)
         yield command("off")
-    yield command("home")
 
 
 def then_into_ha(work: RootWork | None, entry: Returning, guest: ObservedGuest) -> RootWork:
     """Return this work, and after it the return of the guest in use to PVE HA."""
     work = work or _if_same(guest, ())
-    return replace(work, commands=(*work.commands, _into_ha(entry, guest)))
+    return replace(work, commands=(*work.commands, *_alone(entry, guest), _into_ha(entry, guest)))
 
 
 def stays_off(entry: Returning, guest: ObservedGuest) -> bool:

@@ -82,7 +82,9 @@ def _relocation(
     if earlier is not None:  # Its block may have done this already.
         jobs.update(earlier.jobs)
         was_in_ha |= bool(earlier.was_in_ha)
-    had_onboot = stranded.hardware.starts_at_boot or bool(earlier and earlier.had_onboot)
+    had_onboot = earlier.had_onboot if earlier is not None else None
+    if row.way is Way.OFF:
+        had_onboot = had_onboot or stranded.hardware.starts_at_boot
     is_unmanaged = stranded.want is None
     return Relocate(
         **sign(),
@@ -97,7 +99,7 @@ def _relocation(
         unsaved=() if row.stays else row.unsaved,
         kept=row.kept or None,
         was_in_ha=was_in_ha or None,
-        had_onboot=had_onboot if row.way is Way.OFF else None,
+        had_onboot=had_onboot,
         is_unmanaged=is_unmanaged or None,
         job_targets=_job_targets(plan, stranded) or None,
     )

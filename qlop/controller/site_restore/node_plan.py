@@ -75,10 +75,6 @@ class NodePlan(SitePlan):
         """Return whether the configuration of a guest is gone, as after the removal of the node."""
         return any(row.vmid is None and row.way is not Way.EXISTS for row in self.guests)
 
-    def with_same_mac(self, stranded: Stranded) -> set[VmId]:
-        """Return a guest, and the others with its MAC address that the plan has considered."""
-        return {stranded.guest.vmid, *self._unmanaged.macs.anywhere(stranded.known)}
-
     def should_run(self, stranded: Stranded) -> bool:
         """Return whether people expect a guest to run."""
         want = stranded.want
@@ -193,11 +189,16 @@ class NodePlan(SitePlan):
         name, wishes = stranded.name, self.wishes
         row = Comeback(name=name, way=Way.SHARED, vmid=stranded.guest.vmid)
         if name in self._by_ha:
-            return self._with_backup_named(stranded, self._by_ha[name])
+            row = self._by_ha[name]
+            if beside_twin := self._unmanaged.beside_twin(stranded, row):
+                return beside_twin
+            return self._unmanaged.with_doubt(stranded, self._with_backup_named(stranded, row))
         if stranded.is_template and (stranded.local or not stranded.is_known):
             return replace(row, way=Way.LEFT, note=f"This template needs {self.node}.")
         if name in wishes.skip:
-            row = replace(row, way=Way.LEFT, note="It was left out with --skip.")
+            skipped = replace(row, way=Way.LEFT, note="It was left out with --skip.")
+            # Its node would start it beside the twin.
+            row = self._unmanaged.beside_twin(stranded, row) or skipped
         elif not stranded.local:
             row = self._with_own_disks(stranded, row)
         elif copies.may_have_unread_replica(self.source.observed, stranded):
@@ -205,6 +206,7 @@ class NodePlan(SitePlan):
             row = replace(row, way=Way.LOST, hold=Hold.MISSING, note=note)
         else:
             row = self._from_copy(stranded, row)
+        row = self._unmanaged.with_doubt(stranded, row)
         return ha_guests.taken_over(row, stranded, self.ha_nodes(stranded))
 
     def _with_backup_named(self, stranded: Stranded, row: Comeback) -> Comeback:

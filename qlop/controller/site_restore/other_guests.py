@@ -1,4 +1,4 @@
-"""Plan what differs for the unmanaged guests of a dead node. Only root's block acts on them."""
+"""Plan what differs for the unmanaged guests of a dead node, and for those with a twin."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -10,12 +10,11 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.means import Means
 from qlop.model.ids import NodeName
-from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.site_restore import Comeback, Way
-from qlop.model.reading import Known
+from qlop.model.plan.twins import choice_text
 from qlop.model.verdict import Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.dead_node.same_macs import SameMacs
+from qlop.rules.changes import power
 from qlop.rules.existence import offline_guests
 
 OWN_MACHINE = (
@@ -29,28 +28,39 @@ class OtherGuests:
 
     def __init__(self, builder: PlanBuilder, wishes: Wishes) -> None:
         self._builder, self._source, self._wishes = builder, builder.source, wishes
-        self.macs = SameMacs(builder.source)
         self._backups = features.outside_backups(builder.source)
 
     def beside_twin(self, stranded: Stranded, row: Comeback) -> Comeback | None:
         """Return the row of any guest that somebody has restored in PVE, else None."""
-        for twin in self.macs.twins(stranded.known):
-            if twin.vmid in self._builder.replicas and stranded.want is not None:
-                continue  # qlop has restored it, and never runs both.
-            if not _runs_or_will(twin):
-                continue
-            row = replace(row, way=Way.OFF, node=self._parking(stranded)).needing(
-                f"Guest {twin.vmid} has its MAC address, so this one stays off. To get this one"
-                f" back instead, stop guest {twin.vmid}, turn its Start at boot off, and plan again."
+        builder, guest = self._builder, stranded.guest
+        twins = builder.twins.in_use(guest, builder.replicas if stranded.want else ())
+        if not twins:
+            return None
+        is_started = guest.power is Power.RUNNING or power.is_in_own_ha(builder, guest)
+        if row.way is Way.HA and is_started:
+            return row.needing(
+                f"Guest {twins[0].vmid} has its MAC address, so two copies may run. Shut one of"
+                " them down, and turn its Start at boot off."
             )
-            if stranded.want is None:
-                return row
-            return row.noting(
-                f"To go on with guest {twin.vmid}, run after the paste: `qlop release"
-                f" {stranded.name}`, and then `qlop claim {stranded.name} {twin.vmid}`."
-                f" If its manifest has a VMID, write `vmid: {twin.vmid}` there."
-            )
-        return None
+        row = replace(row, way=Way.OFF, node=self._parking(stranded))
+        return row.needing(choice_text(twins[0], stranded.name if stranded.want else ""))
+
+    def with_doubt(self, stranded: Stranded, row: Comeback) -> Comeback:
+        """Return a row that waits for a person, if another guest may be a copy of its guest."""
+        if row.way in {Way.OFF, Way.MOVE} or stranded.name in self._wishes.not_replaced:
+            return row
+        is_ordered = stranded.earlier is not None and not stranded.was_ordered(Means.UNKNOWN)
+        if stranded.is_template or (stranded.want and stranded.has_left and is_ordered):
+            return row  # Nothing starts, or qlop is at work already.
+        builder = self._builder
+        outage = self._source.history.offline_nodes.get(stranded.dead)
+        since = outage.since if outage is not None else self._source.now
+        doubt = builder.twins.doubt(stranded.guest, since, builder.replicas, builder.ask)
+        if not doubt:
+            return row
+        if not row.stays and row.way is not Way.HA:
+            row = replace(row, hold=Hold.POSSIBLE_DUPLICATE, node=None, kept=())
+        return row.noting(doubt, f"Settle this before {stranded.dead} boots.")
 
     def exception(self, stranded: Stranded, row: Comeback) -> Comeback | None:
         """Return the row of a guest whose start could make a second copy, else None."""
@@ -110,9 +120,3 @@ class OtherGuests:
             return stranded.guest.node
         observed = self._source.observed
         return min(filter(observed.is_online, observed.nodes), default=stranded.dead)
-
-
-def _runs_or_will(guest: ObservedGuest) -> bool:
-    if not isinstance(guest.config, Known):
-        return False
-    return guest.power is not Power.STOPPED or guest.config.value.options.get("onboot") == "1"

@@ -76,9 +76,19 @@ def _move(plan: NodePlan, row: Comeback, stranded: Stranded) -> ConfigMove:
         leaves_ha=power.is_ha_managed(guest),
         before=tuple(_empty_disks(plan, row, stranded)),
         after=tuple(_after_move(plan, row, stranded)),
-        same_mac=tuple(sorted(plan.with_same_mac(stranded))),
+        parks=row.way is Way.OFF,
+        guard=_guard(plan, row, stranded),
         starts=_is_started_by_root(plan, row, stranded),
     )
+
+
+def _guard(plan: NodePlan, row: Comeback, stranded: Stranded) -> Command | None:
+    """Return the check for a guest that root, qlop or a boot may start after the block."""
+    if row.way in {Way.OFF, Way.MOVE} or stranded.is_template:
+        return None
+    if stranded.want is not None and stranded.guest.node == row.node:
+        return None  # qlop waits for no move, so the twin may be its own restore.
+    return plan.builder.twins.guard(stranded.guest)
 
 
 def _is_started_by_root(plan: NodePlan, row: Comeback, stranded: Stranded) -> bool:
@@ -104,13 +114,21 @@ def _empty_disks(plan: NodePlan, row: Comeback, stranded: Stranded) -> Iterator[
         yield command("pvesh", "create", f"/nodes/{row.node}/storage/{storage}/content", *options)
 
 
+def _has_lost_onboot(stranded: Stranded) -> bool:
+    """Return whether an earlier block has turned off Start at boot."""
+    had_onboot = stranded.earlier is not None and bool(stranded.earlier.had_onboot)
+    return had_onboot and not stranded.hardware.starts_at_boot
+
+
 def _after_move(plan: NodePlan, row: Comeback, stranded: Stranded) -> Iterator[Command]:
     """Yield what keeps a guest off, or starts an unmanaged one."""
     path = f"/nodes/{row.node}/{stranded.guest.kind.value}/{stranded.guest.vmid}"
     if row.way is Way.OFF:
         if stranded.hardware.starts_at_boot or not stranded.has_left:
             yield command("pvesh", "set", f"{path}/config", "--onboot", 0)
-    elif _is_started_by_root(plan, row, stranded):
+    elif row.way in {Way.SHARED, Way.REPLICA} and _has_lost_onboot(stranded):
+        yield command("pvesh", "set", f"{path}/config", "--onboot", 1)
+    if _is_started_by_root(plan, row, stranded):
         for slot in row.cds:
             yield command("pvesh", "set", f"{path}/config", f"--{slot}", missing_cds.EMPTY_DRIVE)
         yield command("pvesh", "create", f"{path}/status/start")

@@ -57,6 +57,7 @@ class Wishes:
     from_replica: Mapping[GuestName, NodeName | None] = field(default_factory=dict)
     """The node of each chosen replica. None: the guest has only one."""
     keep_disks: frozenset[GuestName] = frozenset()
+    not_replaced: frozenset[GuestName] = frozenset()
     with_dumps: bool = False
     ignores_unreadable: bool = False
     ignores_disk_size: bool = False

@@ -441,7 +441,7 @@ class Relocate(_Order):
     is_unmanaged: bool | None = None
     """qlop never acts on the guest. The order only tracks its old disks."""
     had_onboot: bool | None = None
-    """Whether an unmanaged guest started with its node, before root's block turned that off."""
+    """Whether the guest started with its node, before root's block turned that off."""
     job_targets: tuple[tuple[str, NodeName], ...] | None = None
     """The target of each replication job before the failure. PVE changes it with each move."""
 

@@ -23,8 +23,10 @@ class ConfigMove:
     """More commands around the move. Each works on any node."""
     starts: bool = False
     """The last of them starts the guest."""
-    same_mac: tuple[VmId, ...] = ()
-    """The guests that had its MAC address at the time of the plan."""
+    parks: bool = False
+    """The guest must stay off."""
+    guard: Command | None = None
+    """The check that nobody has restored the guest since the plan."""
 
     @property
     def folder(self) -> str:

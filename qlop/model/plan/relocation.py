@@ -20,12 +20,13 @@ from qlop.model.ids import NodeName, OrderId, VmId
 from qlop.model.observed import listed_volumes
 from qlop.model.observed.ha_objects import IGNORED
 from qlop.model.observed.replication import ReplicationJob, turned
-from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.vmid_uses import VolumePlace
 from qlop.model.orders.active_orders import Orders, in_force
 from qlop.model.orders.orders import NO_END, NodeOff, Order, Relocate, Restore
 from qlop.model.plan.config_move import ConfigMove
 from qlop.model.plan.plan import PlanInput, PlannedAction
+from qlop.model.plan.twins import Twins
 from qlop.model.reading import Known
 
 BLOCK_LASTS: Final = timedelta(hours=1)
@@ -68,19 +69,6 @@ def unproven(orders: Orders, history: History) -> Iterator[VmId]:
 
 def _is_out_of_use(vmid: VmId, line: Lineage) -> bool:
     return any(turn.vmid != vmid for turn in line[-1:])
-
-
-def twins_of(guest: ObservedGuest, observed: Observed) -> list[ObservedGuest]:
-    """Return the other guests that share a MAC address with a guest, as after a restore in PVE."""
-    macs = _macs(guest)
-    others = (other for other in observed.guests.values() if other.vmid != guest.vmid)
-    return [other for other in others if macs & _macs(other)]
-
-
-def _macs(guest: ObservedGuest) -> set[str]:
-    if guest.template or not isinstance(guest.config, Known):
-        return set()
-    return {nic.mac for nic in guest.config.value.nics.values() if nic.mac}
 
 
 def is_retired(source: PlanInput, guest: ObservedGuest) -> bool:
@@ -164,7 +152,16 @@ class Relocation:
         """Return whether root's block keeps the guest off, for a copy that a person restores."""
         order = self.order
         is_left_to_people = bool(order.is_unmanaged) and order.means is Means.BACKUP
-        return is_left_to_people or order.had_onboot is not None
+        return is_left_to_people or (order.means is Means.UNKNOWN and order.had_onboot is not None)
+
+    @property
+    def awaits_choice(self) -> bool:
+        """Return whether a parked guest may still get into use again, by a new plan."""
+        guest = self.guest
+        if guest is None or not (self.is_parked and self.awaits_start):
+            return False
+        is_marked = isinstance(guest.config, Known) and guest.config.value.mark is not None
+        return not (self.order.is_unmanaged and is_marked)  # Another one was claimed in its place.
 
     @property
     def restored_by_hand(self) -> list[ObservedGuest]:
@@ -176,7 +173,7 @@ class Relocation:
             return []
         if not (self.local_volumes or self.is_parked):
             return []
-        return twins_of(guest, self.source.observed)
+        return Twins(self.source).in_use(guest)
 
     @property
     def successor_by_hand(self) -> ObservedGuest | None:
@@ -342,11 +339,12 @@ class Relocation:
         if not self.is_moved:
             is_old = self.source.now >= order.at + BLOCK_LASTS
             return is_old and not (self.is_confirmed or self.disabled_jobs)
-        if self.is_parked and not self.has_run and twins_of(self.guest, self.source.observed):
-            return False  # A person has yet to choose one of them.
         has_disks = self.has_run or not self.local_volumes
         is_given_up = bool(self.harmful_jobs) or not (self.old_volumes or self.disabled_jobs)
-        return has_disks and bool(self.has_node_booted) and is_given_up
+        if not (has_disks and self.has_node_booted and is_given_up) or self.awaits_choice:
+            return False
+        # Without the order, qlop would start the guest as soon as its twin is off for a minute.
+        return not (self.awaits_start and Twins(self.source).in_use(self.guest))
 
 
 def relocation_of(source: PlanInput, vmid: VmId) -> Relocation | None:

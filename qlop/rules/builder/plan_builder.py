@@ -34,6 +34,7 @@ from qlop.model.plan.plan import (
 )
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.plan.questions import Questions
+from qlop.model.plan.twins import Twins
 from qlop.model.times.windows import Window, is_open, next_change
 from qlop.model.verdict import Held
 from qlop.rules.builder.capacity import Capacity
@@ -107,6 +108,11 @@ class PlanBuilder(Decisions):
         self.keeping: dict[GuestName, Keeping] = {}
         self.unread_tasks: dict[GuestName, str] = {}
         """Why it is unknown whether a person has started or stopped a guest."""
+
+    @cached_property
+    def twins(self) -> Twins:
+        """Return the copies that people have restored in PVE."""
+        return Twins(self.source)
 
     @cached_property
     def cuts(self) -> set[tuple[VmId, str]]:

@@ -43,9 +43,29 @@ def start_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     if not builder.orders.relocations:
         return None
     found = relocation_of(builder.source, guest.vmid)
-    is_waiting = found is not None and found.is_moved and not found.has_run
-    return twin_hold(builder, guest) or (
-        _disk_hold(found, guest) if found and is_waiting else None
+    if held := twin_hold(builder, guest):
+        return held
+    if found is None or not found.is_moved or found.has_run:
+        return None
+    return _disk_hold(found, guest) or _copy_hold(builder, found, guest)
+
+
+def _copy_hold(builder: PlanBuilder, moved: Relocation, guest: ObservedGuest) -> Held | None:
+    """Return the hold of a guest that a person has restored. The copy may be off for a minute."""
+    if moved.is_replaced:
+        return None
+    if twins := builder.twins.in_use(guest, builder.replicas):
+        message = f"Guest {twins[0].vmid} has its MAC address, so guest {guest.vmid} stays off."
+    elif moved.is_parked:
+        message = f"Guest {guest.vmid} stays off, because somebody has restored a copy in PVE."
+    else:
+        return None
+    node = moved.order.node
+    plan = command("qlop", "failback", node) if moved.is_node_back else restore_command(node)
+    return Held(
+        reason=Hold.ADDRESS_IN_USE,
+        message=message,
+        remedy=Remedy("Run ", plan, ". Its plan says how to go on."),
     )
 
 

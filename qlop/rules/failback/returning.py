@@ -254,7 +254,7 @@ def of_relocation(builder: PlanBuilder, relocation: Relocation) -> Returning:
     guest = relocation.guest
     if relocation.is_replaced:
         guest = _successor(builder, relocation)
-    if relocation.local_volumes or relocation.is_replaced:
+    if relocation.local_volumes or relocation.is_replaced or relocation.awaits_choice:
         lacks_disks = relocation.awaits_start
     else:
         lacks_disks = taken_guest.is_stuck(builder, guest, relocation.order.node)

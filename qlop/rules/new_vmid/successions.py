@@ -54,7 +54,7 @@ def _by_hand(builder: PlanBuilder) -> Iterator[Succession]:
         if old is None or guest is None:
             continue
         yield Succession(
-            name=GuestName(relocation.order.name),
+            name=GuestName(guest.name or relocation.order.name),
             want=None,
             guest=guest,
             former=frozenset({old.vmid}),

@@ -56,7 +56,7 @@ class FailbackOptions:
         typer.Option(
             "--not-replaced",
             metavar="NAME",
-            help="Confirm that no restored guest has taken the place of this unmanaged one."
+            help="Confirm that no restored guest has taken the place of this one."
             " May be given several times.",
         ),
     ] = None

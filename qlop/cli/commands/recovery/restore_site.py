@@ -147,6 +147,15 @@ class SiteOptions:
             " storage. May be given several times.",
         ),
     ] = None
+    not_replaced: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--not-replaced",
+            metavar="NAME",
+            help="With --node: confirm that no restored guest takes the place of this one. May be"
+            " given several times.",
+        ),
+    ] = None
     reused: Annotated[
         list[str] | None,
         typer.Option(
@@ -167,6 +176,8 @@ class SiteOptions:
             )
         if self.from_replica or self.keep_disks:
             raise typer.BadParameter("--from-replica and --keep-disks need --node")
+        if self.not_replaced:
+            raise typer.BadParameter("--not-replaced needs --node")
 
 
 def restore_site(
@@ -327,6 +338,7 @@ def _read_plan(
             from_backup=site.from_backup or (),
             from_replica=site.from_replica or (),
             keep_disks=site.keep_disks or (),
+            not_replaced=site.not_replaced or (),
         )
 
     def ask(seen: CycleResult) -> Questions:

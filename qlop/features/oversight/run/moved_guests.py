@@ -6,26 +6,33 @@ from qlop.features.oversight.run.memory import Memory
 from qlop.model.guest.guest import Power
 from qlop.model.guest.means import Means
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.relocation import relocation_of
-from qlop.rules.dead_node.same_macs import SameMacs
+from qlop.model.plan.relocation import Relocation, relocation_of
+from qlop.model.plan.twins import Twins
 
 
 def note(memory: Memory, source: PlanInput) -> None:
     """Name that node in their troubles. End the trouble of a guest whose restored copy runs."""
-    macs = SameMacs(source)
+    twins = Twins(source)
     for vmid, troubled in [*memory.troubled.items()]:
         known, guest = source.history.last_known.get(vmid), source.observed.guests.get(vmid)
         if known is None or guest is None or known.replica is not None:
             continue  # A managed guest has a hold.
         node, awaits_restore = known.disks_on, False
         moved = relocation_of(source, vmid)
-        if moved is not None and moved.is_moved and moved.order.means is not Means.REPLICA:
+        if moved is not None and moved.is_moved and not _is_at_replica(moved):
             awaits_restore = moved.order.means is Means.BACKUP
             if guest.power is not Power.RUNNING and (awaits_restore or moved.local_volumes):
                 node = moved.order.node
-        if node is not None and any(twin.power is Power.RUNNING for twin in macs.twins(known)):
+        if node is not None and any(twin.power is Power.RUNNING for twin in twins.of(guest)):
             memory.give_up(vmid)
             memory.guests[vmid].ran_at = None
             memory.guests[vmid].left_off_at = source.cluster_now
         else:
             memory.troubled[vmid] = replace(troubled, disks_on=node, awaits_restore=awaits_restore)
+
+
+def _is_at_replica(moved: Relocation) -> bool:
+    """Return whether a guest has its replica. PVE HA may move it elsewhere before root's paste."""
+    if moved.order.means is not Means.REPLICA or moved.guest is None:
+        return False
+    return moved.has_run or moved.guest.node == moved.order.target
