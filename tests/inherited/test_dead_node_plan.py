@@ -267,7 +267,8 @@ def test_block_starts_no_guest_that_a_colleague_has_restored_after_the_plan(tmp_
 
 
 def test_block_starts_no_guest_if_its_node_has_run_after_the_plan(tmp_path):
-    with watched(tmp_path, spec=site_with(guest("erp-app", {"scsi0": "nas:32"}))) as site:
+    in_ha = guest("dc1", node="pve1", ha=True)  # Only then do the nodes of pvesim write reports.
+    with watched(tmp_path, spec=site_with(in_ha, guest("erp-app", {"scsi0": "nas:32"}))) as site:
         site.do("node pve3 down", wait_s=60)
         printed = block(site)
         site.do("node pve3 up", wait_s=60)
