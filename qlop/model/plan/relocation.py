@@ -233,10 +233,25 @@ class Relocation:
     @property
     def may_be_replaced(self) -> bool:
         """Return whether a new guest may take over now."""
-        is_ordered = self.order.means in {Means.BACKUP, Means.MANIFEST}
-        return (
-            is_ordered and not self.order.is_unmanaged and self.is_as_agreed and self.awaits_start
-        )
+        if self.order.means not in {Means.BACKUP, Means.MANIFEST} or self.order.is_unmanaged:
+            return False
+        return (self.is_as_agreed or self.has_given_disk) and self.awaits_start
+
+    @property
+    def has_given_disk(self) -> bool:
+        """Return whether its successor has one of its disks. Only that guest can then be whole."""
+        guest = self.guest
+        if guest is None or not isinstance(guest.config, Known) or guest.config.value.mark is None:
+            return False
+        have = guest.config.value
+        return any(slot not in have.disks for slot in guest.config.value.mark.moved_disks)
+
+    @property
+    def may_give_disk(self) -> bool:
+        """Return the same, or whether a disk is on its way to the successor."""
+        actions = (action.intended for action in self.source.history.inflight.values())
+        moves = (action for action in actions if action.verb is Verb.HAND_OVER)
+        return self.has_given_disk or any(move.vmid == self.order.vmid for move in moves)
 
     @property
     def is_node_back(self) -> bool:
@@ -401,7 +416,7 @@ def ended(source: PlanInput) -> dict[OrderId, str]:
     found += (
         (order, "the guest keeps its own disks")
         for order, one in _open_swaps(source)
-        if one is None or one.has_run or not one.is_confirmed
+        if one is None or one.has_run or not (one.is_confirmed or one.may_give_disk)
     )
     found += (
         (order, "nothing is left to do for the guest")

@@ -244,6 +244,8 @@ def _can_return(relocation: Relocation) -> bool:
         return False
     if not relocation.is_moved:
         return True
+    if relocation.may_give_disk and not relocation.is_replaced:
+        return False  # Its replacement goes on first.
     # A guest whose disks are gone has a hold with another remedy.
     has_disks = relocation.has_run or not relocation.has_lost_disks
     return has_disks and bool(relocation.has_node_booted)

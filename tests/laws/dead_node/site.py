@@ -52,7 +52,8 @@ DISKS = {
         "zfs", "zfs", "backup", "saved", _REPLICATED, options="--from-backup db"
     ),
     "local": Disks("local-lvm", "local-lvm", "backup", "saved"),
-    "mixed": Disks("local-lvm", "san", "backup", "saved"),
+    "mixed": Disks("local-lvm", "san", "backup", "saved", options="--from-backup db"),
+    "kept": Disks("local-lvm", "san", "backup", "saved", options="--keep-disks db"),
 }
 KINDS = {
     "vm": """source: {clone: {template: debian-12-cloud, storage: SYSTEM}}

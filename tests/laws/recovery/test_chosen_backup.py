@@ -249,7 +249,7 @@ def test_restore_beside_a_dead_node_with_an_unknown_guest_names_the_way_on(tmp_p
     )
 
     assert "`qlop restore --node pve3`" in site.qlop(RESTORE, 3)
-    assert "(777) is not in this plan" in site.qlop("restore --node pve3", 1)
+    assert "(777): qlop does not know its disks" in site.qlop("restore --node pve3", 1)
     site.lose_node("pve3"), site.qlop("apply", None)
 
     assert site.in_use() == ["new"]

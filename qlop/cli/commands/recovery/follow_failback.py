@@ -15,6 +15,7 @@ from qlop.model.action.action_id import approval_key
 from qlop.model.features.drain import NodeDrain
 from qlop.model.plan.failback import Failback
 from qlop.model.plan.relocation import BLOCK_LASTS
+from qlop.model.verdict import Hold
 from qlop.wiring import for_commands
 
 POLL_S: Final = 15.0
@@ -90,7 +91,7 @@ async def _carry_out(agreed: Failback, consent: Consent) -> NodeDrain | None:
             elif history.inflight or history.objects_in_flight:
                 active_at = time.monotonic()
             elif time.monotonic() > active_at + PATIENCE_S or (
-                not has_work and (drain is None or drain.is_blocked)
+                not has_work and (drain is None or _needs_a_person(drain))
             ):
                 parts.stop()
 
@@ -103,3 +104,8 @@ async def _carry_out(agreed: Failback, consent: Consent) -> NodeDrain | None:
     if errors:
         raise errors[0]
     return drain
+
+
+def _needs_a_person(drain: NodeDrain) -> bool:
+    """Return whether no move goes on by itself. That of a killed command is tried again soon."""
+    return drain.is_blocked and all(move.hold is not Hold.BACKOFF for move in drain.guests)
