@@ -104,13 +104,16 @@ def _check_unique_values(services: Sequence[Converted]) -> Iterator[Finding]:
     first: dict[tuple[str, str], tuple[UniqueValue, Converted]] = {}
     for converted in services:
         for value in converted.unique_values:
-            # A restored guest leaves the VMID of its manifest, and PVE gives it to the next guest.
-            # Only the cluster shows whose it is, and an import of that guest creates nothing.
-            if value.kind == "vmid" and _is_imported(converted):
-                continue
             other, owner = first.setdefault((value.kind, value.value), (value, converted))
             if other is value:
                 continue
+            # A restored guest leaves the VMID of its manifest, and PVE gives it to the next guest.
+            # Only the cluster shows whose it is, and an import of that guest creates nothing.
+            if _is_written_vmid(converted, value) and _is_written_vmid(owner, other):
+                if _is_imported(owner):
+                    first[value.kind, value.value] = value, converted
+                if _is_imported(owner) or _is_imported(converted):
+                    continue
             message = (
                 f"{value.guest} can't have {_WORDS[value.kind]} {value.value}: {other.guest}"
                 " already has it"
@@ -123,6 +126,11 @@ def _check_unique_values(services: Sequence[Converted]) -> Iterator[Finding]:
             if value.kind == "vmid":
                 hint += _replica_hint(converted, value) or _replica_hint(owner, other)
             yield converted.origins.error(value.path, f"duplicate-{value.kind}", message, hint)
+
+
+def _is_written_vmid(converted: Converted, value: UniqueValue) -> bool:
+    """Return whether a value is a VMID, and not one that ``replicas`` adds after the written one."""
+    return value.kind == "vmid" and value.guest == converted.service.guests[0]
 
 
 def _is_imported(converted: Converted) -> bool:

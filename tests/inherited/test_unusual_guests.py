@@ -27,13 +27,16 @@ def test_guest_that_has_never_run_is_swapped_for_its_backup(tmp_path):
         site.type("qlop backup spare --storage nas")
 
         shown = site.type("qlop restore spare --swap --yes")
-        site.sleep_through(300)
+        site.sleep_through(420)  # PVE starts a paused process for the first backup.
 
         world = site.cluster.world
         (restore,) = [task for task in world.tasks.values() if task.type == "qmrestore"]
         assert restore.exit == "OK"
         assert f"spare is guest {restore.id} " in shown
         assert not world.guests[int(restore.id)].is_running
+        assert "qmstart" not in {
+            task.type for task in world.tasks.values() if task.id == restore.id
+        }
         assert not world.guests[old].is_running
 
 
