@@ -60,6 +60,8 @@ class _Incident:
         self._hit_vmids = [str(site.witness.working(name).vmid) for name in self._hit]
         status = site.status()
         self._known = {_kind(problem) for problem in status["problems"]}
+        # A guest that was shut down boots with its node, and then has its old risks again.
+        self._known.update(map(_kind, site.problems_before_shutdowns))
         for name, facts in self._before.items():
             if not facts["backup jobs"]:  # Its first backup gives this old risk another code.
                 self._known.add(("no-job", name))
@@ -143,6 +145,8 @@ def bring_home(site: UntidySite, known: Collection[tuple[str, str]] = ()) -> Non
         for problem in problems:
             site.note(f"STATUS {problem['title']} {problem['message']} {problem['remedy']}")
         remedies = dict.fromkeys(problem["remedy"] for problem in problems)
+        if any(person.LOWER_RESERVE in remedy for remedy in remedies):
+            person.give_up_reserve(site)
         if any(person.FAILBACK in remedy for remedy in remedies):
             person.run(site, person.FAILBACK)
         else:

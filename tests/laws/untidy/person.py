@@ -11,6 +11,7 @@ from tests.laws.untidy.witness import name_of
 
 RESTORE = f"qlop restore --node {VICTIM}"
 FAILBACK = f"qlop failback {VICTIM}"
+LOWER_RESERVE = "lower policy.storageReserve"
 
 _OWN_VMIDS = 400
 """The person adds this to the VMID of a guest for its restore."""
@@ -71,6 +72,18 @@ def protect_own_restores(site: UntidySite) -> None:
         for problem in site.status()["problems"]:
             if any(map(named.search, _QUOTED.findall(problem["remedy"]))):
                 follow(site, problem["remedy"])
+
+
+def give_up_reserve(site: UntidySite) -> None:
+    """Let a large disk use the space that qlop keeps free."""
+    cluster = site.manifest("cluster")
+    if "storageReserve" not in cluster.read_text():
+        site.steps.append(LOWER_RESERVE)
+        site.note(LOWER_RESERVE)
+        cluster.write_text(cluster.read_text() + "  policy: {storageReserve: 0%}\n")
+        site.stop_daemon()  # Its watch of the files needs real time.
+        site.start_daemon()
+        site.wait(90)
 
 
 def follow(site: UntidySite, remedy: str) -> None:

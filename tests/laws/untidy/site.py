@@ -19,7 +19,7 @@ from qlop.notify.message import Message
 from tests.e2e.served import free_port
 from tests.guides.desk import TYPING_S, _Pipe, _Screen
 from tests.inherited.site import InheritedSite, set_up
-from tests.laws.untidy.drawing import USER, Layout, name_of
+from tests.laws.untidy.drawing import USER, VICTIM, Layout, name_of
 from tests.laws.untidy.witness import LOOK_S, WRITE_S, Witness
 from tests.simulated.pasted_block import paste
 
@@ -37,6 +37,7 @@ class UntidySite(InheritedSite):
         self.faults: list[str] = []
         self.steps: list[str] = []
         self.transcript: list[str] = []
+        self.problems_before_shutdowns: list[dict] = []
         self.world = cluster.world
         self.witness = Witness(self.world, self.report)
         self._screen: _Screen | None = None
@@ -164,6 +165,9 @@ def move_in(site: UntidySite, layout: Layout) -> None:
     site.start_daemon()
     if not layout.is_watched:
         site.type("qlop adopt --all")
+    if any(site.guest(name).node == VICTIM for name in layout.shut_down):
+        site.wait(90)
+        site.problems_before_shutdowns = site.status()["problems"]
     for guest in layout.spec.guests:
         if name_of(guest) in layout.shut_down:
             tool = "qm" if guest.kind == "qemu" else "pct"

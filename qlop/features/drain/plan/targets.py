@@ -114,11 +114,24 @@ def no_place(
             remedy += (
                 " Or stop this guest, or raise policy.memoryOvercommit in the Cluster document."
             )
+        else:
+            remedy += _space_advice(builder, move, node)
     if move.is_return:
         remedy += f" To leave the guests where they are: `qlop revoke {move.drain} --stay`."
     detail = choose_node.refusals_text(refusals) or "the cluster has no other node"
     head = "The guest can't return" if move.is_return else "No node can run the guest"
     return blocked(f"{head}: {detail}.", remedy)
+
+
+def _space_advice(builder: PlanBuilder, move: Move, node: NodeName) -> str:
+    """Explain how a nearly empty storage can lack space. Nobody could free any there."""
+    observed = builder.source.observed
+    advice = " A move can fill each disk to its size, also a thin one."
+    copied = migration.bytes_copied(move.guest, config_of(move.guest), observed, node)
+    for name, size in copied.items():
+        if size > builder.capacity.storage_unused(observed.storages[name, node]):
+            return advice
+    return f"{advice} To accept a fuller storage, lower policy.storageReserve in the Cluster document."
 
 
 def _remedy(builder: PlanBuilder, move: Move, refusals: Mapping[NodeName, str]) -> str:
