@@ -4,8 +4,10 @@
 ``model.plan.twins``. It ignores the restores of qlop's user. The plan has seen the VMIDs, so these
 count only as running twins.
 
-During a restore, a configuration has ``lock: create`` or only ``memory: 128`` (``restore_vma_archive``,
-PVE/QemuServer.pm). That saves most calls of pvesh. Snapshots begin at the first ``[``.
+A restore with "Unique" has another MAC address, so only its task shows it.
+The tasks are read once, and again only while a restore runs, because each call of pvesh is slow.
+Its configuration then has ``lock: create`` or only ``memory: 128`` (``restore_vma_archive``,
+PVE/QemuServer.pm). Snapshots begin at the first ``[``.
 """
 
 from typing import Final
@@ -18,14 +20,15 @@ nics() {
     if ($i == "bridge") bridge = $(i + 1); if ($i == "tag") tag = $(i + 1)
   }; if (mac) print mac, bridge, tag }'
 }
+tasks=
 alone() {
-  local type=$(basename ${file%/*}) verb=qmrestore tasks= own conf other host
+  local type=$(basename ${file%/*}) verb=qmrestore own conf other host
   [ $type = lxc ] && verb=vzrestore
-  if grep -qsxE 'lock: create|memory: 128' /etc/pve/nodes/*/$type/*.conf; then
+  if [ -z "$tasks" ] || grep -qsxE 'lock: create|memory: 128' /etc/pve/nodes/*/$type/*.conf; then
     tasks=$(pvesh get /cluster/tasks --output-format json) || return
   fi
-  for other in $(tr '}' '\n' <<<"$tasks" | grep -v -e '"endtime"' -e ":$1:" | grep -oE "$verb:[0-9]+" | cut -d: -f2); do
-    grep -qw $other <<<"$id ${*:2}" || { echo "$other is being restored, and may be a copy of $id."; return 1; }
+  for other in $(tr '}' '\n' <<<"$tasks" | grep -v ":$1:" | grep -oE "$verb:[0-9]+" | cut -d: -f2); do
+    grep -qw $other <<<"$id ${*:2}" || { echo "$other is a new restore, and may be a copy of $id."; return 1; }
   done
   own=$(nics /etc/pve/nodes/*/$type/$id.conf); [ -n "$own" ] || return 0
   for conf in $(grep -sliF "$(cut -c-17 <<<"$own")" /etc/pve/nodes/*/$type/*.conf); do

@@ -62,7 +62,7 @@ def test_running_restore_holds_the_plan_and_an_earlier_block(tmp_path, command):
         earlier = site.type(command)
         restore(site, "--bwlimit 1000", wait_s=1)
 
-        assert "200 is being restored" in pasted(site, earlier).output
+        assert "200 is a new restore" in pasted(site, earlier).output
         assert f"`{DENIAL}`" in refusal(site, command)
         assert not site.cluster.world.guests[OLD].is_running
 
@@ -125,6 +125,19 @@ def test_copy_with_another_mac_and_the_same_name_holds_the_start(tmp_path):
         restore(site, "--unique 1 --start 1")
 
         assert "Guest 200 may have taken its place" in refusal(site, RESTORE)
+
+
+def test_copy_with_another_mac_holds_a_block_from_before_its_restore(tmp_path):
+    with watched(tmp_path, spec=app()) as site:
+        site.do("node pve3 down", wait_s=60)
+        earlier = site.type(RESTORE)
+        restore(site, "--unique 1 --start 1")
+
+        assert pasted(site, earlier).status == 1
+        assert not site.cluster.world.guests[OLD].is_running
+
+        carry_out(site, f"{RESTORE} {DENIAL}")
+        assert site.cluster.world.guests[OLD].is_running
 
 
 @pytest.mark.parametrize("disk", ["local-lvm:32", "nas:32,format=qcow2"])

@@ -96,7 +96,7 @@ class Twins:
     def guard(self, guest: ObservedGuest) -> Command:
         """Return the check for root's block, with the twins and restores that the plan has seen."""
         seen = {twin.vmid for twin in self.of(guest)}
-        seen.update(task.vmid for task in self._restores(guest) if task.vmid is not None)
+        seen.update(task.vmid for task in self._recent_restores if task.vmid is not None)
         own_user = self._source.caller.replace("!", ".")  # An interactive bash expands `!`.
         return command("alone", own_user or "nobody", *sorted(seen))
 
