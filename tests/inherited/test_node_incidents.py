@@ -190,3 +190,14 @@ def test_starts_of_a_boot_are_no_crashes_while_pve_lists_the_old_power(tmp_path,
 
         assert site.told("booted without a shutdown")
         assert site.told("crashed, and works again") == []
+
+
+def test_drain_waits_for_the_first_run_of_a_replication_job(tmp_path):
+    with adopted(tmp_path, "lis") as site:
+        site.as_root("pvesr create-local-job 106-1 pve3 --rate 100", "pve2", wait_s=70)
+        assert site.cluster.world.replications["106-1"].pid
+
+        site.type("qlop drain pve2 --reason repair")
+
+        assert site.guest("lis").node != "pve2"
+        assert [task.exit for task in site.tasks("lis") if task.type == "qmigrate"] == ["OK"]

@@ -15,7 +15,7 @@ LOWER_RESERVE = "lower policy.storageReserve"
 
 _OWN_VMIDS = 400
 """The person adds this to the VMID of a guest for its restore."""
-_PROGRAM = r"(?:qm|qmrestore|pct|pvesh|pvesm|pvesr|pveum|ha-manager|mv) "
+_PROGRAM = r"(?:qm|qmrestore|pct|pvesh|pvesm|pvesr|pveum|ha-manager|mv) (?!status)"
 _ROOT_LINE = re.compile(rf"^ +({_PROGRAM}.*)$", re.MULTILINE)
 _QUOTED = re.compile(rf"`((?:{_PROGRAM}|qlop backup )[^`]*)`")
 _FLAG = re.compile(r"`(--(?:from-replica|from-backup|keep-disks) ([\w-]+)[^`]*)`")

@@ -67,6 +67,7 @@ def examine(builder: PlanBuilder, moves: Sequence[Move]) -> None:
             continue
         move.not_live = _not_live(builder, move)
         move.held = _hardware_hold(builder, move) or _interruption_hold(move)
+        move.held = move.held or _first_copy_hold(builder, move)
     builder.ask(Questions(migrations=frozenset(asked)))
 
 
@@ -170,6 +171,20 @@ def _hardware_hold(builder: PlanBuilder, move: Move) -> Held | None:
             f"An HA rule would move {', '.join(move.check.companions)} together with the guest.",
             f"Move them yourself: `ha-manager migrate {guest.vmid} NODE`.",
         )
+    return None
+
+
+def _first_copy_hold(builder: PlanBuilder, move: Move) -> Held | None:
+    """Wait for a new replication job. For hours, it may hold the lock that a migration needs."""
+    guest, observed = move.guest, builder.source.observed
+    if power.is_ha_managed(guest):
+        return None  # PVE HA chooses the time, or ``ha_move`` waits for the copy.
+    for target, job in replication_targets.jobs_of(guest, observed).items():
+        if job.has_state and job.awaits_first_copy and observed.is_online(target):
+            return waiting(
+                f"The guest moves after its first replication to {target}."
+                f" `pvesr status` on {guest.node} shows the job."
+            )
     return None
 
 
