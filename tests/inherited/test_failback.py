@@ -367,3 +367,16 @@ def test_the_block_notices_a_failed_task_of_pvesh(tmp_path):
 
         assert result.status == 1
         assert "unused0" in site.guest("erp-app").config
+
+
+def test_the_plan_warns_of_a_live_move_that_can_fill_a_thin_pool(tmp_path):
+    with watched(tmp_path, "erp-app") as site:
+        lose_node(site, wait_s=30)
+        restore_by_hand(site)
+        site.do("node pve2 up", wait_s=180)
+        back_up(site)
+        assert "A full pool" not in flat(site.type(f"{FAILBACK} --dry-run"))
+
+        site.as_root("qm set 130 --scsi1 local-lvm:900")
+
+        assert "A full pool stops all its guests" in flat(site.type(f"{FAILBACK} --dry-run"))

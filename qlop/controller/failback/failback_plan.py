@@ -21,6 +21,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import relocations
 from qlop.model.reading import Known
+from qlop.model.units import rounded_size
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import migration
 from qlop.rules.dead_node import moved_guest
@@ -269,10 +270,27 @@ def _with_move(
     return replace(
         row,
         steps=(*row.steps, f"move from {guest.node} to {entry.node}, {how}"),
+        warnings=(*row.warnings, *_space_warnings(entry, guest)),
         migration=mode,
         starts=guest.power is Power.RUNNING,
         move=root_work.move(entry, guest) if entry.is_moved_by_root else None,
     )
+
+
+def _space_warnings(entry: Returning, guest: ObservedGuest) -> Iterator[str]:
+    """Warn of a live move that can fill a thin pool. Unlike qlop, PVE does not refuse it."""
+    if not entry.is_moved_by_root or migration.mode_of(guest) is not MigrationMode.ONLINE:
+        return
+    observed = entry.builder.source.observed
+    copied = migration.bytes_copied(guest, config_of(guest), observed, entry.node)
+    for name, size in sorted(copied.items()):
+        storage = observed.storages.get((name, entry.node))
+        if storage is not None and storage.plugin == "lvmthin" and size > storage.free_bytes:
+            yield (
+                f"A live move can fill its disks to {rounded_size(size)}, and {name} has"
+                f" {rounded_size(storage.free_bytes)} free now. A full pool stops all its guests."
+                f" To move no guest now, add `--stay`. {migration.KEEP_THIN}"
+            )
 
 
 def _rescue(entry: Returning) -> GuestReturn:

@@ -30,6 +30,11 @@ from qlop.rules.ownership import ha, ownership
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.placement import choose_node
 
+KEEP_THIN = (
+    "If the data fits, shut the guest down and migrate it in PVE: its disks then stay thin."
+)
+"""That copy skips empty blocks (``volume_import_write`` in PVE/Storage/LvmThinPlugin.pm)."""
+
 
 def plan_migration(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig

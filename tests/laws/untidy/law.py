@@ -144,6 +144,8 @@ def bring_home(site: UntidySite, known: Collection[tuple[str, str]] = ()) -> Non
             break
         for problem in problems:
             site.note(f"STATUS {problem['title']} {problem['message']} {problem['remedy']}")
+            if person.MOVE_STOPPED in problem["remedy"]:
+                person.move_stopped(site, problem["subjects"][0])
         remedies = dict.fromkeys(problem["remedy"] for problem in problems)
         if any(person.LOWER_RESERVE in remedy for remedy in remedies):
             person.give_up_reserve(site)

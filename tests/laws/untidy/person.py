@@ -12,6 +12,7 @@ from tests.laws.untidy.witness import name_of
 RESTORE = f"qlop restore --node {VICTIM}"
 FAILBACK = f"qlop failback {VICTIM}"
 LOWER_RESERVE = "lower policy.storageReserve"
+MOVE_STOPPED = "shut the guest down and migrate it in PVE"
 
 _OWN_VMIDS = 400
 """The person adds this to the VMID of a guest for its restore."""
@@ -84,6 +85,15 @@ def give_up_reserve(site: UntidySite) -> None:
         site.stop_daemon()  # Its watch of the files needs real time.
         site.start_daemon()
         site.wait(90)
+
+
+def move_stopped(site: UntidySite, name: str) -> None:
+    """Shut a guest down, migrate it home in PVE, and start it."""
+    guest = site.witness.working(name)
+    program = "pct" if guest.kind is Kind.LXC else "qm"
+    for verb in ("shutdown {}", f"migrate {{}} {VICTIM}", "start {}"):
+        site.paste(f"{program} {verb.format(guest.vmid)}", f"Run on {guest.node}")
+    site.wait(60)
 
 
 def follow(site: UntidySite, remedy: str) -> None:

@@ -108,10 +108,13 @@ def test_vm_with_a_snapshot_returns_from_a_replica_that_lacked_a_disk(tmp_path):
     assert result.counts["back with a flag, or by hand"] == 1
 
 
-def test_large_thin_disk_gets_home_with_the_printed_remedy(tmp_path):
-    """It fits into the empty pool only with the reserve, so nobody can free space for it."""
+@pytest.mark.parametrize("size_gib", [800, 900])
+def test_large_thin_disk_gets_home_with_the_printed_remedy(tmp_path, size_gib):
+    """It fits into the empty pool only with the reserve, or only if it stays thin."""
     (guest,) = part("booking").guests
-    guest = replace(guest, node=VICTIM, config={**guest.config, "scsi1": "local-lvm:800,backup=0"})
+    guest = replace(
+        guest, node=VICTIM, config={**guest.config, "scsi1": f"local-lvm:{size_gib},backup=0"}
+    )
 
     result = law.play(tmp_path, Layout(spec=replace(part("booking"), guests=(guest,))))
 

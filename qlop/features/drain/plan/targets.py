@@ -129,8 +129,12 @@ def _space_advice(builder: PlanBuilder, move: Move, node: NodeName) -> str:
     advice = " A move can fill each disk to its size, also a thin one."
     copied = migration.bytes_copied(move.guest, config_of(move.guest), observed, node)
     for name, size in copied.items():
-        if size > builder.capacity.storage_unused(observed.storages[name, node]):
-            return advice
+        storage = observed.storages[name, node]
+        if size <= builder.capacity.storage_unused(storage):
+            continue
+        if storage.plugin == "lvmthin":
+            return f"{advice} {migration.KEEP_THIN}"
+        return advice
     return f"{advice} To accept a fuller storage, lower policy.storageReserve in the Cluster document."
 
 
