@@ -247,7 +247,7 @@ def test_a_return_before_the_restore_is_a_problem_of_its_own(tmp_path):
     site.do("node pve3 up")
 
     said = site.qlop("status")
-    assert "its guests wait for you" in said
+    assert "guests without their disks wait for you" in " ".join(said.split())
     fail_back(site)
     site.qlop("apply")
 

@@ -180,12 +180,14 @@ def _returned(node: NodeName, entries: list[Returning]) -> Finding:
         hint = Remedy(hint, f" To rescue the old data first, see {RESCUE}.")
     if names := [entry.name for entry in kept if entry.disabled_jobs]:
         hint = Remedy(hint, f" Do not migrate or replicate {', '.join(names)} to {node} yourself.")
+    # With one title, the end of the first problem would be sent as the end of both.
+    state = "guests without their disks wait for you" if down else "its guests wait for you"
     return titled_warning(
         # The outage of a guest without its disks was reported with another remedy.
         MOVE_BACK if down else OLD_DISKS,
         subject=node,
         cause=node,
-        title=f"Node {node} is back, and its guests wait for you",
+        title=f"Node {node} is back, and {state}",
         detail=" ".join(facts),
         hint=hint,
     )
