@@ -1,6 +1,7 @@
 """List the data of a guest that has outlived its node: replicas, and disks on shared storage."""
 
 from collections.abc import Iterator
+from datetime import datetime
 
 from qlop.controller.site_restore.stranded import Stranded
 from qlop.model.guest.guest import GuestKind
@@ -10,6 +11,7 @@ from qlop.model.ids import NodeName
 from qlop.model.observed.last_known import KnownDrive
 from qlop.model.observed.replication import REPLICATES
 from qlop.model.observed.state import Observed
+from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.relocation import MIGRATIONS
 from qlop.model.plan.site_restore import DataCopy, Way
 from qlop.model.reading import Known
@@ -28,9 +30,9 @@ def may_have_unread_replica(observed: Observed, stranded: Stranded) -> bool:
 def replicas(builder: PlanBuilder, stranded: Stranded) -> Iterator[DataCopy]:
     """Yield each replica, also those that can't be used."""
     source, vmid = builder.source, stranded.guest.vmid
-    outage = source.history.offline_nodes.get(stranded.dead)
-    remembered = outage.copies if outage is not None else ()
-    times = {copy.target: copy.synced_at for copy in remembered if copy.vmid == vmid}
+    times = _remembered_times(source, stranded)
+    if origin := origin_of_moved_replica(source, stranded):
+        times[stranded.guest.node] = times[origin]
     nodes = means.replica_nodes(vmid, stranded.dead, source.observed)
     if stranded.earlier is not None and stranded.earlier.means is Means.REPLICA:
         nodes.add(stranded.earlier.target)  # After two moves, no job names that node any more.
@@ -46,6 +48,27 @@ def replicas(builder: PlanBuilder, stranded: Stranded) -> Iterator[DataCopy]:
             lacks=tuple(sorted(map(stranded.slot_of, lacking))),
             fault=fault,
         )
+
+
+def origin_of_moved_replica(source: PlanInput, stranded: Stranded) -> NodeName | None:
+    """Return the node from which a replica has come along with its guest, None if none has.
+
+    After a failed start, PVE HA migrates the guest to a third node. No job then names the second.
+    """
+    guest = stranded.guest
+    before = set(_remembered_times(source, stranded))
+    now = means.replica_nodes(guest.vmid, stranded.dead, source.observed)
+    left = before - now
+    if now - before == {guest.node} and len(left) == 1:
+        return left.pop()
+    return None
+
+
+def _remembered_times(source: PlanInput, stranded: Stranded) -> dict[NodeName, datetime | None]:
+    """Return the time of the replica on each node, as qlop saw it before the failure."""
+    outage = source.history.offline_nodes.get(stranded.dead)
+    remembered = outage.copies if outage is not None else ()
+    return {copy.target: copy.synced_at for copy in remembered if copy.vmid == stranded.guest.vmid}
 
 
 def _lacking(builder: PlanBuilder, stranded: Stranded, node: NodeName) -> set[str]:

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Final, TypeVar
 
-from qlop.controller.site_restore import root_work
+from qlop.controller.site_restore import copies, root_work
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.stranded import Stranded
 from qlop.model.guest.means import Means
@@ -109,8 +109,14 @@ def _job_targets(plan: NodePlan, stranded: Stranded) -> tuple[tuple[str, NodeNam
     guest, earlier = stranded.guest, stranded.earlier
     if earlier is not None and earlier.job_targets:
         return earlier.job_targets
-    jobs = means.jobs_of(guest.vmid, plan.source.observed)
-    return tuple((job.id, turned(job.target, guest.node, plan.node)) for job in jobs)
+    origin = copies.origin_of_moved_replica(plan.source, stranded)
+    targets = []
+    for job in means.jobs_of(guest.vmid, plan.source.observed):
+        target = turned(job.target, guest.node, plan.node)
+        if origin is not None and target == guest.node:
+            target = origin
+        targets.append((job.id, target))
+    return tuple(targets)
 
 
 def _swap(

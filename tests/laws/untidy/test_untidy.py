@@ -120,3 +120,16 @@ def test_large_thin_disk_gets_home_with_the_printed_remedy(tmp_path, size_gib):
 
     assert result.faults == [], result.text()
     assert result.counts["back with a flag, or by hand"] == 1
+
+
+def test_replica_keeps_its_time_when_ha_migrates_it_after_a_failed_start(tmp_path):
+    """Its CD is missing on pve1, so PVE HA takes the guest and the replica on to pve2."""
+    (guest,) = part("pharmacy").guests
+    config = {**guest.config, "scsi0": "tank:32", "ide2": drawing.LOCAL_ISO}
+    guest = replace(guest, node=VICTIM, config=config, replicated_to=("pve1",), ha=True)
+
+    result = law.play(tmp_path, Layout(spec=replace(part("pharmacy"), guests=(guest,))))
+
+    assert result.faults == [], result.text()
+    assert result.counts["promised"] == 1
+    assert "replica on pve2, from" in result.text()
