@@ -123,13 +123,17 @@ def test_large_thin_disk_gets_home_with_the_printed_remedy(tmp_path, size_gib):
 
 
 def test_replica_keeps_its_time_when_ha_migrates_it_after_a_failed_start(tmp_path):
-    """Its CD is missing on pve1, so PVE HA takes the guest and the replica on to pve2."""
-    (guest,) = part("pharmacy").guests
-    config = {**guest.config, "scsi0": "tank:32", "ide2": drawing.LOCAL_ISO}
+    """Its bridge is missing on pve1, so PVE HA takes the guest and the replica on to pve2."""
+    spec = part("pharmacy")
+    (guest,) = spec.guests
+    config = {**guest.config, "scsi0": "tank:32", "net0": "virtio,bridge=vmbr7"}
+    del config["ide2"]  # PVE migrates no VM with a local CD.
     guest = replace(guest, node=VICTIM, config=config, replicated_to=("pve1",), ha=True)
+    first, *others = spec.nodes
+    others = [replace(node, bridges=(*node.bridges, "vmbr7")) for node in others]
+    spec = replace(spec, guests=(guest,), nodes=(first, *others))
 
-    result = law.play(tmp_path, Layout(spec=replace(part("pharmacy"), guests=(guest,))))
+    result = law.play(tmp_path, Layout(spec=spec))
 
     assert result.faults == [], result.text()
-    assert result.counts["promised"] == 1
     assert "replica on pve2, from" in result.text()

@@ -139,11 +139,12 @@ def attached(world: World, guest: Guest) -> list[tuple[str, Volume]]:
 
 
 def missing_volumes(world: World, guest: Guest) -> list[str]:
-    """Return the local disks of a guest that its node does not have."""
+    """Return the local disks and CDs of a guest that its node does not have."""
     named = (
         drives.parse(value).get("file", "")
         for key, value in sorted(guest.config.items())
-        if (drives.is_drive(key) or drives.is_mount(key)) and not drives.is_cdrom(value)
+        if (drives.is_drive(key) or drives.is_mount(key))
+        and (":iso/" in value or not drives.is_cdrom(value))
     )
     return [
         volid
