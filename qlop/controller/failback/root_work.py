@@ -214,7 +214,9 @@ def _replica_nodes(entry: Returning, old: ObservedGuest) -> list[NodeName]:
 
 def _stray_drives(entry: Returning, guest: ObservedGuest) -> Iterator[Command]:
     """Yield the removal of the cloud-init drives that failed starts by PVE HA have made."""
-    if not guest.ha_state:
+    # The chores take a replaced guest out of PVE HA.
+    was_in_ha = entry.relocation is not None and entry.relocation.order.was_in_ha
+    if not (guest.ha_state or was_in_ha):
         return
     observed = entry.builder.source.observed
     drives = filter(is_cloud_init_drive, config_of(guest).disks.values())

@@ -137,3 +137,24 @@ def test_replica_keeps_its_time_when_ha_migrates_it_after_a_failed_start(tmp_pat
 
     assert result.faults == [], result.text()
     assert "replica on pve2, from" in result.text()
+
+
+def test_cloud_init_drive_of_a_failed_start_is_freed_after_the_chores(tmp_path):
+    """PVE HA makes the drive on pve2, where the replica lacks a disk."""
+    (guest,) = part("booking").guests
+    disks = {"scsi0": "tank:16", "scsi1": "local-lvm:20,replicate=0", "ide2": "tank:cloudinit"}
+    config = {**guest.config, **disks}
+    guest = replace(guest, node=VICTIM, config=config, replicated_to=("pve2",), ha=True)
+    rule = "--rule near --type node-affinity --resources vm:115 --nodes pve2,pve3 --strict 1"
+    layout = Layout(
+        spec=replace(part("booking"), guests=(guest,)),
+        by_root=[
+            "pvesh set /cluster/replication/115-0 --schedule sat",
+            f"pvesh create /cluster/ha/rules {rule}",
+        ],
+    )
+
+    result = law.play(tmp_path, layout)
+
+    assert result.faults == [], result.text()
+    assert "pvesh delete /nodes/pve2/storage/tank/content/tank:vm-115-cloudinit" in result.text()
