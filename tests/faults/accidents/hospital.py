@@ -49,7 +49,7 @@ _STORAGE = StorageSpec(
         "path": "/mnt/pve/backups",
     },
 )
-_RUNNER = GuestSpec(
+RUNNER = GuestSpec(
     vmid=800,
     node="pve2",
     running=True,
@@ -113,7 +113,7 @@ def cluster(site: Site = DEFAULT) -> ClusterSpec:
         for node in spec.nodes
     )
     used = {site.zfs, site.backups}
-    runner = replace(_RUNNER, config={**_RUNNER.config, "scsi0": f"{site.local}:2"})
+    runner = replace(RUNNER, config={**RUNNER.config, "scsi0": f"{site.local}:2"})
     return replace(
         spec,
         nodes=tuple(nodes),

@@ -193,10 +193,23 @@ class _Watch(HarmDetector):
         self._read = len(self._records)
         self.messages = Messages()
 
+    def _has_ha_crowded_the_tests(self) -> bool:
+        """Return whether a guest of PVE HA is still on the runner's node after a failover."""
+        world = self._world
+        for failover in world.truth.failovers:
+            guest = world.guests.get(failover.vmid)
+            if guest is None or world.ha.of(guest.vmid) is None:
+                continue
+            if guest.node == failover.target == world.guests[hospital.RUNNER.vmid].node:
+                return True
+        return False
+
     @override
     def record_cycle(self, result: CycleResult) -> None:
         super().record_cycle(result)
         self.messages.note(result.status)
+        if self._has_ha_crowded_the_tests():
+            self.messages.note_crowding()
         # Nobody changes a manifest in this month, so a fuse could only keep a guest from healing.
         self.broken += {one.message for one in result.status.fuses} - {*self.broken}
         names = {one.name: one.vmid for one in result.status.subjects}

@@ -19,6 +19,7 @@ SENT_AS = {
     "the API does not answer": "down/cluster",
 }
 """The faults that only a person can end, with the beginning of the key of their problem."""
+NO_ROOM_FOR_TEST = "@restore-test/no-capacity"
 BLINDING = {"qlop is stopped", "the API does not answer"}
 
 
@@ -35,6 +36,11 @@ class Messages:
     def __init__(self):
         self._tracker, self._outbox, self._last_s = Tracker(SETTINGS), Outbox(), 0
         self.sent, self.faults = [], []
+        self._crowded_days = set()
+
+    def note_crowding(self):
+        """Note that a failover has left a guest on the node of the restore tests."""
+        self._crowded_days.add(self._last_s // DAY)
 
     def note(self, status):
         now_s = (status.at - BEGIN).total_seconds()
@@ -102,7 +108,13 @@ class Messages:
 
     def _noise(self):
         days = self._calm_days()
-        return [(at, key) for at, key in self._begun() if at // DAY in days]
+        noise = []
+        for at, key in self._begun():
+            # The weekly test meets this consequence of a dead node days later.
+            is_crowded_out = key.endswith(NO_ROOM_FOR_TEST) and at // DAY in self._crowded_days
+            if at // DAY in days and not is_crowded_out:
+                noise.append((at, key))
+        return noise
 
     def counts(self):
         messages, closed_at = 0, -1
