@@ -6,9 +6,11 @@ The witness checks the last two at each call of the API. The person follows only
 import asyncio
 import errno
 import re
+from datetime import timedelta
 
 import pytest
 
+from qlop.cli import order_options
 from qlop.model.guest.health import Answer, Reply
 from tests.laws.dead_node.site import DAY_S, DISKS, KINDS, Site
 from tests.simulated.prober import SimProber
@@ -94,6 +96,19 @@ def test_one_command_keeps_its_promise_and_the_old_disks_stay_until_they_are_fre
     assert site.cluster.serves("since"), site.story
 
 
+@pytest.fixture
+def orders_take_time(monkeypatch):
+    """The virtual clock stands still in a cycle. An attempt uses up an approval of its own time."""
+    head = order_options.head
+
+    def later(*args, **options):
+        fields = head(*args, **options)
+        return {**fields, "at": fields["at"] + timedelta(milliseconds=1)}
+
+    monkeypatch.setattr(order_options, "head", later)
+
+
+@pytest.mark.usefixtures("orders_take_time")
 def test_a_killed_failback_is_finished_by_the_same_command(failed, sample):
     def returned():
         site = failed()
@@ -236,4 +251,6 @@ def test_running_cycles_do_the_rest_and_see_the_node_return(failed):
     if site.disks.promise == "backup":
         site.failback("--rescue db")
         site.qlop("restore db --undo --yes --wait"), site.qlop("apply"), site.wait(3600)
-        assert site.cluster.serves("last"), site.story
+        # The old guest has given a kept disk away, so the undo must leave the new guest alone.
+        expected = "since" if site.disks is DISKS["kept"] else "last"
+        assert site.cluster.serves(expected), site.story
