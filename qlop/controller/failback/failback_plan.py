@@ -287,9 +287,9 @@ def _space_warnings(entry: Returning, guest: ObservedGuest) -> Iterator[str]:
         storage = observed.storages.get((name, entry.node))
         if storage is not None and storage.plugin == "lvmthin" and size > storage.free_bytes:
             yield (
-                f"A live move can fill its disks to {rounded_size(size)}, and {name} has"
+                f"After a live move, its disks may use {rounded_size(size)}, and {name} has"
                 f" {rounded_size(storage.free_bytes)} free now. A full pool stops all its guests."
-                f" To move no guest now, add `--stay`. {migration.KEEP_THIN}"
+                f" To leave all guests where they are, add `--stay`. {migration.KEEP_THIN}"
             )
 
 

@@ -126,7 +126,7 @@ def no_place(
 def _space_advice(builder: PlanBuilder, move: Move, node: NodeName) -> str:
     """Explain how a nearly empty storage can lack space. Nobody could free any there."""
     observed = builder.source.observed
-    advice = " A move can fill each disk to its size, also a thin one."
+    advice = " After a move, a thin disk may use its full size."
     copied = migration.bytes_copied(move.guest, config_of(move.guest), observed, node)
     for name, size in copied.items():
         storage = observed.storages[name, node]
