@@ -17,6 +17,8 @@ from qlop.features.drain.show.drain import drain_events
 from qlop.features.dumps.plan import choose
 from qlop.features.firewall.plan.lost_change import settle_rules
 from qlop.features.load_tests.run.runner import LoadTestRunner, failed_tests
+from qlop.features.protections.plan.all_checks import new_checks
+from qlop.features.protections.run.watch import ProtectionWatch
 from qlop.features.restore_tests.plan.restore_proof import failed_restore_tests
 from qlop.features.risks.plan.outside_backups import OutsideBackups
 from qlop.features.risks.plan.report import without_manifests
@@ -68,6 +70,8 @@ class CycleFeatures:
     """None in commands: only the daemon has this part."""
     risks: RiskCheck | None = None
     """None unless ``report_risks`` was called."""
+    protections: ProtectionWatch | None = None
+    """The same."""
     rehearse: Rehearse = lambda _source, _plan: {}
     """Plans the failure of each node, for the risks."""
     add_watched: Callable[[Status, PlanInput], Status] = lambda status, _: status
@@ -86,6 +90,7 @@ class CycleFeatures:
     def report_risks(self) -> None:
         """Add the risks of all guests to each status, also without manifests."""
         self.risks = RiskCheck(self.rehearse)
+        self.protections = self.protections or ProtectionWatch(new_checks(reads_smart=False))
 
     def reads_without_manifests(self) -> WantedReads | None:
         """Return what the status needs if there are no manifests, None if it needs nothing."""
@@ -108,8 +113,9 @@ class CycleFeatures:
         """Return a finished status with the risks of all guests, if they are wanted."""
         status = self.add_watched(status, source)
         source = last_names.in_source(self.damage.added_to(source), status.seen.names)
-        if self.risks is None:
+        if self.risks is None or self.protections is None:
             return status
+        status = self.protections.added_to(status, source)
         status = self.next_start.added_to(status, source)
         return replace(status, risks=self.risks.current(source, status, plan))
 

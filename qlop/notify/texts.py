@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from qlop.model.messages.text import first_names, sentence
-from qlop.model.status.problem import Problem
+from qlop.model.status.problem import Problem, Proof
 from qlop.model.status.topic import Topic
 from qlop.model.units import counted
 from qlop.notify.outbox import Told
@@ -20,6 +20,8 @@ NAMES_MAX: Final = 12
 def told(problem: Problem) -> Told:
     """Return a problem as it is sent. A message that only repeats the title is left out."""
     message = (problem.finding and problem.finding.detail) or problem.message
+    if problem.proof is Proof.PROTECTION:
+        message = message.removeprefix(problem.title).strip()
     whole = sentence(message).lower()
     is_repeated = problem.title.lower() in {whole, f"{problem.subject.lower()}: {whole}"}
     lines = (

@@ -28,6 +28,9 @@ from qlop.features.load_tests.show import in_daemon as load_tests
 from qlop.features.oversight.run.memory import MemoryFile
 from qlop.features.oversight.run.site_watch import SiteWatch
 from qlop.features.oversight.run.snapshots import SnapshotLists
+from qlop.features.protections.plan.all_checks import new_checks
+from qlop.features.protections.run.report_file import ReportFile
+from qlop.features.protections.run.watch import ProtectionWatch
 from qlop.features.restore_tests.show import in_daemon as restore_tests
 from qlop.features.software.show import in_daemon as software
 from qlop.features.survive.show import in_daemon as survive
@@ -131,6 +134,18 @@ def _oversight(parts: Components) -> Iterator[Task]:
     yield Silent(snapshots.run)
 
 
+def _protections(parts: Components) -> Iterator[Task]:
+    watches = parts.cycle_runner.watching is not None
+    file = ReportFile(
+        state_file(parts.settings, "protections.json", watches=watches),
+        earlier=state_file(parts.settings, "protections.json", watches=True),
+        saves=watches or parts.executor is not None,
+    )
+    watch = ProtectionWatch(new_checks(reads_smart=True), file)
+    parts.cycle_runner.features.protections = watch
+    yield Silent(partial(watch.reads.run, parts.api, parts.clock))
+
+
 _DUMP_ROUTES = {**dumps.ROUTES, "POST /dumps": requests.start}
 
 FEATURES = (
@@ -151,6 +166,7 @@ FEATURES = (
     Feature("objects", (), {}, None),
     Feature("risks", (), {}, None),
     Feature("oversight", (), {}, _oversight),
+    Feature("protections", (), {}, _protections),
 )
 """Metrics are listed in this order."""
 

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from qlop.features.gateways.show.gateways import FAILING, UNWANTED_PEER
+from qlop.model.features.protections import Protection
 from qlop.model.features.risks import RiskKind
 from qlop.model.status.fleet_report import COMMIT_WAITING, REPORTS_FAILED
 from qlop.model.status.needs import Need, need_of
@@ -23,6 +24,7 @@ COMPUTED = {
     "features/risks/show/in_daemon.py": [
         kind.value for kind in RiskKind if need_of(kind) is not Need.INFO
     ],
+    "features/protections/show/in_daemon.py": [protection.value for protection in Protection],
     "features/gateways/show/in_daemon.py": [FAILING, UNWANTED_PEER],
     "rules/failback/old_disks.py": ["move-back", "old-disks"],
     "controller/fleet_member.py": [COMMIT_WAITING, REPORTS_FAILED],

@@ -93,6 +93,8 @@ class Proof(Enum):
     """The drain has ended, or its state is known."""
     HA_RULE = "ha-rule"
     """The guest whose VMID ends the key exists, and the rules of PVE HA were read."""
+    PROTECTION = "protection"
+    """The report of the protections has it as mended."""
     NEVER = "never"
     """An earlier release has stored it under its title, so its subject is unknown."""
 

@@ -13,6 +13,7 @@ from qlop.model.features.dumps import DumpStatus
 from qlop.model.features.firewall import AccessStatus
 from qlop.model.features.gateways import GatewayStatus
 from qlop.model.features.oversight import NOTHING_SEEN, WatchReport
+from qlop.model.features.protections import ProtectionReport
 from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.features.risks import RiskReport
 from qlop.model.features.survive import SurviveStatus
@@ -222,6 +223,8 @@ class Status:
     """The guests with ``survive``, ``ha`` or ``replication``."""
     risks: RiskReport | None = None
     """The risks of all guests. Only the daemon and ``qlop status`` look for them."""
+    protections: ProtectionReport = field(default_factory=ProtectionReport, repr=False)
+    """Whether replication, backups, disks and the like work. It is filled together with ``risks``."""
     waits: Mapping[str, Wait] = field(default_factory=dict, compare=False)
     """The holds and problems, by the keys of ``waits.py``. One that is not listed is new."""
     balance: str = ""

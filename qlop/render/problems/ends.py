@@ -119,6 +119,9 @@ class Evidence:
                 return all(self._online.values()) and self._risks.is_gone(key)
             case Proof.DRAIN:
                 return name not in self._online
+            case Proof.PROTECTION:
+                report = status.protections
+                return not (report.is_reading or key in report.breakages or key in report.mended)
             case (
                 Proof.NONE
                 | Proof.CLUSTER
@@ -162,6 +165,8 @@ class Evidence:
                 return self._risks.is_checked(key)
             case Proof.SPACE:
                 return key in self._freed
+            case Proof.PROTECTION:
+                return key in status.protections.mended
             case Proof.STORAGE | Proof.NODES:
                 return all(self._online.values())
             case Proof.HA_RULE:

@@ -9,6 +9,7 @@ from qlop.features.drain.show import in_daemon as drain
 from qlop.features.dumps.show import in_daemon as dumps
 from qlop.features.gateways.show import in_daemon as gateways
 from qlop.features.oversight.show import in_daemon as oversight
+from qlop.features.protections.show import in_daemon as protections
 from qlop.features.risks.show import in_daemon as risks
 from qlop.features.survive.show import in_daemon as survive
 from qlop.model.messages.finding import Severity
@@ -54,6 +55,7 @@ def _of_facts(status: Status, now: datetime) -> Problems:
     if status.is_read:
         yield from crashes.problems(status, records)
         yield from oversight.problems(status)
+        yield from protections.problems(status)
         yield from requests.fuses(status)
     yield from own_work.findings(status, Severity.ERROR)
     if status.is_read:

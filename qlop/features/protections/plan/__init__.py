@@ -1,0 +1,1 @@
+"""Judge the protections of a site."""

@@ -1,0 +1,17 @@
+"""List the checks of all protections."""
+
+from qlop.features.protections.plan.look import Check
+
+
+def new_checks(*, reads_smart: bool) -> list[Check]:
+    """Return the checks, in the order of their problems. Some remember what they have seen."""
+    checks: list[Check] = []
+    # Guests
+
+    # Backups
+
+    # The cluster
+
+    # Nodes and storages
+
+    return checks

@@ -1,0 +1,1 @@
+"""Judge one kind of protection in each module."""

@@ -1,0 +1,113 @@
+"""Follow each fault from its beginning to its end. This is the one rule for all protections.
+
+A fault ends when its parts were seen working. While they are hidden, it stays. If they no longer
+exist, it is forgotten, because nothing was mended.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import Final
+
+from qlop.model.features.protections import (
+    BlindSpot,
+    Breakage,
+    Fault,
+    Protection,
+    ProtectionReport,
+    Sight,
+    key_of,
+)
+from qlop.model.status.problem import DOWN
+
+BLIND_AFTER: Final = timedelta(minutes=25)
+"""A read has failed three times by then."""
+SPREADS_AFTER: Final = timedelta(days=1)
+"""Each daily job has met the cause by then. A part that fails later is told again."""
+MENDED_KEPT: Final = timedelta(days=3)
+
+
+def updated(before: ProtectionReport, sights: Sequence[Sight], now: datetime) -> ProtectionReport:
+    """Return the report after a look."""
+    breakages: dict[str, Breakage] = {}
+    for sight in sights:
+        for fault in sight.faults:
+            key = _key(sight.protection, fault)
+            breakages[key] = _continued(before.breakages.get(key), sight, fault, now)
+
+    mended = {key: at for key, at in before.mended.items() if now - at < MENDED_KEPT}
+    by_place = {(sight.protection, sight.node): sight for sight in sights}
+    for key, breakage in before.broken.items():
+        seen = by_place.get((breakage.protection, breakage.seen_on))
+        if key in breakages or seen is None:
+            continue
+        parts = _parts(breakage.fault)
+        if any(parts & _parts(other) for other in seen.faults):
+            continue  # It is still broken, and has another problem now.
+        if seen.is_hidden or parts & seen.undecided:
+            breakages[key] = breakage
+        elif parts & seen.working:
+            mended[key] = now
+
+    for key, breakage in breakages.items():
+        if breakage.is_confirmed:
+            mended.pop(key, None)
+    doubtful = {sight.protection for sight in sights if sight.is_hidden or sight.unread}
+    doubtful.update(breakage.protection for breakage in breakages.values())
+    return ProtectionReport(
+        breakages=breakages,
+        mended=mended,
+        blind_spots=tuple(_blind_spots(before.blind_spots, sights, now)),
+        working=frozenset(sight.protection for sight in sights if sight.working) - doubtful,
+    )
+
+
+def _key(protection: Protection, fault: Fault) -> str:
+    key = key_of(protection, fault.subject, fault.variant)
+    return f"{DOWN}{key}" if fault.is_outage else key
+
+
+def _parts(fault: Fault) -> frozenset[str]:
+    return fault.parts or frozenset({fault.subject})
+
+
+def _continued(known: Breakage | None, sight: Sight, fault: Fault, now: datetime) -> Breakage:
+    if known is None:
+        return Breakage(
+            protection=sight.protection,
+            seen_on=sight.node,
+            fault=fault,
+            since=now,
+            is_confirmed=not fault.patience,
+            all_parts=fault.parts,
+        )
+    spreads = known.spreads
+    if fault.parts - known.all_parts and now - max((known.since, *spreads)) > SPREADS_AFTER:
+        spreads = (*spreads, now)
+    return replace(
+        known,
+        seen_on=sight.node,
+        fault=fault,
+        is_confirmed=known.is_confirmed or now - known.since >= fault.patience,
+        all_parts=known.all_parts | fault.parts,
+        spreads=spreads,
+    )
+
+
+def _blind_spots(
+    before: Sequence[BlindSpot], sights: Sequence[Sight], now: datetime
+) -> Iterator[BlindSpot]:
+    by_place = {(spot.protection, spot.node): spot for spot in before}
+    for sight in sights:
+        known = by_place.get((sight.protection, sight.node))
+        if sight.unread:
+            since = now if known is None else known.since
+            yield BlindSpot(
+                protection=sight.protection,
+                node=sight.node,
+                reason=sight.unread,
+                since=since,
+                is_lasting=now - since >= BLIND_AFTER,
+            )
+        elif sight.is_hidden and known is not None and known.is_lasting:
+            yield known  # Otherwise each reboot of the node, or of qlop, would tell it again.

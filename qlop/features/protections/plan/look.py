@@ -1,0 +1,73 @@
+"""Describe what a check gets: the data of a cycle, and the answers to its own reads."""
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Generic, Protocol, TypeVar
+
+from qlop.model.features.protections import Protection, ProtectionReport, Sight
+from qlop.model.ids import NodeName
+from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known, Unknown
+from qlop.model.status.status import Status
+from qlop.ports import Json, PveCall
+
+T = TypeVar("T")
+
+BOOT_TIME = timedelta(minutes=5)
+"""A node has started its services and imported its pools after this time."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Read(Generic[T]):
+    """A call that is sent beside the cycles, for as long as a check asks for its answer."""
+
+    call: PveCall
+    parse: Callable[[Json], Known[T] | Unknown]
+    every: timedelta
+    after_failure: timedelta = timedelta(minutes=10)
+    """The pause after a failed read. A call that hangs occupies a worker of PVE."""
+
+
+class Answers(Protocol):
+    """The last answer to each read."""
+
+    def to(self, read: Read[T]) -> Known[T] | Unknown | None:
+        """Return the last answer at once, None before the first one."""
+
+    def time_of(self, read: Read[T]) -> datetime | None:
+        """Return when the last answer has arrived."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Look:
+    """One look at a cluster that was read completely. ``before`` is the result of the last one."""
+
+    source: PlanInput
+    status: Status
+    answers: Answers
+    before: ProtectionReport
+
+    def can_ask(self, name: NodeName) -> bool:
+        """Return whether a node is online, has finished its boot, and has a working API."""
+        node = self.source.observed.nodes.get(name)
+        if node is None or not node.online or 0 < node.uptime_s < BOOT_TIME.total_seconds():
+            return False
+        for seen in self.status.nodes:
+            if seen.name == name and seen.silent_service in {"pvedaemon", "pveproxy"}:
+                return False
+        # Without pvestatd, a node has no uptime. In its first seconds it has none either.
+        return node.has_report or any(n.name == name and n.hides_guests for n in self.status.nodes)
+
+    def of_node(self, name: NodeName, read: Read[T]) -> Known[T] | Unknown | None:
+        """Return the answer of a node, None while it can't be asked."""
+        return self.answers.to(read) if self.can_ask(name) else None
+
+
+Check = Callable[[Look], Iterable[Sight]]
+
+
+def hidden(protection: Protection, node: NodeName | None, answer: Unknown | None) -> Sight:
+    """Return the sight of a protection for which an answer is missing."""
+    unread = "" if answer is None else answer.reason
+    return Sight(protection=protection, node=node, is_hidden=True, unread=unread)

@@ -1,0 +1,1 @@
+"""Read what the checks need, beside the cycles."""

@@ -1,0 +1,1 @@
+"""Show the protections of a site."""

@@ -1,0 +1,134 @@
+"""Describe the protections that a site has: each works, is broken, or can't be seen."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from enum import Enum
+
+from qlop.model.ids import NodeName, VmId
+
+
+class Protection(Enum):
+    """A kind of protection. The value is the code of its problem, and the name of its risk."""
+
+    NO_TWINS = "twin"
+    REPLICATION = "replication"
+    BACKUP_RUNS = "backup-failed"
+    BACKUP_PROGRESS = "backup-stalled"
+    QDEVICE = "qdevice"
+    CEPH = "ceph"
+    SERVICES = "service-stopped"
+    THIN_METADATA = "thin-metadata"
+    ZFS_DATA = "zfs-errors"
+    DISKS = "disk-health"
+    ROOT_SPACE = "root-space"
+    NODE_MEMORY = "node-memory"
+    STORAGE_GROWTH = "fills-up"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Fault:
+    """One cause that has broken a protection. Its texts mean the same as in ``Problem``."""
+
+    subject: str
+    """What a person types to accept it."""
+    cause: str
+    """An acceptance covers only this cause, so a worse state needs another one."""
+    variant: str = ""
+    """It tells apart the faults that one subject can have at the same time."""
+    parts: frozenset[str] = frozenset()
+    """The things that it has broken, such as jobs. Empty if that is just the subject."""
+    title: str
+    message: str = ""
+    remedy: str
+    details: tuple[str, ...] = ()
+    node: NodeName | None = None
+    guests: tuple[VmId, ...] = ()
+    other_names: tuple[str, ...] = ()
+    level: int = 0
+    near_level: int = 0
+    part_of: tuple[str, ...] = ()
+    patience: timedelta = timedelta()
+    """It is no problem until it has lasted so long."""
+    is_outage: bool = False
+    """Users are cut off already, so ``/cluster-ok`` fails."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sight:
+    """What a check sees of a protection on one node, or in the cluster.
+
+    A subject or a part that it does not name no longer exists. A protection that was never set up
+    has no sight.
+    """
+
+    protection: Protection
+    node: NodeName | None = None
+    faults: tuple[Fault, ...] = ()
+    working: frozenset[str] = frozenset()
+    undecided: frozenset[str] = frozenset()
+    """These keep their last result: they are near a limit, or hidden for the moment."""
+    is_hidden: bool = False
+    """Everything keeps its last result, for example because the node is offline."""
+    unread: str = ""
+    """Why a read has failed. Empty if another problem explains that."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Breakage:
+    """A fault that qlop has seen since ``since``, in the sight of the node ``seen_on``."""
+
+    protection: Protection
+    seen_on: NodeName | None
+    fault: Fault
+    since: datetime
+    is_confirmed: bool
+    """It has outlasted its patience."""
+    all_parts: frozenset[str]
+    """The parts that it has had at any time."""
+    spreads: tuple[datetime, ...] = ()
+    """When it has reached other parts, long after it was told."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BlindSpot:
+    """qlop has not been able to read a protection since ``since``."""
+
+    protection: Protection
+    node: NodeName | None
+    reason: str
+    since: datetime
+    is_lasting: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProtectionReport:
+    """The last known state of all protections. The keys are those of their problems."""
+
+    breakages: Mapping[str, Breakage] = field(default_factory=dict)
+    mended: Mapping[str, datetime] = field(default_factory=dict)
+    """When the recent faults were seen to be over."""
+    blind_spots: tuple[BlindSpot, ...] = ()
+    working: frozenset[Protection] = frozenset()
+    """The protections that were seen everywhere, and without a fault."""
+    is_reading: bool = False
+    """A first answer is missing, so more faults may appear in a moment."""
+
+    @property
+    def broken(self) -> dict[str, Breakage]:
+        """Return the breakages that are problems."""
+        return {key: seen for key, seen in self.breakages.items() if seen.is_confirmed}
+
+    @property
+    def is_settled(self) -> bool:
+        """Return whether each fault that exists now is a problem already."""
+        return not self.is_reading and len(self.broken) == len(self.breakages)
+
+    def faults_of(self, protection: Protection) -> list[Fault]:
+        """Return the faults of a protection, also the young ones. No promise may ignore them."""
+        return [seen.fault for seen in self.breakages.values() if seen.protection is protection]
+
+
+def key_of(protection: Protection, subject: str, variant: str = "") -> str:
+    """Return the key of the problem of a fault that is no outage."""
+    return f"protection/{protection.value}/{subject}/{variant}"
