@@ -1,0 +1,1 @@
+"""Describe what PVE reports about each protection."""

@@ -1,0 +1,1 @@
+"""Return the calls that check protections. Pure."""

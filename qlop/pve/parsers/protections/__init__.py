@@ -1,0 +1,1 @@
+"""Read the answers about protections."""
