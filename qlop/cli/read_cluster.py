@@ -66,6 +66,8 @@ def read_status(settings: Settings, *, with_snapshots: bool = False) -> CycleRes
                 result = await observe(parts)
                 if features.risks and features.risks.awaits_backups:  # Wait once more.
                     result = await parts.cycle_runner.cycle(read_manifests=False, act=False)
+                status = await features.with_all_protections(result.status, parts.api, parts.clock)
+                result = replace(result, status=status)
             # Each guest costs a call, so the status of a large cluster would take twice as long.
             if not with_snapshots or len(result.status.guests) > snapshots.QUICK_LISTS:
                 return result

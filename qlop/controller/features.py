@@ -37,6 +37,7 @@ from qlop.model.status import last_names
 from qlop.model.status.event import Event
 from qlop.model.status.status import Status
 from qlop.model.subject import service_of_access
+from qlop.ports import Clock, PveApi
 from qlop.pve.reads.limits import WantedReads
 from qlop.rules import lost_answers
 
@@ -80,6 +81,7 @@ class CycleFeatures:
     """A preview shows no backups. With actions, it shows ``predicted_failures``, not the present ones."""
     lists_backups: bool = False
     """The daemon reads the backups also if no manifest declares any."""
+    _last_risks: tuple[PlanInput, Plan | None] | None = None
     _backups: tuple[Plan, tuple[object, ...], datetime, tuple[BackupStatus, ...]] | None = None
 
     @classmethod
@@ -111,12 +113,24 @@ class CycleFeatures:
 
     def with_risks(self, status: Status, source: PlanInput, plan: Plan | None = None) -> Status:
         """Return a finished status with the risks of all guests, if they are wanted."""
+        self._last_risks = source, plan
         status = self.add_watched(status, source)
         source = last_names.in_source(self.damage.added_to(source), status.seen.names)
         if self.risks is None or self.protections is None:
             return status
         status = self.protections.added_to(status, source)
         status = self.next_start.added_to(status, source)
+        status = replace(status, risks=self.risks.current(source, status, plan))
+        return self.protections.with_failovers(status, source)
+
+    async def with_all_protections(self, status: Status, api: PveApi, clock: Clock) -> Status:
+        """Return the last status after the reads that a daemon sends beside its cycles."""
+        if self.protections is None or self.risks is None or self._last_risks is None:
+            return status
+        source, plan = self._last_risks
+        source = self.damage.added_to(source)
+        await self.protections.read_once(api, clock, status, source)
+        status = self.protections.added_to(status, source)
         return replace(status, risks=self.risks.current(source, status, plan))
 
     def with_reads(self, wanted: WantedReads, desired: Desired, now: datetime) -> WantedReads:

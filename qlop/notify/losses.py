@@ -1,7 +1,6 @@
 """Follow the disks of a guest during its outage, and say at the end which data is lost.
 
-PVE lists only its newest tasks, and a dead node no longer tells the age of its replicas. So the
-facts are collected in each cycle.
+PVE lists only its newest tasks, so the facts are collected in each cycle.
 """
 
 from collections.abc import Iterator
@@ -9,8 +8,9 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
+from qlop.features.protections.show import replica_starts
 from qlop.model.history.deed import Deed
-from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.ids import StorageId
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedTask
 from qlop.model.observed.task_words import RESTORES
@@ -44,8 +44,6 @@ class LossWatch:
         self._source: PlanInput | None = None
         self._watching_since: datetime | None = None
         """Since when each cycle has read the tasks."""
-        self._jobs: object = None
-        self._copied_at: dict[tuple[VmId | None, NodeName | None], datetime] = {}
 
     def note(self, source: PlanInput | None) -> None:
         """Note the data of a cycle."""
@@ -54,14 +52,6 @@ class LossWatch:
             self._watching_since = None
             return
         self._watching_since = self._watching_since or source.now
-        replication = source.observed.replication
-        if replication is self._jobs or not isinstance(replication, Known):
-            return
-        self._jobs = replication
-        for jobs in replication.value.values():
-            for job in jobs:
-                if job.synced_at is not None:
-                    self._copied_at[job.vmid, job.target] = job.synced_at - source.cluster_ahead
 
     def followed(self, disks: Disks, guest: GuestRecord, since: datetime) -> Disks:
         """Return what is known of the disks after this cycle."""
@@ -81,17 +71,8 @@ class LossWatch:
             return replace(disks, node=guest.node, replica="")
         if not disks.replica and source.observed.local_among(config.value.disk_volumes):
             # The task of a migration may still be running, so a later cycle can take this back.
-            disks = replace(disks, replica=self._loss_of_replica(guest))
+            disks = replace(disks, replica=f"It was started from its replica on {guest.node}.")
         return disks
-
-    def _loss_of_replica(self, guest: GuestRecord) -> str:
-        started = f"It was started from its replica on {guest.node}."
-        if copied_at := self._copied_at.get((guest.vmid, guest.node)):
-            return (
-                f"{started} The last replication that qlop saw was at {utc_text(copied_at)}."
-                " Data written after the last replication is lost."
-            )
-        return f"{started} qlop does not know the time of that copy. {_LOST}"
 
     def at_end(self, notice: Notice, guest: GuestRecord, status: Status) -> Notice:
         """Return the notice of a recovery with the lines about the data."""
@@ -117,7 +98,7 @@ class LossWatch:
         elif disks.is_other_guest:
             yield f"Guest {guest.vmid} has taken its place. qlop can't tell which data it has."
         elif disks.replica:
-            yield disks.replica
+            yield f"{disks.replica} {_loss_of_replica(guest, notice, status)}"
 
     def _loss_by_qlop(self, deed: Deed, status: Status) -> str:
         if deed.loses_data:
@@ -128,6 +109,13 @@ class LossWatch:
         if taken_at := _time_of(deed.backup, self._source):
             return f"qlop restored it from the backup of {utc_text(taken_at)}. {lost}"
         return f"qlop restored it from {deed.backup}, and does not know the time of that backup. {lost}"
+
+
+def _loss_of_replica(guest: GuestRecord, notice: Notice, status: Status) -> str:
+    start = status.protections.replica_starts.get(guest.vmid) if guest.vmid else None
+    if start is None or start.at - status.cluster_ahead < notice.since:
+        return f"qlop does not know the time of that copy. {_LOST}"
+    return f"{replica_starts.data_text(start, status)} Data written after the last replication is lost."
 
 
 def _time_of(volume: str, source: PlanInput | None) -> datetime | None:

@@ -82,12 +82,12 @@ class Notifier:
         current = {one.id: one for one in destination.destinations(self._settings)}
         self._outbox.use_destinations(current)
         now_s = asyncio.get_running_loop().time()
-        before = dict(self._outbox.reported), self._outbox.has_first_risks
+        before = dict(self._outbox.reported), self._outbox.has_first_protections
         if problems is None:
             problems = problems_of(status)
         former_keys.follow(self._outbox, problems, self._read_for_s(status, now_s))
         notices = self._tracker.note(status, self._outbox, now_s, source, problems)
-        after = self._outbox.reported, self._outbox.has_first_risks
+        after = self._outbox.reported, self._outbox.has_first_protections
         if notices or before != after or self._save_error:
             self._save()
         for removed in self._deliveries.keys() - current.keys():

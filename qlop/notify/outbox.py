@@ -81,6 +81,8 @@ class Outbox(BaseModel):
     """The number of the next notice for each destination."""
     has_first_risks: bool = False
     """The risks that existed at the first start, or at the upgrade, were reported."""
+    has_first_protections: bool = False
+    """The same for broken protections, which releases up to 1.3 did not look for."""
     keys_version: int = 1
     """The form of the keys in ``reported``."""
     ends: dict[str, datetime] = Field(default_factory=dict)
@@ -127,7 +129,7 @@ class Outbox(BaseModel):
         """Add the summary for all destinations. Only the end of each risk is sent by itself."""
         self.reported |= {one.problem.key: one for one in risks}
         self.notices += summary
-        self.has_first_risks = True
+        self.has_first_risks = self.has_first_protections = True
 
     def use_destinations(self, ids: Collection[str]) -> None:
         """Keep notices for these destinations.

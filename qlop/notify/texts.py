@@ -47,6 +47,9 @@ def summary(risks: Sequence[Problem]) -> Told:
     """Return the risks that qlop has found at its first start, with a line for each kind."""
     kinds: dict[str, list[str]] = {}
     for one in risks:
+        if one.proof is Proof.PROTECTION:  # Its message names its subject.
+            kinds[f"{one.message} {one.remedy}"] = []
+            continue
         remedy = one.remedy if one.finding or one.topic is Topic.OUTAGES else ""
         kinds.setdefault(f"{sentence(one.message)} {remedy}".strip(), []).extend(one.subjects)
     lines = [

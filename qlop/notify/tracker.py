@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
+from qlop.features.protections.show.replica_starts import REPLICA_STARTED
 from qlop.features.risks.show.in_daemon import is_complete
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.needs import Need
@@ -19,6 +20,8 @@ from qlop.render.problems.find import problems_of
 from qlop.render.problems.hold_ends import QUESTIONS
 from qlop.settings.reporting import NotifySettings
 
+_SETTLES_S = 12 * 60
+"""Each broken protection has outlasted its patience by then."""
 _ENDS_WAIT = 4
 """The longest time from a recovery to its message, as a multiple of ``notify.delay``."""
 
@@ -78,9 +81,9 @@ class Tracker:
                 one for one in wanted if not (one.is_unknown and (one.subject, one.proof) in open_)
             ]
         notices: list[Notice] = []
-        if not outbox.has_first_risks:
-            risks = [one for one in wanted if one.risk and not one.outage]
-            wanted = [one for one in wanted if one.outage or not one.risk]
+        if not outbox.has_first_protections:
+            risks = [problem for problem in wanted if _waits_for_summary(problem)]
+            wanted = [problem for problem in wanted if not _waits_for_summary(problem)]
             notices += self._first_risks(status, risks, outbox, now_s)
         outages = Outages(status, found, source)
         self._losses.note(source)
@@ -126,7 +129,10 @@ class Tracker:
         if self._read_since_s is None:
             self._read_since_s = now_s
         delay = Delay.SHORT if is_complete(status) else Delay.SLOW
-        if now_s - self._read_since_s < delay * self._delay_s:
+        waited_s = now_s - self._read_since_s
+        if waited_s < delay * self._delay_s:
+            return []
+        if waited_s < _SETTLES_S and not status.protections.is_settled:
             return []
         summary = [Notice(problem=texts.summary(risks), since=status.at)] if risks else []
         each = [Notice(problem=texts.told(one), since=status.at) for one in risks]
@@ -272,6 +278,12 @@ class Tracker:
     def _with_outcome(self, end: Notice, outages: Outages) -> Notice:
         guest = outages.guest_of(end.problem)
         return end if guest is None else self._losses.at_end(end, guest, outages.status)
+
+
+def _waits_for_summary(problem: Problem) -> bool:
+    """Return whether a problem is a risk that may wait for the first message."""
+    is_urgent = problem.outage is not None or problem.code == REPLICA_STARTED
+    return bool(problem.risk) and not is_urgent
 
 
 def _cause_of(notice: Notice) -> str:

@@ -13,7 +13,6 @@ from pydantic import BaseModel
 from qlop.features.drain.run.maintenance_file import Progress
 from qlop.features.oversight.run.memory import Memory
 from qlop.features.oversight.run.node_memory import NodeMemory
-from qlop.features.survive.plan.failovers import LastSeen
 from qlop.journal import order_json, record_json
 from qlop.manifest.schema.documents import KINDS
 from qlop.model.archives.archives import Archive
@@ -22,6 +21,7 @@ from qlop.model.history.incident import Incident
 from qlop.model.history.records import JournalRecord
 from qlop.model.messages.finding import Finding
 from qlop.model.orders.orders import Order
+from qlop.model.protections.replicas import LastSeen
 from qlop.model.status.fleet_report import ClusterReport
 from qlop.model.status.service_uptime import ServiceUptime
 from qlop.moving_in.server_record import ServerRecord

@@ -30,7 +30,7 @@ AFTER_LAG = NotifySettings.model_construct(delay=timedelta(seconds=15))
 
 def sent(status):
     """Return the problems that a new daemon would send, if it had no delay."""
-    notices = Tracker(AT_ONCE).note(status, Outbox(has_first_risks=True), 0)
+    notices = Tracker(AT_ONCE).note(status, Outbox(has_first_protections=True), 0)
     return [one.problem for one in notices]
 
 

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from enum import Enum
 
 from qlop.model.ids import NodeName, VmId
+from qlop.model.protections.replicas import ReplicaStart, Replicated
 
 
 class Protection(Enum):
@@ -111,6 +112,9 @@ class ProtectionReport:
     blind_spots: tuple[BlindSpot, ...] = ()
     working: frozenset[Protection] = frozenset()
     """The protections that were seen everywhere, and without a fault."""
+    replicated: Mapping[VmId, Replicated] = field(default_factory=dict)
+    replica_starts: Mapping[VmId, ReplicaStart] = field(default_factory=dict)
+    """Each stays for a day, and for as long as its old disks."""
     is_reading: bool = False
     """A first answer is missing, so more faults may appear in a moment."""
 

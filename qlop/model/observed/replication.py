@@ -35,6 +35,12 @@ class ReplicationJob:
     failures: int = 0
     """How many runs have failed since the last successful one."""
     error: str = ""
+    removes_copy: bool = field(default=False, compare=False)
+    """It is being removed together with the disks on its target."""
+    due_at: datetime | None = field(default=None, compare=False)
+    has_no_next_run: bool = field(default=False, compare=False)
+    """Its schedule has ended, or it has failed and waits for its target."""
+    is_running: bool = field(default=False, compare=False)
     has_state: bool = field(default=False, compare=False)
     """The node of the guest has answered, so the times and the failures are known."""
 

@@ -25,6 +25,10 @@ def parse_replication(payload: Json) -> tuple[ReplicationJob, ...]:
             tried_at=instant(row, "last_try") if integer(row, "last_try") else None,
             failures=integer(row, "fail_count"),
             error=text(row, "error").strip(),
+            removes_copy=row.get("remove_job") == "full",
+            due_at=instant(row, "next_sync") if integer(row, "next_sync") else None,
+            has_no_next_run="next_sync" in row and not integer(row, "next_sync"),
+            is_running=bool(row.get("pid")),
         )
         for row in rows_of(payload)
     )

@@ -10,6 +10,7 @@ from qlop.features.dumps.show import in_daemon as dumps
 from qlop.features.gateways.show import in_daemon as gateways
 from qlop.features.oversight.show import in_daemon as oversight
 from qlop.features.protections.show import in_daemon as protections
+from qlop.features.protections.show import replica_starts
 from qlop.features.risks.show import in_daemon as risks
 from qlop.features.survive.show import in_daemon as survive
 from qlop.model.messages.finding import Severity
@@ -48,13 +49,14 @@ def problems_of(status: Status, now: datetime | None = None) -> tuple[Problem, .
 def _of_facts(status: Status, now: datetime) -> Problems:
     """Yield the problems. If the cluster was not read, its last known ones are left out."""
     records = GuestRecords(status)
-    outages = [*guests.down(status, records)]
+    outages = [*replica_starts.with_old_replicas(guests.down(status, records), status, records)]
     # The holds of a VM with a silent agent have nothing to do with its outage.
     down = {one.subject for one in outages if one.code != Cause.HUNG.value}
     yield from outages
     if status.is_read:
         yield from crashes.problems(status, records)
         yield from oversight.problems(status)
+        yield from replica_starts.problems(status, records)
         yield from protections.problems(status)
         yield from requests.fuses(status)
     yield from own_work.findings(status, Severity.ERROR)

@@ -6,6 +6,7 @@ from qlop.features.backups.show.backups import backup_document, dependent_rows
 from qlop.features.drain.show.drain import drain_lines, failure_lines
 from qlop.features.dumps.show.dumps import summary_document, summary_rows
 from qlop.features.gateways.show import gateways
+from qlop.features.protections.show import summary
 from qlop.features.risks.show import report as risks
 from qlop.features.survive.show.outlook import outlook_document, outlook_lines
 from qlop.model.guest.guest import GuestKind
@@ -52,8 +53,7 @@ def status_lines(
     With ``is_whole``, no list is shortened, and the tables follow. DONE begins at ``since``.
     """
     if status.risks is not None and status.has_no_manifests:
-        safe = risks.report_lines(status.risks, is_whole=is_whole)
-        return wrapped(_without_manifests(status, safe))
+        return wrapped(_without_manifests(status, _safe_lines(status, is_whole=is_whole)))
     situation = situation_of(status, now=now, is_old=False)
     briefing = briefing_of(situation, since=since, stale_after=stale_after)
     footer = wrapped(_footer(situation, is_whole=is_whole))
@@ -64,6 +64,16 @@ def status_lines(
             shown = [line(), line(Span(title, Tone.STRONG)), *section]
             lines += wrapped(in_zone(shown, status.zone, now))
     return [*lines, *([line()] if is_whole else []), *footer]
+
+
+def _safe_lines(status: Status, *, is_whole: bool) -> list[Line]:
+    if status.risks is None:
+        return []
+    lines = summary.lines(status.protections, is_whole=is_whole)
+    if status.has_no_manifests:  # That status has no list of problems.
+        lines += summary.fault_lines(status.protections)
+    lines = in_zone(lines, status.zone, status.at)
+    return [*risks.report_lines(status.risks, is_whole=is_whole), *lines]
 
 
 def _without_manifests(status: Status, safe: list[Line]) -> list[Line]:
@@ -86,7 +96,7 @@ def _tables(situation: Situation) -> dict[str, list[Line]]:
     status, now = situation.status, situation.now
     kept = [one for one in situation.problems if one.hold and one.need is Need.INFO]
     return {
-        risks.TITLE: risks.report_lines(status.risks, is_whole=True) if status.risks else [],
+        risks.TITLE: _safe_lines(status, is_whole=True),
         "Accepted risks (to end one: `qlop revoke ID`)": [
             line("  ", Span(one.id, Tone.DIM), f"  {order_text(one)}")
             for one in status.orders
@@ -194,6 +204,7 @@ def status_document(status: Status) -> Document:
         "asks": [approval_document(planned) for planned in status.awaiting_approval],
         "node_failures": json_value(status.node_failures),
         "risks": json_value(status.risks),
+        "protections": [*summary.documents(status.protections)],
         "survive": [outlook_document(one, status.at) for one in status.survive],
         "balance": status.balance,
         "drains": json_value(status.drains),

@@ -18,6 +18,7 @@ from pvesim.accidents import (
     image_commands,
     isolation,
     mirror_commands,
+    replication_commands,
     root_commands,
     upgrade,
 )
@@ -39,6 +40,7 @@ _HELP = (
     + root_commands.HELP
     + image_commands.HELP
     + mirror_commands.HELP
+    + replication_commands.HELP
     + ceph_commands.HELP
     + """\
 volume VOLID[@NODE] remove                       delete a volume from its storage
@@ -387,6 +389,7 @@ _COMMANDS: Mapping[str, Callable[[Cluster, list[str]], str]] = {
     "vzdump": archive_commands.vzdump_file,
     "root": root_commands.root,
     "images": image_commands.images,
+    "replication": replication_commands.command,
     "mirror": mirror_commands.command,
     "packages": image_commands.packages,
     "wait": _wait,

@@ -14,7 +14,7 @@ from pvesim.storage import thin_pools
 HELP = """\
 root NODE COMMAND [&& COMMAND]                   as root: qmrestore, qm create | set, pct restore | set,
                                                  ha-manager add | set | remove | rules set,
-                                                 pvesr create-local-job | enable | disable | delete,
+                                                 pvesr create-local-job | enable | disable | delete | schedule-now,
                                                  mv CONFIG_FILE FOLDER_OF_A_NODE (as the last one),
                                                  flock LOCK sed -i ... CONFIG_FILE (as the last one),
                                                  lvcreate -kn -n VOLUME -s GROUP/SNAPSHOT (as the first one),
@@ -99,6 +99,8 @@ def _on_guest(node: str, words: list[str]) -> _Call | None:
     match words:
         case ["qmrestore", archive, vmid, *rest]:
             return "POST", f"{node}/qemu", {"vmid": vmid, "archive": archive}, rest
+        case ["pvesr", "schedule-now", job]:
+            return "POST", f"{node}/replication/{job}/schedule_now", {}, []
         case ["qm", "create", vmid, *rest]:
             return "POST", f"{node}/qemu", {"vmid": vmid}, rest
         case ["pct", "restore", vmid, archive, *rest]:

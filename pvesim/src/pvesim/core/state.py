@@ -511,6 +511,9 @@ class Replication:
     """The process that syncs the guest now. 0: none."""
     iteration: int = 0
     """The round of the scheduler in which it last ran."""
+    fails_with: str = ""
+    """The error of each run, until a test mends the job."""
+    hangs: bool = False
     has_own_snapshot: bool = True
     """Whether the snapshot of its last run still exists. A rollback removes it."""
     log: list[str] = field(default_factory=list)

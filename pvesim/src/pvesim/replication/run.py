@@ -17,6 +17,7 @@ from pvesim.storage import volumes
 
 _VOLUME_S = 1.0
 """Time for the connection and the snapshots of a volume, without any data."""
+_HANG_S = 30.0
 _MB = 1_000_000
 
 
@@ -148,6 +149,7 @@ def _copy(world: World, job: Replication, guest: Guest) -> Worker:
     if job.last_sync:  # Without it the guest may be stolen, and needs all snapshots.
         copies.drop_snapshots(world, job, guest.node, keep=job.last_sync)
     _check_target(world, job, guest)
+    yield from _injected_fault(job)
     began = world.stamp()
     new, old = (f"__replicate_{job.id}_{at}__" for at in (began, job.last_sync))
     for volume in wanted:
@@ -178,6 +180,13 @@ def _copy(world: World, job: Replication, guest: Guest) -> Worker:
         for volume in wanted:
             _say(world, job, f"delete previous replication snapshot '{old}' on {volume.volid}")
     job.last_sync = began
+
+
+def _injected_fault(job: Replication) -> Worker:
+    while job.hangs:
+        yield _HANG_S
+    if job.fails_with:
+        raise ApiError(job.fails_with)
 
 
 def _check_receivable(world: World, volume: Volume, sent: Volume, older: Volume | None) -> None:

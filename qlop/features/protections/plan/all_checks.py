@@ -1,5 +1,6 @@
 """List the checks of all protections."""
 
+from qlop.features.protections.plan.checks import replication
 from qlop.features.protections.plan.look import Check
 
 
@@ -7,6 +8,7 @@ def new_checks(*, reads_smart: bool) -> list[Check]:
     """Return the checks, in the order of their problems. Some remember what they have seen."""
     checks: list[Check] = []
     # Guests
+    checks.append(replication.check)
 
     # Backups
 

@@ -54,12 +54,20 @@ def updated(before: ProtectionReport, sights: Sequence[Sight], now: datetime) ->
             mended.pop(key, None)
     doubtful = {sight.protection for sight in sights if sight.is_hidden or sight.unread}
     doubtful.update(breakage.protection for breakage in breakages.values())
-    return ProtectionReport(
+    return replace(
+        before,
         breakages=breakages,
         mended=mended,
         blind_spots=tuple(_blind_spots(before.blind_spots, sights, now)),
         working=frozenset(sight.protection for sight in sights if sight.working) - doubtful,
     )
+
+
+def without_patience(report: ProtectionReport) -> ProtectionReport:
+    """Return a report in which the young faults and failed reads are shown too."""
+    breakages = {key: replace(seen, is_confirmed=True) for key, seen in report.breakages.items()}
+    spots = tuple(replace(spot, is_lasting=True) for spot in report.blind_spots)
+    return replace(report, breakages=breakages, blind_spots=spots)
 
 
 def _key(protection: Protection, fault: Fault) -> str:

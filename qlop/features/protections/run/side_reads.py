@@ -88,6 +88,11 @@ class SideReads:
                     entry.is_sent = True
                     group.create_task(self._send(entry, api, clock))
 
+    async def send_due(self, api: PveApi, clock: Clock) -> bool:
+        """Send the due reads, and wait for them. Return False if none was due."""
+        await asyncio.gather(*(self._send(entry, api, clock) for entry in self._due))
+        return bool(self._due)
+
     async def _send(self, entry: _Entry, api: PveApi, clock: Clock) -> None:
         # A disk that hangs must not make the client repeat the call, or give up its endpoint.
         call = replace(entry.read.call, asks_outside=True)

@@ -1,18 +1,22 @@
 """Give each cycle the state of all protections."""
 
+import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
-from qlop.features.protections.plan import ledger
+from qlop.features.protections.plan import ledger, replica_starts
 from qlop.features.protections.plan.look import Check, Look
 from qlop.features.protections.run.report_file import ReportFile
 from qlop.features.protections.run.side_reads import SideReads
 from qlop.model.features.protections import ProtectionReport, Sight
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.status import Status
+from qlop.ports import Clock, PveApi
 
+ONCE_TIMEOUT_S: Final = 8.0
 LOOKS_EVERY: Final = timedelta(seconds=55)
 """Without a change, the checks run about once a minute."""
 
@@ -25,6 +29,7 @@ class ProtectionWatch:
         self._checks = checks
         self._file = file
         self._report = file.read() if file is not None else ProtectionReport()
+        self._saved = self._report
         self._looked_at: datetime | None = None
         self._inputs: tuple[object, ...] = ()
 
@@ -43,6 +48,29 @@ class ProtectionWatch:
             self._look(status, source)
         return replace(status, protections=self._report)
 
+    def with_failovers(self, status: Status, source: PlanInput) -> Status:
+        """Return a status that has its risks, and so its backups, with the starts from replicas."""
+        if self._looked_at != source.now:
+            return status
+        self._report = replica_starts.followed(self._report, source, status)
+        if self._file is not None and self._report != self._saved:
+            self._file.save(self._report)
+            self._saved = self._report
+        return replace(status, protections=self._report)
+
+    async def read_once(
+        self, api: PveApi, clock: Clock, status: Status, source: PlanInput
+    ) -> None:
+        """Read all for a command, which can't wait to see whether a fault lasts."""
+        if not source.observed.complete:
+            return
+        with suppress(TimeoutError):
+            async with asyncio.timeout(ONCE_TIMEOUT_S):
+                while await self.reads.send_due(api, clock):
+                    self._look(status, source)  # An answer may lead to more reads.
+        self._look(status, source)
+        self._report = ledger.without_patience(self._report)
+
     def _look(self, status: Status, source: PlanInput) -> None:
         before = self._report
         look = Look(source=source, status=status, answers=self.reads, before=before)
@@ -52,5 +80,3 @@ class ProtectionWatch:
         self.reads.end_look(source.now)
         report = ledger.updated(before, sights, source.now)
         self._report = replace(report, is_reading=self.reads.is_reading)
-        if self._file is not None and self._report != before:
-            self._file.save(self._report)

@@ -4,16 +4,17 @@ All times are those of the cluster.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.features.drain.plan.ha_recovery import local_disks
 from qlop.model.features.survive import Failover, SurviveStatus
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.ids import NodeName, VmId
+from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.protections.replicas import LastSeen
 from qlop.model.reading import Known
 from qlop.rules.changes import power, replication_targets
 
@@ -22,18 +23,6 @@ DETECTION = timedelta(seconds=15)
 
 _MIGRATIONS = frozenset({"qmigrate", "vzmigrate"})
 _STARTS = frozenset({"qmstart", "vzstart"})
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LastSeen:
-    """A guest when it last ran on a node that was online."""
-
-    node: NodeName
-    at: datetime
-    copies: Mapping[NodeName, datetime] | None
-    """None if all its disks are shared."""
-    offline_at: datetime | None = None
-    """When qlop first saw the node offline."""
 
 
 def followed(
@@ -50,17 +39,18 @@ def followed(
         if guest is None or not power.is_ha_managed(guest):
             continue
         last = before.get(guest.vmid)
-        if last is not None and _has_failed_over(guest, last, source):
+        if last is not None and has_failed_over(guest, last, source):
             if (back_at := _back_at(guest, last, source)) is None:
                 after[guest.vmid] = last
                 continue
             found.append(_failover(one, guest, last, back_at, source.now))
-        if seen := _seen_now(guest, last, source):
+        if seen := seen_now(guest, last, source):
             after[guest.vmid] = seen
     return after, found
 
 
-def _seen_now(guest: ObservedGuest, last: LastSeen | None, source: PlanInput) -> LastSeen | None:
+def seen_now(guest: ObservedGuest, last: LastSeen | None, source: PlanInput) -> LastSeen | None:
+    """Return what to remember of a guest, None if it does not run."""
     observed, now = source.observed, source.cluster_now
     last = last if last is not None and last.node == guest.node else None
     if not observed.is_online(guest.node):
@@ -79,7 +69,7 @@ def _seen_now(guest: ObservedGuest, last: LastSeen | None, source: PlanInput) ->
     return LastSeen(node=guest.node, at=now, copies=copies if is_local else None)
 
 
-def _has_failed_over(guest: ObservedGuest, last: LastSeen, source: PlanInput) -> bool:
+def has_failed_over(guest: ObservedGuest, last: LastSeen, source: PlanInput) -> bool:
     """Return whether a guest has left a node that was down, without a migration."""
     has_left = guest.node != last.node and _was_down(last, source)
     return has_left and not _task_ends(guest, last, source, _MIGRATIONS)

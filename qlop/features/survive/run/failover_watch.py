@@ -12,10 +12,11 @@ from pathlib import Path
 import structlog
 from pydantic import TypeAdapter, ValidationError
 
-from qlop.features.survive.plan.failovers import LastSeen, followed
+from qlop.features.survive.plan.failovers import followed
 from qlop.model.features.survive import Failover, SurviveStatus
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.protections.replicas import LastSeen
 from qlop.system import atomic_file
 
 log = structlog.get_logger()

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
+from qlop.features.protections.show import summary
 from qlop.features.risks.show import node_loss
 from qlop.model.features.risks import GuestAtRisk, Loss, RiskKind, RiskReport
 from qlop.model.messages.text import first_names, names_text, sentence, short
@@ -46,7 +47,7 @@ class Safety:
 def safety_of(
     status: Status, now: datetime, problems: Sequence[Problem] = ()
 ) -> tuple[Safety, ...]:
-    """Return two to seven lines. ``qlop status --all`` has the details and the remedies."""
+    """Return a few lines. ``qlop status --all`` has the details and the remedies."""
     accepted = [one for one in problems if one.accepted]
     report, tested = status.risks, _restore_tests(status, now)
     if report is None or report.unread:
@@ -66,7 +67,13 @@ def safety_of(
         backups = replace(backups, text=text, tone=tone)
         accepted = [one for one in accepted if one.risk != RiskKind.NO_RECENT_BACKUP.value]
     failure = (*_failure(report), *_loss(report))
-    return backups, tested, *failure, *_others(status, report), *_accepted(accepted)
+    others = (*_protections(status), *_others(status, report))
+    return backups, tested, *failure, *others, *_accepted(accepted)
+
+
+def _protections(status: Status) -> Iterator[Safety]:
+    for text, tone in summary.sentences(status.protections, is_whole=False):
+        yield Safety(topic="other", text=text, tone=tone)
 
 
 def _accepted(problems: Sequence[Problem]) -> Iterator[Safety]:

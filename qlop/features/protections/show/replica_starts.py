@@ -1,0 +1,151 @@
+"""Say from when the data of a guest is after a failover, and how to save what it lacks."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import Final
+
+from qlop.model.features.protections import Protection
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.orders.orders import Accept
+from qlop.model.protections.replicas import ReplicaStart
+from qlop.model.status.guest_record import GuestRecord, GuestRecords
+from qlop.model.status.needs import Need
+from qlop.model.status.outage import Cause
+from qlop.model.status.problem import NOTE, Delay, Problem, Problems, Proof
+from qlop.model.status.status import Status
+from qlop.model.status.topic import Topic
+from qlop.model.times.local_time import utc_text
+from qlop.text.duration import age_text
+
+REPLICA_STARTED: Final = "replica-started"
+_MUCH_NEWER: Final = timedelta(hours=1)
+_RESCUE: Final = "docs/protections.md#after-a-failover"
+
+
+def problems(status: Status, records: GuestRecords) -> Problems:
+    """Yield each start that no person has ordered. It ends without "Resolved", as data stays lost."""
+    for start in status.protections.replica_starts.values():
+        guest = records.with_vmid(start.vmid)
+        if guest is None or (start.has_order and not start.by_ha):
+            continue
+        needs_person = _needs_person(start, guest, status)
+        title = f"{guest.name} runs from its replica, and lacks {_lost_text(start)}."
+        yield Problem(
+            key=f"{NOTE}{REPLICA_STARTED}/{_identity(start)}",
+            code=REPLICA_STARTED,
+            subjects=(guest.name,),
+            cause=_identity(start),
+            node=start.node,
+            need=Need.PERSON if needs_person else Need.INFO,
+            title=title,
+            message=f"{title} {data_text(start, status)}",
+            remedy=_remedy(start, status),
+            topic=Topic.OUTAGES,
+            delay=Delay.NONE,  # A node that has only crashed is back in minutes.
+            proof=Proof.PROTECTION,
+            is_news=not needs_person,
+            risk=REPLICA_STARTED if needs_person else "",
+            other_names=(guest.short_name, str(start.vmid)),
+        )
+
+
+def _identity(start: ReplicaStart) -> str:
+    return f"{start.vmid}/{start.at:%Y%m%dT%H%M%S}"
+
+
+def _needs_person(start: ReplicaStart, guest: GuestRecord, status: Status) -> bool:
+    for order in status.orders:
+        if isinstance(order, Accept) and order.cause == _identity(start):
+            return True  # It stays accepted. As news, it would be sent a second time.
+    if start.has_order or _is_agreed(start, guest, status):
+        return False
+    return start.has_old_disks or _backup_lead(start) > _MUCH_NEWER
+
+
+def _is_agreed(start: ReplicaStart, guest: GuestRecord, status: Status) -> bool:
+    """Return whether the manifest of the guest allows this loss."""
+    for promise in status.survive:
+        if promise.guest == guest.name and promise.data_loss_max is not None:
+            return start.lost is not None and start.lost <= promise.data_loss_max
+    return False
+
+
+def _backup_lead(start: ReplicaStart) -> timedelta:
+    if start.backup is None or start.copied_at is None:
+        return timedelta()
+    return start.backup.taken_at - start.copied_at
+
+
+def _lost_text(start: ReplicaStart) -> str:
+    if start.lost is None:
+        return "an unknown amount of data"
+    return f"up to {age_text(start.lost)} of data"
+
+
+def _time_text(at: datetime, status: Status) -> str:
+    return utc_text(at - status.cluster_ahead)
+
+
+def data_text(start: ReplicaStart, status: Status) -> str:
+    """Return from when the data of the guest is, and whether a backup is newer."""
+    if start.copied_at is None:
+        copied = "qlop does not know the time of that copy."
+    else:
+        copied = (
+            f"The last replication that qlop saw was at {_time_text(start.copied_at, status)}."
+        )
+    if start.backup is None:
+        return f"{copied} qlop knows of no backup."
+    where = f" on {start.backup.storage}" if start.backup.storage else ""
+    backup = f"The backup of {_time_text(start.backup.taken_at, status)}{where}"
+    if start.copied_at is None:
+        return f"{copied} {backup} may be newer."
+    if _backup_lead(start) > timedelta():
+        return f"{copied} {backup} is newer."
+    return f"{copied} No backup is newer."
+
+
+def _remedy(start: ReplicaStart, status: Status) -> str:
+    node = start.old_node
+    if not start.has_old_disks:
+        return f"The old disks on {node} are overwritten or gone. Tell the users. See {_RESCUE}."
+    has_data = f"The old disks on {node} have the missing data."
+    if start.has_order:
+        return Remedy(has_data, " When it is back, run ", command("qlop", "failback", node), ".")
+    rescue = f"copy {', '.join(start.volumes)} on {node} with `zfs send`: see {_RESCUE}."
+    if not start.job:
+        return f"{has_data} To save them, {rescue}"
+    if not start.is_job_enabled:
+        enable = command("pvesr", "enable", start.job)
+        return Remedy(
+            f"{has_data} To save them, {rescue} Then run ", enable, ", which overwrites them."
+        )
+    is_back = any(seen.name == node and seen.online for seen in status.nodes)
+    when = "at once" if is_back else f"before {node} boots"
+    return Remedy(
+        f"{has_data} Replication will overwrite them. To save them, run ",
+        command("pvesr", "disable", start.job),
+        f" on {start.node} {when}, and keep the guest from moving back. Then {rescue}",
+    )
+
+
+def with_old_replicas(
+    outages: Iterable[Problem], status: Status, records: GuestRecords
+) -> Problems:
+    """Yield the outages. None says "No action needed" if PVE HA is about to start an old replica."""
+    names = set()
+    for fault in status.protections.faults_of(Protection.REPLICATION):
+        for vmid in status.seen.ha_recovers.intersection(fault.guests):
+            if guest := records.with_vmid(vmid):
+                names.add(guest.name)
+    remedy = (
+        "Its replication was broken, so PVE HA may start it from an old replica in a few minutes."
+        " Do not boot the node yet: replication would then overwrite the newest data."
+    )
+    for problem in outages:
+        outage = problem.outage
+        if outage and outage.cause is Cause.ON_OFFLINE_NODE and problem.subject in names:
+            yield replace(problem, remedy=remedy, outage=replace(outage, remedy=remedy))
+        else:
+            yield problem
