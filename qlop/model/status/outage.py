@@ -28,6 +28,7 @@ class Cause(Enum):
     NOT_RUNNING = "not-running"
     UNHEALTHY = "unhealthy"
     ROUTE_DOWN = "route-down"
+    THIN_METADATA = "thin-metadata"
     HUNG = "hung"
     NODE_SERVICE = "node-service"
 

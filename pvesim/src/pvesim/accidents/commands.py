@@ -6,7 +6,6 @@
 ``help_text()`` lists all commands. Each command returns a line that says what happened.
 """
 
-import math
 import shlex
 from collections.abc import Callable, Mapping
 
@@ -15,6 +14,7 @@ from pvesim.accidents import (
     ceph_commands,
     failures,
     guest_commands,
+    hardware_commands,
     image_commands,
     isolation,
     mirror_commands,
@@ -66,6 +66,7 @@ qdevice down | up | remove                       stop, start or remove the QDevi
 quorum lose | force | restore                    set the quorum, or count the votes again
 storage NAME[@NODE] fill PERCENT                 fill a storage with other data
 storage NAME[@NODE] metadata PERCENT             fill the metadata of a thin pool
+storage NAME[@NODE] metadata damage              the thin pool needs `lvconvert --repair`
 storage NAME available SIZE                      Ceph has less space: the total is used plus this
 storage NAME list SECONDS                        its time for each disk image in a list
 storage NAME growth PERCENT                      its history shows this growth each day
@@ -231,15 +232,11 @@ def _storage(cluster: Cluster, words: list[str]) -> str:
         return f"storage {name} has grown by {percent:g} % each day"
     if words[1] not in {"fill", "metadata"}:
         raise ScriptError("storage NAME[@NODE] fill PERCENT")
-    share = float(words[2].rstrip("%")) / 100
     nodes = [_node_of(world, node)] if node else list(world.nodes)
     if words[1] == "metadata":
-        storage = world.storages[name]
-        if storage.type != "lvmthin":
-            raise ScriptError(f"storage '{name}' is not on LVM-thin, so it has no metadata")
-        used = math.ceil(storage.metadata_bytes * share)
-        storage.metadata_fill_bytes |= dict.fromkeys(nodes, used)
-        return f"the metadata of storage {words[0]} is {words[2].rstrip('%')} % full"
+        state = hardware_commands.metadata(world.storages[name], nodes, words[2])
+        return f"the metadata of storage {words[0]} is {state}"
+    share = hardware_commands.share_of(words[2])
     for each in nodes:
         failures.fill(world, name, each, share)
     return f"storage {words[0]} is {words[2].rstrip('%')} % full"

@@ -18,6 +18,7 @@ root NODE COMMAND [&& COMMAND]                   as root: qmrestore, qm create |
                                                  mv CONFIG_FILE FOLDER_OF_A_NODE (as the last one),
                                                  flock LOCK sed -i ... CONFIG_FILE (as the last one),
                                                  lvcreate -kn -n VOLUME -s GROUP/SNAPSHOT (as the first one),
+                                                 lvconvert --repair GROUP/POOL (the same),
                                                  lvextend -L | --poolmetadatasize +SIZE GROUP/POOL (the same)
 """
 
@@ -43,7 +44,7 @@ def root(cluster: Cluster, words: list[str]) -> str:
     commands = [[*command] for is_joint, command in groups if not is_joint]
     if not commands:
         raise ScriptError("root NODE COMMAND [&& COMMAND]")
-    while commands and commands[0][0] in {"lvcreate", "lvextend"}:
+    while commands and commands[0][0] in {"lvcreate", "lvextend", "lvconvert"}:
         thin_pools.run_lvm(cluster.world, words[0], commands.pop(0))
     edit = commands.pop() if commands and commands[-1][0] in {"flock", "mv"} else None
     steps = [_step(words[0], command) for command in commands]

@@ -350,6 +350,8 @@ class Storage:
     """The size of the metadata of a thin pool."""
     metadata_fill_bytes: dict[str, int] = field(default_factory=dict)
     """The used metadata on each node on which it was filled."""
+    metadata_damaged_on: set[str] = field(default_factory=set)
+    """The nodes on which the thin pool is read-only until it is repaired."""
     only_in_snapshots: dict[tuple[str, str], Volume] = field(default_factory=dict)
     """The volumes that a rollback has lost, by their id and node. Their snapshots exist."""
 

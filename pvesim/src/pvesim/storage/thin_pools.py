@@ -23,7 +23,7 @@ def listing(call: Call) -> Json:
                 "lv": storage.thin_pool,
                 "vg": storage.volume_group,
                 "lv_type": "t",
-                "lv_state": "a",
+                "lv_state": "c" if call.node in storage.metadata_damaged_on else "a",
                 "ctime": str(int(call.world.started_at)),
                 "lv_size": storage.total_bytes,
                 "used": min(storage.total_bytes, volumes.used_bytes(storage, call.node)),
@@ -70,7 +70,7 @@ def check_rollback(world: World, task: Task, volid: str, node: str, name: str) -
 
 
 def run_lvm(world: World, node: str, words: list[str]) -> None:
-    """Run the ``lvcreate`` that brings a lost volume back, or the ``lvextend`` of a pool.
+    """Run the ``lvcreate`` that brings a lost volume back, or enlarge or repair a pool.
 
     Raises:
         ScriptError: the command is unknown, or LVM refuses it.
@@ -82,6 +82,8 @@ def run_lvm(world: World, node: str, words: list[str]) -> None:
             _storage_of(world, pool).total_bytes += drives.size_bytes(size[1:])
         case ["lvextend", "--poolmetadatasize", size, pool] if size.startswith("+"):
             _storage_of(world, pool).metadata_bytes += drives.size_bytes(size[1:])
+        case ["lvconvert", "--repair", pool]:
+            _storage_of(world, pool).metadata_damaged_on.discard(node)
         case _:
             raise ScriptError(f"'{' '.join(words)}' is unknown. See 'help'.")
 

@@ -137,6 +137,8 @@ def free_bytes(storage: Storage, node: str) -> int:
 
 def is_full(storage: Storage, node: str) -> bool:
     """Return whether the storage refuses a new volume."""
+    if node in storage.metadata_damaged_on:
+        return True
     if storage.type == "lvmthin" and storage.metadata_used(node) >= (
         storage.metadata_bytes * _METADATA_SHARE_MAX
     ):

@@ -1,6 +1,6 @@
 """List the checks of all protections."""
 
-from qlop.features.protections.plan.checks import replication
+from qlop.features.protections.plan.checks import replication, thin_metadata
 from qlop.features.protections.plan.look import Check
 
 
@@ -15,5 +15,6 @@ def new_checks(*, reads_smart: bool) -> list[Check]:
     # The cluster
 
     # Nodes and storages
+    checks.append(thin_metadata.check)
 
     return checks
