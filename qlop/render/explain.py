@@ -48,6 +48,7 @@ def explanation_lines(found: Explanation, *, now: datetime) -> list[Line]:
     sections = [
         [
             *(guest_record.outage_lines(record) if record else ()),
+            *_broken_lines(found),
             *_verdict_lines(found, now=now),
             *(line(Span("  Warning: ", Tone.WARN), warning) for warning in warnings),
         ],
@@ -67,6 +68,17 @@ def explanation_lines(found: Explanation, *, now: datetime) -> list[Line]:
         if section:
             lines += [*section, line()]
     return lines[:-1]
+
+
+def _broken_lines(found: Explanation) -> list[Line]:
+    lines = []
+    for problem in found.broken:
+        if problem.outage is not None:
+            lines.append(line(Span("  Down: ", Tone.BAD), f"{problem.title} {problem.message}"))
+        else:
+            lines.append(line(Span("  Needs you: ", Tone.WARN), problem.message))
+        lines.append(line(Span("  Remedy: ", Tone.STRONG), problem.remedy))
+    return lines
 
 
 def _title(found: Explanation) -> Line:

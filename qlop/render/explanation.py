@@ -25,6 +25,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput, Planned
 from qlop.model.status.green_words import evidence_of
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
+from qlop.model.status.problem import Problem
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.status.waits import key_of
 from qlop.model.subject import (
@@ -38,6 +39,7 @@ from qlop.model.subject import (
 from qlop.model.verdict import Converged, SubjectVerdict
 from qlop.render.explain_manifest import built_from_text
 from qlop.render.history import Entry, entries
+from qlop.render.problems.find import problems_of
 
 ENTRIES_SHOWN = 10
 """The newest entries of the history. ``qlop history NAME`` shows all of them."""
@@ -66,6 +68,8 @@ class Explanation:
     judged_at: datetime | None = None
     is_late: bool = False
     """The hold should have ended by itself, and now needs a person."""
+    broken: tuple[Problem, ...] = ()
+    """The problems of the protections that concern the guest."""
 
 
 def selection_for(name: str, given: PlanInput, plan: Plan) -> Selection:
@@ -98,7 +102,19 @@ def explanations_of(
             _explain_guest(GuestName(guest), given=given, plan=plan, records=journal)
             for guest in _matching_guests(subject.name if subject else name, given, plan)
         )
-    return found if status is None else tuple(_as_in(status, one) for one in found)
+    if status is None:
+        return found
+    problems = problems_of(status) if status.protections.broken else ()
+    return tuple(_with_broken(status, problems, _as_in(status, one)) for one in found)
+
+
+def _with_broken(status: Status, problems: Sequence[Problem], shown: Explanation) -> Explanation:
+    if shown.have is None:
+        return shown
+    broken = status.protections.broken
+    keys = {key for key, breakage in broken.items() if shown.have.vmid in breakage.fault.guests}
+    own = (problem for problem in problems if problem.key in keys and problem.needs_person)
+    return replace(shown, broken=tuple(own))
 
 
 def _as_in(status: Status, found: Explanation) -> Explanation:

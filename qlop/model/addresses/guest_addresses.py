@@ -70,6 +70,17 @@ def observed_addresses(guest: ObservedGuest | None) -> Iterator[AddressClaim]:
     yield from dict.fromkeys(found)
 
 
+def disconnected_addresses(guest: ObservedGuest) -> Iterator[AddressClaim]:
+    """Yield those of ``observed_addresses`` whose NIC has *Disconnect* in effect."""
+    if not isinstance(guest.config, Known):
+        return
+    have = guest.config.value
+    for slot, nic in {**have.nics, **have.running_nics}.items():
+        if nic.properties.get("link_down") == "1":
+            key = _address_option(guest.kind, slot)
+            yield from _claims(nic.properties, _properties(_in_effect(have, key), key), nic.mac)
+
+
 def known_addresses(want: DesiredGuest | None, guest: ObservedGuest | None) -> list[AddressClaim]:
     """Return ``observed_addresses``, and the addresses that only the manifest of a VM states."""
     claims = [*observed_addresses(guest)]

@@ -75,6 +75,8 @@ class KnownHardware:
     has_snapshots: bool = False
     is_protected: bool = False
     starts_at_boot: bool = False
+    disconnected: tuple[AddressClaim, ...] = ()
+    """The addresses of the NICs with *Disconnect*."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

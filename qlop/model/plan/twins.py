@@ -6,12 +6,15 @@ yet, and one with "Unique" has another: only a person can tell what these are.
 """
 
 import re
-from collections.abc import Callable, Container, Iterable
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from datetime import datetime, timedelta
+from enum import Enum
 from functools import cached_property
+from itertools import combinations
 from typing import Final
 
-from qlop.model.addresses.guest_addresses import observed_addresses
+from qlop.model.addresses.guest_addresses import disconnected_addresses, observed_addresses
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import VmId
 from qlop.model.messages.remedy import Command, command
@@ -26,6 +29,43 @@ from qlop.model.reading import Known, Unknown
 _MAC: Final = re.compile(r"(?:[0-9A-F]{2}:){5}[0-9A-F]{2}")
 _MARGIN: Final = timedelta(days=1)
 """People also restore a guest before qlop learns of the failure."""
+_NOTICED_IN: Final = timedelta(minutes=10)
+"""The same margin, if qlop has seen the node fail."""
+_LEFT_OFF_BY_HA: Final = frozenset({"stopped", "request_stop", "disabled", "error"})
+
+_Network = tuple[str, str, str]
+"""A bridge, a VLAN, and the node if the bridge does not leave it."""
+
+
+class Likeness(Enum):
+    """What copies have in common."""
+
+    MAC = "MAC address"
+    ADDRESS = "IP address"
+    NAME = "name"
+    UNKNOWN = "unknown"
+    """A guest was restored, and qlop has never read the others."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Copies:
+    """Guests in one network that have the value ``shared``, by VMID."""
+
+    guests: tuple[ObservedGuest, ...]
+    likeness: Likeness
+    shared: str
+    restored: VmId | None = None
+    """The guest whose restore is the reason to take them for copies."""
+
+    @property
+    def vmids(self) -> frozenset[VmId]:
+        """Return the VMIDs of the guests."""
+        return frozenset(guest.vmid for guest in self.guests)
+
+    @property
+    def are_several(self) -> bool:
+        """Return whether a guest and its copy are among them."""
+        return len(self.guests) > 1 and self.restored in {None, *self.vmids}
 
 
 class Twins:
@@ -33,9 +73,10 @@ class Twins:
 
     def __init__(self, source: PlanInput) -> None:
         self._source = source
+        self._connected: dict[VmId, set[tuple[str, _Network]]] = {}
 
     def of(self, guest: ObservedGuest) -> list[ObservedGuest]:
-        """Return the twins of a guest, by VMID."""
+        """Return the twins of a guest, by VMID, on whichever node it would be started."""
         others = {
             other.vmid: other for mac in self._macs(guest) for other in self._by_mac.get(mac, ())
         }
@@ -100,6 +141,155 @@ class Twins:
         own_user = self._source.caller.replace("!", ".")  # An interactive bash expands `!`.
         return command("alone", own_user or "nobody", *sorted(seen))
 
+    def in_one_network(self, suspected: Iterable[Sequence[VmId]] = ()) -> list[Copies]:
+        """Return all copies that reach each other from where they are, if they run.
+
+        Groups that were ``suspected`` before need no restore task: PVE lists that only for a while.
+        """
+        groups: dict[frozenset[VmId], Copies] = {}
+        for mac, guests in sorted(item for item in self._by_mac.items() if len(item[1]) > 1):
+            by_network: dict[_Network, list[ObservedGuest]] = {}
+            for guest in _by_vmid(guests):
+                for address, network in self._connections(guest):
+                    if address == mac:
+                        by_network.setdefault(network, []).append(guest)
+            for together in by_network.values():
+                copies = Copies(guests=tuple(together), likeness=Likeness.MAC, shared=mac)
+                if copies.are_several:
+                    groups.setdefault(copies.vmids, copies)
+        for copies in (*self._restored_copies(), *self._still_alike(suspected), *self._rivals()):
+            if not any(copies.vmids <= vmids for vmids in groups):
+                groups[copies.vmids] = copies
+        return [*groups.values()]
+
+    def starts_by_itself(self, guest: ObservedGuest) -> bool:
+        """Return whether PVE HA or the boot of its node starts a guest, or may start it."""
+        if guest.ha_state not in {"", "ignored"}:  # A boot leaves these guests to PVE HA.
+            return is_started_by_ha(guest)
+        if isinstance(guest.config, Known):
+            return guest.config.value.options.get("onboot") == "1"
+        known = self._source.history.last_known.get(guest.vmid)
+        if known is None or known.hardware is None:
+            return True
+        is_old_record = bool(known.hardware.volumes) and not known.hardware.disks
+        return known.hardware.starts_at_boot or is_old_record
+
+    @cached_property
+    def never_seen(self) -> list[ObservedGuest]:
+        """Return the guests of offline nodes whose addresses qlop does not know."""
+        unknown = []
+        for guest in self._offline:
+            known = self._source.history.last_known.get(guest.vmid)
+            if known is None or (known.hardware is None and not known.claims):
+                unknown.append(guest)
+        return unknown
+
+    def _restored_copies(self) -> Iterator[Copies]:
+        """Yield what people may have restored with "Unique", or from a guest that is unknown."""
+        for task in self._recent_restores:
+            copy = self._source.observed.guests.get(task.vmid) if task.vmid else None
+            if copy is None or is_qlop(task.user, self._source.caller):
+                continue
+            lost = [guest for guest in self._offline if self._has_failed_before(guest, task)]
+            for other in (*self._with_address_of(copy), *lost):
+                yield from self._alike(copy, other, restored=copy.vmid)
+            yield from self._beside_unknown(copy, {guest.vmid for guest in lost})
+
+    def _still_alike(self, suspected: Iterable[Sequence[VmId]]) -> Iterator[Copies]:
+        everyone = self._source.observed.guests
+        for vmids in suspected:
+            guests = [everyone[vmid] for vmid in vmids if vmid in everyone]
+            for first, second in combinations(guests, 2):
+                yield from self._alike(first, second)
+            for guest in guests:
+                yield from self._beside_unknown(guest, vmids)
+
+    def _rivals(self) -> Iterator[Copies]:
+        """Yield the guests whose address another one has taken, with or without a restore."""
+        for guest in self._offline:
+            for other in self._with_address_of(guest):
+                if other.power is Power.RUNNING:
+                    yield from self._alike(guest, other)
+
+    def _alike(
+        self, first: ObservedGuest, second: ObservedGuest, restored: VmId | None = None
+    ) -> Iterator[Copies]:
+        """Yield two guests with different MACs, if they share an address or a name."""
+        ours, theirs = self._connections(first), self._connections(second)
+        addresses = sorted(address for address, _ in ours & theirs)
+        if first.vmid == second.vmid or any(map(_MAC.fullmatch, addresses)):
+            return
+        networks = {network for _, network in ours} & {network for _, network in theirs}
+        names = self._names(first) & self._names(second)
+        if addresses:
+            likeness, shared = Likeness.ADDRESS, addresses[0]
+        elif networks and names and first.kind is second.kind:
+            likeness, shared = Likeness.NAME, min(names)
+        else:
+            return
+        guests = _by_vmid((first, second))
+        yield Copies(guests=guests, likeness=likeness, shared=shared, restored=restored)
+
+    def _beside_unknown(self, copy: ObservedGuest, lost: Container[VmId]) -> Iterator[Copies]:
+        unknown = [old for old in self.never_seen if old.vmid in lost and old.kind is copy.kind]
+        if unknown and self._connections(copy):
+            yield Copies(
+                guests=_by_vmid((copy, *unknown)),
+                likeness=Likeness.UNKNOWN,
+                shared=str(copy.vmid),
+                restored=copy.vmid,
+            )
+
+    def _has_failed_before(self, guest: ObservedGuest, task: ObservedTask) -> bool:
+        outage = self._source.history.offline_nodes.get(guest.node)
+        if outage is not None and not outage.is_exact:
+            return True
+        since = self._source.now if outage is None else outage.since
+        return task.started_at > since + self._source.cluster_ahead - _NOTICED_IN
+
+    def _with_address_of(self, guest: ObservedGuest) -> list[ObservedGuest]:
+        others: list[ObservedGuest] = []
+        for connection in sorted(self._connections(guest)):
+            if not _MAC.fullmatch(connection[0]):
+                others += self._by_connection[connection]
+        return others
+
+    def _connections(self, guest: ObservedGuest) -> set[tuple[str, _Network]]:
+        """Return the MAC and IP addresses of the connected NICs, each with its network."""
+        if guest.vmid not in self._connected:
+            claims = set() if guest.template else self._claims(guest) - self._disconnected(guest)
+            self._connected[guest.vmid] = {
+                (address, self._network(guest, bridge, vlan))
+                for address, bridge, vlan in claims
+                if bridge
+            }
+        return self._connected[guest.vmid]
+
+    def _disconnected(self, guest: ObservedGuest) -> set[AddressClaim]:
+        if isinstance(guest.config, Known):
+            return set(disconnected_addresses(guest))
+        known = self._source.history.last_known.get(guest.vmid)
+        return set(known.hardware.disconnected if known and known.hardware else ())
+
+    def _network(self, guest: ObservedGuest, name: str, vlan: str) -> _Network:
+        bridge = self._source.observed.offers.site.bridges.get(guest.node, {}).get(name)
+        is_local = bridge is not None and bridge.lacks_port
+        return name, "" if vlan == "1" else vlan, guest.node if is_local else ""
+
+    @cached_property
+    def _by_connection(self) -> dict[tuple[str, _Network], list[ObservedGuest]]:
+        index: dict[tuple[str, _Network], list[ObservedGuest]] = {}
+        for guest in self._source.observed.guests.values():
+            for connection in self._connections(guest):
+                index.setdefault(connection, []).append(guest)
+        return index
+
+    @cached_property
+    def _offline(self) -> list[ObservedGuest]:
+        observed = self._source.observed
+        guests = (guest for guest in observed.guests.values() if not guest.template)
+        return [guest for guest in guests if not observed.is_online(guest.node)]
+
     def _address_text(self, guest: ObservedGuest) -> str:
         macs = ", ".join(sorted(self._macs(guest))) or "unknown"
         return f"the network and the MAC address of guest {guest.vmid} ({macs})"
@@ -123,19 +313,24 @@ class Twins:
             )
         )
 
-    def _namesakes(self, guest: ObservedGuest) -> list[ObservedGuest]:
+    def _names(self, guest: ObservedGuest) -> set[str]:
         names = {guest.name}
         if known := self._source.history.last_known.get(guest.vmid):
             names.add(known.name)  # PVE forgets the names on an offline node.
-        named = (other for name in names if name for other in self._by_name.get(name, ()))
+        return names - {""}
+
+    def _namesakes(self, guest: ObservedGuest) -> list[ObservedGuest]:
+        named = (other for name in self._names(guest) for other in self._by_name.get(name, ()))
         return [other for other in named if other.vmid != guest.vmid]
 
-    def _nics(self, guest: ObservedGuest) -> set[AddressClaim]:
-        claims: Iterable[AddressClaim] = observed_addresses(guest)
+    def _claims(self, guest: ObservedGuest) -> set[AddressClaim]:
         known = self._source.history.last_known.get(guest.vmid)
         if known is not None and not isinstance(guest.config, Known):
-            claims = known.claims
-        return {claim for claim in claims if _MAC.fullmatch(claim[0])}
+            return set(known.claims)
+        return set(observed_addresses(guest))
+
+    def _nics(self, guest: ObservedGuest) -> set[AddressClaim]:
+        return {claim for claim in self._claims(guest) if _MAC.fullmatch(claim[0])}
 
     def _macs(self, guest: ObservedGuest) -> set[str]:
         if guest.template:
@@ -177,6 +372,15 @@ def choice_text(twin: ObservedGuest, managed_as: str = "") -> str:
         f" `qlop release {managed_as}`, and `qlop claim {managed_as} {twin.vmid}`. If its manifest"
         f" has a VMID, write `vmid: {twin.vmid}` there."
     )
+
+
+def is_started_by_ha(guest: ObservedGuest) -> bool:
+    """Return whether PVE HA keeps a guest running."""
+    return guest.ha_state not in {"", "ignored", *_LEFT_OFF_BY_HA}
+
+
+def _by_vmid(guests: Iterable[ObservedGuest]) -> tuple[ObservedGuest, ...]:
+    return tuple(sorted(guests, key=lambda guest: guest.vmid))
 
 
 def _runs_or_will(guest: ObservedGuest) -> bool:

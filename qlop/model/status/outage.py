@@ -31,7 +31,20 @@ class Cause(Enum):
     THIN_METADATA = "thin-metadata"
     HUNG = "hung"
     NODE_SERVICE = "node-service"
+    TWIN = "twin"
 
+    @property
+    def noun(self) -> str:
+        """Return what a headline counts for this cause."""
+        return _NOUNS.get(self, "guest")
+
+
+_NOUNS = {
+    Cause.NODE_OFFLINE: "node",
+    Cause.NODE_SERVICE: "PVE service",
+    Cause.ROUTE_DOWN: "route",
+    Cause.THIN_METADATA: "storage",
+}
 
 HIDES_OTHERS = frozenset({Cause.CLUSTER_UNREADABLE, Cause.NO_QUORUM, Cause.NO_GUEST_ANSWERS})
 """With these causes, other outages may be unknown. One that is not listed may not have ended."""

@@ -1,6 +1,6 @@
 """Describe the whole cluster for the first view of the page."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
@@ -32,8 +32,7 @@ STORAGES_SHOWN = 12
 def headline(situation: Situation) -> Fields:
     """Return what each view shows about the status."""
     status, outages = situation.status, situation.outages
-    nodes_down = sum(outage.cause is Cause.NODE_OFFLINE for outage in outages.values())
-    services_down = sum(outage.cause is Cause.NODE_SERVICE for outage in outages.values())
+    down = Counter(outage.cause.noun for name, outage in outages.items() if name != CLUSTER)
     return {
         "now": situation.now,
         "zone": status.zone,
@@ -51,9 +50,10 @@ def headline(situation: Situation) -> Fields:
         "guests_left_off": first_rows(situation.in_doubt(Doubt.LEFT_OFF)),
         "only_watches": status.only_watches,
         "foreign_orders": _foreign_orders(status),
-        "nodes_down": nodes_down,
-        "services_down": services_down,
-        "guests_down": len(outages) - nodes_down - services_down - (CLUSTER in outages),
+        "nodes_down": down["node"],
+        "services_down": down["PVE service"],
+        "storages_down": down["storage"],
+        "guests_down": down["guest"] + down["route"],
     }
 
 
@@ -96,10 +96,9 @@ def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
 def _incident(situation: Situation, briefing: Briefing, incident: Incident) -> Fields:
     problem, guests, outage = incident.problem, incident.guests, incident.problem.outage
     name = problem.subject
+    records = situation.records if problem.code == Cause.TWIN.value else situation.records.unusual
     is_guest = (
-        outage is not None
-        and name != CLUSTER
-        and any(guest.name == name for guest in situation.records.unusual)
+        outage is not None and name != CLUSTER and any(guest.name == name for guest in records)
     )
     details = Remedy("For details: ", command("qlop", "explain", name), ".") if is_guest else ""
     groups = situation.by_remedy(guests) if outage else {"": guests}

@@ -11,7 +11,7 @@ from qlop.features.risks.show.report import COMMAND_LENGTH_MAX
 from qlop.model.features.risks import GuestLoss, Risk
 from qlop.model.messages.text import first_names, short
 from qlop.model.orders.orders import Accept
-from qlop.model.status.outage import CLUSTER, Cause
+from qlop.model.status.outage import CLUSTER
 from qlop.model.status.problem import Problem
 from qlop.render.page.approvals import approval_rows
 from qlop.render.plan import MESSAGE_LENGTH_MAX
@@ -25,8 +25,6 @@ NAMES_SHOWN = 3
 COMMANDS_SHOWN = 3
 CHOICES_MAX = 50
 """So many subjects of a risk can be chosen in the dialog that accepts it."""
-
-_CAUSES = frozenset(cause.value for cause in Cause)
 
 
 def four_parts(situation: Situation, briefing: Briefing) -> Fields:
@@ -58,16 +56,14 @@ def four_parts(situation: Situation, briefing: Briefing) -> Fields:
 
 def notes_beside_outage(briefing: Briefing, subjects: Collection[str]) -> list[Fields]:
     """Return what else is the matter with subjects that are down. No other part names them."""
-    rows = _with_notes(row for row in briefing.down if any(one in subjects for one in row.names))
+    down = (row for row in briefing.down if any(name in subjects for name in row.names))
+    rows = _with_notes(replace(row, notes=row.notes[1:]) for row in down)  # The outage is first.
     return [{**_note(note, row), "name": row.names[0]} for row in rows for note in row.notes]
 
 
 def _with_notes(rows: Iterable[Row]) -> list[Row]:
-    """Return the rows without the outages and requests, which the page draws in its own way."""
-    kept = (
-        replace(row, notes=tuple(n for n in row.notes if not n.request and n.topic not in _CAUSES))
-        for row in rows
-    )
+    """Return the rows without the requests, which the page draws in its own way."""
+    kept = (replace(row, notes=tuple(n for n in row.notes if not n.request)) for row in rows)
     return [row for row in kept if row.notes]
 
 

@@ -31,6 +31,7 @@ from qlop.render.problems import (
     own_work,
     requests,
     space,
+    twins,
 )
 
 
@@ -43,7 +44,8 @@ def problems_of(status: Status, now: datetime | None = None) -> tuple[Problem, .
     found += drain.problems(status, found)
     if status.is_read:
         found += holds.planned_changes(status, found)
-    return _with_parts(nodes.explained(accepted.marked(found, status.orders), status))
+    marked = accepted.marked(found, status.orders)
+    return _with_parts(twins.explained(nodes.explained(marked, status), status))
 
 
 def _of_facts(status: Status, now: datetime) -> Problems:

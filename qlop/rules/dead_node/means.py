@@ -1,5 +1,6 @@
 """Answer what is left of a guest without its node: all its disks, a replica, or only backups."""
 
+from qlop.model.addresses.guest_addresses import disconnected_addresses
 from qlop.model.guest import hotplug, node_device, start_needs
 from qlop.model.guest.device import boot_order
 from qlop.model.guest.guest import Disk, GuestKind
@@ -45,6 +46,7 @@ def hardware_of(guest: ObservedGuest) -> KnownHardware:
         has_snapshots=bool(have.options.get("parent")),
         is_protected=have.options.get("protection") == "1",
         starts_at_boot=have.options.get("onboot") == "1",
+        disconnected=tuple(sorted(disconnected_addresses(guest))),
     )
 
 

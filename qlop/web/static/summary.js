@@ -19,6 +19,7 @@ export function headline() {
   const down = [
     site.nodes_down && t("{count} node is offline|{count} nodes are offline", { count: site.nodes_down }),
     site.services_down && t("{count} service of PVE does not work|{count} services of PVE do not work", { count: site.services_down }),
+    site.storages_down && t("{count} storage does not work|{count} storages do not work", { count: site.storages_down }),
     site.guests_down && t("{count} guest is down|{count} guests are down", { count: site.guests_down }),
   ].filter(Boolean);
   if (down.length) return bad(down.join(", "));
@@ -42,6 +43,8 @@ export function outageTitle({ cause, subject: name, node }) {
     "not-running": t("{name} is not running", { name }),
     unhealthy: t("{name} fails its health checks", { name }),
     hung: t("{name} does not answer", { name }),
+    twin: t("{name} runs twice", { name }),
+    "thin-metadata": t("The metadata of {name} is full", { name }),
     "route-down": t("No request works through {name}", { name }),
     "storage-unreadable": t("Storage {name} does not answer", { name }),
     "storage-space": t("Storage {name} is nearly full", { name }),

@@ -1,6 +1,7 @@
 """List the checks of all protections."""
 
 from qlop.features.protections.plan.checks import replication, thin_metadata
+from qlop.features.protections.plan.checks.twins import TwinCheck
 from qlop.features.protections.plan.look import Check
 
 
@@ -9,6 +10,7 @@ def new_checks(*, reads_smart: bool) -> list[Check]:
     checks: list[Check] = []
     # Guests
     checks.append(replication.check)
+    checks.append(TwinCheck())
 
     # Backups
 
