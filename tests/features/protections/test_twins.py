@@ -200,3 +200,35 @@ def test_restores_of_qlop_make_no_twin(tmp_path):
         report = site.view().status.protections
         assert not report.faults_of(Protection.NO_TWINS)
         assert not [key for key in report.mended if "/twin/" in key]
+
+
+def test_unique_restore_with_the_same_address_is_an_outage(tmp_path):
+    plan = plan_of()
+    plan["guests"][1]["config"]["net0"] = "name=eth0,bridge=vmbr0,ip=192.0.2.21/24"
+    with entered(watched, tmp_path, plan) as site:
+        options = "--unique 1 --hostname wiki2 --storage local-lvm --start 1"
+        site.as_root(f"pct restore 200 {backups_of(site, 101)[-1].volid} {options}", wait_s=200)
+        assert site.told("wiki (101) and wiki2 (200) run with the same IP address")
+        site.forget_messages()
+
+        site.do("lock 200 backup", wait_s=120)
+        assert not site.messages
+
+        site.do("unlock 200")
+        site.do("guest 200 delete", wait_s=180)
+        assert site.titles("Resolved")
+        assert not twins(site)
+
+
+def test_hold_about_two_restored_copies_is_not_sent_beside_them(tmp_path):
+    with entered(adopted, tmp_path, plan_of()) as site:
+        site.stop_daemon()
+        site.do("guest 100 delete", wait_s=30)
+        restore_erp(site)
+        site.as_root(f"qmrestore {backups_of(site, 100)[-1].volid} 201 --start 1", wait_s=90)
+        site.start_daemon()
+        site.wait(120)
+
+        holds = [problem for problem in status(site)["problems"] if problem["code"] == "held"]
+        (twin,) = twins(site)
+        assert twin["key"] in holds[0]["part_of"]

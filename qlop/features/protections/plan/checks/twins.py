@@ -3,6 +3,7 @@
 ``model.plan.twins`` says which guests are copies. This module judges whether they meet.
 """
 
+from qlop.model.reading import Known
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -76,9 +77,8 @@ class _Judge:
         unproven: set[VmId] = set()
         for fault in self._earlier:
             present = [guests[vmid] for vmid in fault.guests if vmid in guests]
-            if any(map(self._is_offline, present)):
-                if fault.is_outage:  # A node that has only lost the cluster still runs its guests.
-                    unproven.update(fault.guests)
+            if fault.is_outage and any(map(self._is_offline, present)):
+                unproven.update(fault.guests)  # A node that is only cut off still runs its guests.
             elif len(present) > 1 and any(map(self._is_unclear, present)):
                 undecided.update(self._told.intersection(fault.guests))
 
@@ -120,7 +120,11 @@ class _Judge:
         return not self._observed.is_online(guest.node)
 
     def _is_unclear(self, guest: ObservedGuest) -> bool:
-        return guest.vmid in self._busy or guest.power not in {Power.RUNNING, Power.STOPPED}
+        if self._is_offline(guest):
+            return False  # Its record says what the boot will do.
+        if guest.vmid in self._busy or not isinstance(guest.config, Known):
+            return True
+        return guest.power not in {Power.RUNNING, Power.STOPPED}
 
     def _runs(self, guest: ObservedGuest) -> bool:
         return guest.power is Power.RUNNING and guest.vmid not in self._busy
