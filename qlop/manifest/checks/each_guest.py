@@ -6,6 +6,7 @@ value, only the first guest with an error is reported.
 
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from ipaddress import IPv4Interface, IPv6Interface, ip_address, ip_interface
 from itertools import islice
 
@@ -16,7 +17,7 @@ from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.schema.values.placeholder import fill
 from qlop.manifest.yaml.positions import Path
-from qlop.model.messages.finding import Finding
+from qlop.model.messages.finding import Finding, Severity
 
 _USE_LIST = "write a list with one value for each guest"
 _KEYS = (("address", "ip", "gateway", "gw"), ("address6", "ip6", "gateway6", "gw6"))
@@ -78,7 +79,16 @@ def _check_address(
             message = f"{name} would get {text}, which is the {reserved} address of its network"
             yield origins.error(place, "reserved-address", message, "choose another address")
         if gateway is not None:
-            yield from _check_gateway(origins, gateway_place, name, address, gateway)
+            for finding in _check_gateway(origins, gateway_place, name, address, gateway):
+                yield _for_container(finding) if spec.type == "container" else finding
+
+
+def _for_container(finding: Finding) -> Finding:
+    """Make a note of a gateway elsewhere. ``setup_network`` in PVE/LXC/Setup/ adds its route."""
+    if finding.code != "gateway-elsewhere":
+        return finding
+    hint = "PVE adds a route to it. If that is not intended, check the prefix length"
+    return replace(finding, severity=Severity.INFO, hint=hint)
 
 
 def _check_gateway(

@@ -391,7 +391,7 @@ WARNINGS = [
     ),
     (
         "gateway-elsewhere",
-        CONTAINER + nic("address: 10.0.0.2/24, gateway: 10.0.1.1"),
+        VM + "cloudInit: {}\n" + nic("address: 10.0.0.2/24, gateway: 10.0.1.1"),
         "gateway-elsewhere",
         "spec.networks[0].gateway",
     ),
