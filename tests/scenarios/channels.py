@@ -43,7 +43,7 @@ def disagreements(status):
     measured = {subject for (_, subject, _), _ in GAUGE.series(status)}
     rows = (*briefing.down, *briefing.needs_you)
     is_page_green = not any(
-        (page["cluster_cause"], page["nodes_down"], page["guests_down"])
+        (page["cluster_cause"], page["nodes_down"], page["storages_down"], page["guests_down"])
     ) and not (page["guests_unknown"]["total"] or page["guests_left_off"]["total"])
     if briefing.is_current and is_page_green != (briefing.tone is Tone.GOOD):
         yield f"the page disagrees with the headline: {briefing.headline}"

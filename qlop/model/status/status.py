@@ -157,6 +157,8 @@ class NodeStatus:
     """The service of PVE that has not answered. Without ``hides_guests``, it may be restarting."""
     shut_down_at: datetime | None = None
     """When an offline node was shut down, None if nothing shows a shutdown."""
+    clock_ahead_s: int = 0
+    """How far the clock of an online node is ahead of that of qlop, 0 if they agree."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,6 +3,7 @@
 import re
 from collections import Counter
 from collections.abc import Mapping
+from datetime import datetime
 
 from qlop.model.ids import NodeName, PoolId, VmId
 from qlop.model.observed.guest_permissions import GuestPermission, GuestPermissions
@@ -84,6 +85,15 @@ def parse_cpu(payload: Json) -> Cpu:
     flags = frozenset(text(row, "flags").split())
     has_kvm = text(row, "hvm") == "1" or "fpu" not in flags  # PVE knows only the flags of x86.
     return Cpu(flags=flags, sockets=integer(row, "sockets"), has_kvm=has_kvm)
+
+
+@reading_of("time of the node")
+def parse_node_time(payload: Json) -> datetime:
+    """Return the time on the clock of a node."""
+    time = instant(row_of(payload), "time")
+    if time is None:
+        raise FormatError("the time is missing")
+    return time
 
 
 @reading_of("machine versions")

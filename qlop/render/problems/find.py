@@ -60,6 +60,7 @@ def _of_facts(status: Status, now: datetime) -> Problems:
         yield from oversight.problems(status)
         yield from replica_starts.problems(status, records)
         yield from protections.problems(status)
+        yield from nodes.wrong_clocks(status)
         yield from requests.fuses(status)
     yield from own_work.findings(status, Severity.ERROR)
     if status.is_read:

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
+from datetime import timedelta
 
 from qlop.model.features.oversight import STAYS_OFF
 from qlop.model.status.needs import Need, need_of
@@ -12,8 +13,10 @@ from qlop.model.status.node_outage import (
     service_outage,
 )
 from qlop.model.status.outage import Cause
-from qlop.model.status.problem import DOWN, Problem, Problems, Proof, problem_of
+from qlop.model.status.problem import DOWN, Delay, Problem, Problems, Proof, problem_of
 from qlop.model.status.status import NodeStatus, Status
+from qlop.model.status.topic import Topic
+from qlop.model.units import format_span
 from qlop.model.verdict import Hold
 
 
@@ -27,6 +30,38 @@ def down(status: Status) -> Problems:
         if node.hides_guests:
             problem = problem_of(service_outage(node), _service_key(node), Proof.NODE)
             yield replace(problem, cause=node.silent_service)
+
+
+def wrong_clocks(status: Status) -> Problems:
+    """Yield the nodes whose clocks are wrong. If all differ, ``clock-differs`` says that."""
+    if all(node.clock_ahead_s for node in status.nodes if node.online):
+        return
+    for node in status.nodes:
+        if not node.clock_ahead_s:
+            continue
+        size = format_span(timedelta(minutes=max(1, round(abs(node.clock_ahead_s) / 60))))
+        direction = "ahead" if node.clock_ahead_s > 0 else "behind"
+        yield Problem(
+            key=_clock_key(node),
+            code="node-clock",
+            subjects=(node_subject(node.name),),
+            node=node.name,
+            title=f"The clock of node {node.name} is wrong.",
+            message=f"Its clock is about {size} {direction}. Its containers have the same time,"
+            " its jobs run at wrong times, and logins and Ceph can fail.",
+            remedy=f"On {node.name}, check the time servers with `chronyc sources`. Then set the"
+            " clock with `chronyc makestep`.",
+            topic=Topic.OUTAGES,
+            delay=Delay.CHANGE,  # After a boot, the node needs a moment to set its clock.
+            proof=Proof.NODE,
+            part_of=("clock-differs",),
+            risk="node-clock",
+            other_names=(node.name,),
+        )
+
+
+def _clock_key(node: NodeStatus) -> str:
+    return f"node-clock/{node.name}"
 
 
 def _service_key(node: NodeStatus) -> str:
@@ -126,6 +161,8 @@ def has_recovered(status: Status, key: str, subject: str) -> bool | None:
     for node in status.nodes:
         if node_subject(node.name) == subject:
             if key == _service_key(node) and node.silent_service:
+                return None
+            if key == _clock_key(node) and node.clock_ahead_s:
                 return None
             return node.online or None
     return False

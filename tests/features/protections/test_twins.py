@@ -231,4 +231,4 @@ def test_hold_about_two_restored_copies_is_not_sent_beside_them(tmp_path):
 
         holds = [problem for problem in status(site)["problems"] if problem["code"] == "held"]
         (twin,) = twins(site)
-        assert twin["key"] in holds[0]["part_of"]
+        assert twin["key"] in holds[0]["part_of"], str((holds, site.messages))

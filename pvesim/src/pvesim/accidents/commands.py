@@ -74,6 +74,7 @@ lock VMID NAME | unlock VMID                     add the lock mark of a failed t
 token USER!ID revoke                             delete an API token
 token USER!ID give SECRET                        create an API token
 clock jump SECONDS                               change the clocks of the cluster
+clock NODE SECONDS                               /nodes/NODE/time is so far ahead; 0 corrects it
 fault EFFECT [route=…] [node=…] [vmid=…] [task=…] [storage=…]
       [times=N|all] [skip=N] [share=0..1] [seconds=S] [status=N] [text=…]
       effects: """
@@ -310,8 +311,11 @@ def _token(cluster: Cluster, words: list[str]) -> str:
 
 
 def _clock(cluster: Cluster, words: list[str]) -> str:
+    if words[0] in cluster.world.nodes:
+        cluster.world.nodes[words[0]].clock_ahead_s = int(words[1])
+        return f"the clock of {words[0]} is {words[1]} s ahead"
     if words[0] != "jump":
-        raise ScriptError("clock jump SECONDS")
+        raise ScriptError("clock jump SECONDS | clock NODE SECONDS")
     cluster.world.clock_offset_s += float(words[1])
     return f"the cluster's clocks jumped by {words[1]} s"
 

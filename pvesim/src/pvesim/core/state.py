@@ -444,6 +444,8 @@ class Node:
     """The virtual networks at the last reload of this node."""
     zfs_errors: dict[str, int] = field(default_factory=dict)
     """The number of damaged blocks in each ZFS pool. They don't change its health."""
+    clock_ahead_s: int = 0
+    """The error of its clock. Only ``GET /nodes/{node}/time`` shows it."""
     zfs_health: dict[str, str] = field(default_factory=dict)
     """The health of ZFS pools, also of those without a storage. The default is ``ONLINE``."""
     zfs_gone: set[str] = field(default_factory=set)

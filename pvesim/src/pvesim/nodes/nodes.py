@@ -164,7 +164,7 @@ def apply_network(call: Call) -> Json:
 
 def time(call: Call) -> Json:
     """Answer ``GET /nodes/{node}/time``."""
-    now = call.world.stamp()
+    now = call.world.stamp() + call.world.nodes[call.node].clock_ahead_s
     return {"time": now, "localtime": now, "timezone": "Etc/UTC"}
 
 

@@ -28,6 +28,8 @@ class SeenNode:
     """By the clock of qlop."""
     is_service_dead: bool = False
     """The service has been silent for longer than a restart takes."""
+    clock_ahead_s: int = 0
+    """How far its clock is ahead of that of qlop, 0 if they agree."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,6 +9,7 @@ from typing import NoReturn
 from qlop.features.oversight.run.boots import BootWatch
 from qlop.features.oversight.run.gaps import GapWatch
 from qlop.features.oversight.run.incident_log import IncidentLog
+from qlop.features.oversight.run.node_clocks import ClockWatch
 from qlop.features.oversight.run.node_memory import NodeMemory, SeenNode
 from qlop.features.oversight.run.node_services import ServiceWatch
 from qlop.features.oversight.run.stop_reads import TIMEOUT_S
@@ -70,6 +71,7 @@ class NodeWatch:
             silent_service=seen.silent_service,
             silent_since=seen.silent_since,
             hides_guests=seen.is_service_dead,
+            clock_ahead_s=seen.clock_ahead_s,
         )
 
     def _tell(self, observed: Observed, now: datetime) -> None:
@@ -108,6 +110,7 @@ class NodeWatch:
             self.save()
 
     async def _read_forever(self) -> NoReturn:
+        clocks = ClockWatch(self.api, self.clock, self.memory)
         while True:
             await self.clock.sleep(PAUSE)
             if self._source is None:
@@ -116,6 +119,7 @@ class NodeWatch:
                 await self.boots.read_due(self._source)
                 await self._read_older_tasks(self._source.observed, self.clock.now())
             await self.services.read_due(self._source.observed, self.clock.now())
+            await clocks.read_due(self._source.observed)
 
     async def _read_older_tasks(self, observed: Observed, now: datetime) -> None:
         """Read the lists of all nodes together: a guest may have been deleted on another one."""

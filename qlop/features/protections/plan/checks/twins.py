@@ -3,7 +3,6 @@
 ``model.plan.twins`` says which guests are copies. This module judges whether they meet.
 """
 
-from qlop.model.reading import Known
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -19,6 +18,7 @@ from qlop.model.messages.text import names_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.relocation import relocation_of
 from qlop.model.plan.twins import Copies, Likeness, Twins
+from qlop.model.reading import Known
 
 _LIST_LAGS: Final = timedelta(seconds=45)
 """PVE's list shows the end of a lock at once, and the end of a process some seconds later."""
