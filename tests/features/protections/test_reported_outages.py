@@ -130,7 +130,7 @@ def test_difference_of_all_clocks_is_blamed_on_no_node(tmp_path):
 
 def test_watcher_sends_a_failed_nfs_server(tmp_path):
     with entered(watched, tmp_path, plan_of()) as site:
-        site.do("fault storage-offline storage=nas seconds=3600", wait_s=13 * MINUTE_S)
+        site.do("storage nas down", wait_s=17 * MINUTE_S)
 
         assert needed(site) == [("unreadable", "nas")]
         assert are_sent(site), site.messages
@@ -155,7 +155,7 @@ def test_watcher_sends_backups_that_die_with_their_guests(tmp_path):
 
         assert needed(site) == [("backup-on-same-node", ERP), ("backup-on-same-node", WIKI)]
         (message,) = (*site.first, *site.messages)
-        assert "own node" in message, message
+        assert "Disks and backups are all on one node." in message, message
 
 
 def test_watcher_says_that_it_cannot_see_a_failed_verification(tmp_path):

@@ -223,6 +223,7 @@ def test_unique_restore_with_the_same_address_is_an_outage(tmp_path):
 def test_hold_about_two_restored_copies_is_not_sent_beside_them(tmp_path):
     with entered(adopted, tmp_path, plan_of()) as site:
         site.stop_daemon()
+        site.do("backup 100 nas")  # This one has the owner mark.
         site.do("guest 100 delete", wait_s=30)
         restore_erp(site)
         site.as_root(f"qmrestore {backups_of(site, 100)[-1].volid} 201 --start 1", wait_s=90)

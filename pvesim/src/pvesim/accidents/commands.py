@@ -68,6 +68,7 @@ storage NAME[@NODE] fill PERCENT                 fill a storage with other data
 storage NAME[@NODE] metadata PERCENT             fill the metadata of a thin pool
 storage NAME[@NODE] metadata damage              the thin pool needs `lvconvert --repair`
 storage NAME available SIZE                      Ceph has less space: the total is used plus this
+storage NAME down | up                           an NFS or CIFS storage is inactive; guests run on
 storage NAME list SECONDS                        its time for each disk image in a list
 storage NAME growth PERCENT                      its history shows this growth each day
 lock VMID NAME | unlock VMID                     add the lock mark of a failed task, or remove it
@@ -218,6 +219,8 @@ def _storage(cluster: Cluster, words: list[str]) -> str:
     name, _, node = words[0].partition("@")
     if name not in world.storages:
         raise ScriptError(f"unknown storage '{name}'. Storages: {', '.join(world.storages)}")
+    if words[1] in {"down", "up"}:
+        return _storage_server(cluster, words[0], words[1])
     if words[1] == "list":
         world.storages[name].list_s_per_image = float(words[2])
         return f"storage {name} needs {words[2]} s for each disk image in a list"
@@ -241,6 +244,16 @@ def _storage(cluster: Cluster, words: list[str]) -> str:
     for each in nodes:
         failures.fill(world, name, each, share)
     return f"storage {words[0]} is {words[2].rstrip('%')} % full"
+
+
+def _storage_server(cluster: Cluster, name: str, state: str) -> str:
+    storage = cluster.world.storages.get(name)
+    if storage is None or storage.type not in {"nfs", "cifs"}:
+        raise ScriptError(f"'{name}' is no storage of the type nfs or cifs")
+    if storage.server.is_active:
+        storage.server.inactive_since = cluster.world.now
+    storage.server.is_down = state == "down"
+    return f"the server of storage {name} is {state}"
 
 
 def _volume(cluster: Cluster, words: list[str]) -> str:

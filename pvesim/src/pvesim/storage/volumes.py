@@ -50,6 +50,8 @@ def on_node(world: World, name: str, node: str) -> Storage:
         raise ApiError(f"storage '{name}' is disabled")
     if storage.nodes and node not in storage.nodes:
         raise ApiError(f"storage '{name}' is not available on node '{node}'")
+    if storage.server.is_down and storage.type != "pbs":
+        raise ApiError(f"storage '{storage.name}' is not online")
     if storage.server.is_down:
         raise ApiError(f"{name}: error fetching datastores - {no_connection(storage)}")
     return storage
