@@ -220,16 +220,12 @@ def test_unique_restore_with_the_same_address_is_an_outage(tmp_path):
         assert not twins(site)
 
 
-def test_hold_about_two_restored_copies_is_not_sent_beside_them(tmp_path):
+def test_hold_about_a_lost_mark_is_not_sent_beside_the_twins(tmp_path):
     with entered(adopted, tmp_path, plan_of()) as site:
-        site.stop_daemon()
-        site.do("backup 100 nas")  # This one has the owner mark.
-        site.do("guest 100 delete", wait_s=30)
+        site.do("guest 100 notes")
         restore_erp(site)
-        site.as_root(f"qmrestore {backups_of(site, 100)[-1].volid} 201 --start 1", wait_s=90)
-        site.start_daemon()
-        site.wait(120)
 
-        holds = [problem for problem in status(site)["problems"] if problem["code"] == "held"]
+        (hold,) = [problem for problem in status(site)["problems"] if problem["code"] == "held"]
         (twin,) = twins(site)
-        assert twin["key"] in holds[0]["part_of"], str((holds, site.messages))
+        assert hold["cause"] == "possible-duplicate"
+        assert twin["key"] in hold["part_of"]
