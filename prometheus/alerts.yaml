@@ -425,7 +425,10 @@ groups:
             Its guests become slow. Run `top` on the node, and move a guest to another node.
 
       - alert: QlopNodeMemoryLow
-        expr: qlop_node_memory_used_bytes / qlop_node_memory_bytes > 0.95
+        # The used memory includes ZFS's cache. The problem does not.
+        expr: >-
+          qlop_node_memory_used_bytes / qlop_node_memory_bytes and on (instance, node)
+          label_replace(qlop_problem{code="node-memory"} > 0, "node", "$1", "subject", "(.*)")
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -13,10 +13,11 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import is_ours
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import ClusterName, NodeName, StorageId, VmId
+from qlop.model.observed.growth import Growth, History, after_prunes, daily_growth
 from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.observed.usage import Load, StorageUsage, Usage, VmDetails, daily_growth
+from qlop.model.observed.usage import Load, StorageUsage, Usage, VmDetails
 from qlop.model.reading import Known, Unknown
 from qlop.model.times.pauses import grown
 from qlop.ports import Clock, Json, PveApi, PveCall
@@ -29,6 +30,8 @@ from qlop.pve.reads import api_reads
 # Read the usage figures that need calls of their own: slowly, and independently of the cycles.
 
 T = TypeVar("T")
+StorageKey = tuple[StorageId, NodeName | None]
+"""A storage and its node, None for a shared storage."""
 
 GUEST_EVERY = timedelta(minutes=1)
 STORAGE_EVERY = timedelta(hours=1)
@@ -69,7 +72,7 @@ class UsageReader:
         self._details: dict[VmId, VmDetails] = {}
         self._other_reads: dict[VmId, _Reads] = {}
         self._others: dict[VmId, VmDetails] = {}
-        self._growth: dict[StorageKey, float | None] = {}
+        self._growth: dict[StorageKey, Growth | None] = {}
         self._growth_due: dict[StorageKey, datetime] = {}
 
     def added_to(
@@ -87,15 +90,7 @@ class UsageReader:
             details=details,
             nodes=node_loads(node_rows, observed),
             storages=tuple(
-                StorageUsage(
-                    storage=storage,
-                    node=node,
-                    used_bytes=store.used_bytes,
-                    total_bytes=store.total_bytes,
-                    growth_bytes_per_day=self._growth.get((storage, node)),
-                    has_reserve=store.plugin in {"dir", "nfs", "cifs", "pbs"},
-                )
-                for (storage, node), store in active_storages(observed).items()
+                self._usage_of(key, store) for key, store in active_storages(observed).items()
             ),
             inactive_storages=tuple(
                 key
@@ -106,6 +101,20 @@ class UsageReader:
         observed = replace(observed, usage=usage)
         self._last = (cluster, observed) if observed.complete else None
         return observed
+
+    def _usage_of(self, key: StorageKey, store: ObservedStorage) -> StorageUsage:
+        storage, node = key
+        growth = self._growth.get(key)
+        return StorageUsage(
+            storage=storage,
+            node=node,
+            used_bytes=store.used_bytes,
+            total_bytes=store.total_bytes,
+            growth_bytes_per_day=None if growth is None else growth.bytes_per_day,
+            pruned_bytes=0 if growth is None else growth.pruned_bytes,
+            peak_bytes=None if growth is None else growth.peak_bytes,
+            plugin=store.plugin,
+        )
 
     async def run(self) -> NoReturn:
         """Read the figures that are due, as long as the whole cluster is known. Never returns."""
@@ -197,9 +206,22 @@ class UsageReader:
             if now < self._growth_due.get(key, now):
                 continue
             self._growth_due[key] = now + STORAGE_EVERY
-            call = read_calls.storage_history(store.node, store.storage)
-            found = await self._ask(call, parse_usage.parse_storage_history)
-            self._growth[key] = daily_growth(found.value) if isinstance(found, Known) else None
+            self._growth[key] = await self._read_growth(store)
+
+    async def _read_growth(self, store: ObservedStorage) -> Growth | None:
+        week = await self._read_history(store, "week")
+        daily = None if week is None else daily_growth(week)
+        if daily is None:
+            return None
+        if daily <= 0:
+            return Growth(bytes_per_day=daily)
+        month = await self._read_history(store, "month")
+        return None if month is None else after_prunes(daily, month)
+
+    async def _read_history(self, store: ObservedStorage, period: str) -> History | None:
+        call = read_calls.storage_history(store.node, store.storage, period)
+        answer = await self._ask(call, parse_usage.parse_storage_history)
+        return answer.value if isinstance(answer, Known) else None
 
     async def _ask(
         self, call: PveCall, parse: Callable[[Json], Known[T] | Unknown]
@@ -233,9 +255,6 @@ def _fault_rate(before: _Reads | None, now: _Reads) -> float | None:
 
 
 # Take the usage from PVE's list of resources, which every cycle reads anyway.
-
-StorageKey = tuple[StorageId, NodeName | None]
-"""A storage and its node, None for a shared storage."""
 
 
 class GuestLoads(Mapping[VmId, Load]):

@@ -141,7 +141,7 @@ def _protections(parts: Components) -> Iterator[Task]:
         earlier=state_file(parts.settings, "protections.json", watches=True),
         saves=watches or parts.executor is not None,
     )
-    watch = ProtectionWatch(new_checks(reads_smart=True), file)
+    watch = ProtectionWatch(new_checks(reads_smart=parts.settings.read_smart), file)
     parts.cycle_runner.features.protections = watch
     yield Silent(partial(watch.reads.run, parts.api, parts.clock))
 

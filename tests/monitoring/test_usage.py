@@ -5,7 +5,8 @@ from collections.abc import Callable
 import pytest
 
 from qlop.model.ids import VmId
-from qlop.model.observed.usage import DAY_S, FileSystem, Load, daily_growth
+from qlop.model.observed.growth import daily_growth
+from qlop.model.observed.usage import DAY_S, FileSystem, Load
 from qlop.model.reading import Known, Unknown
 from qlop.observer.cluster.guest_cache import GuestCache
 from qlop.ports import Json

@@ -49,6 +49,8 @@ from qlop.pve.parsers import (
     upid,
     vmlist,
 )
+from qlop.pve.parsers.protections import hardware
+from qlop.pve.parsers.protections.thin_metadata import parse_metadata
 from qlop.pve.reads import migration
 from qlop.rules.builder import missing_privilege
 from qlop.secrets import secret_file
@@ -388,6 +390,15 @@ CLUSTER: Mapping[str, Parser] = {
         [{"filename": "a", "fingerprint": "b"}, {"filename": "pve-root-ca.pem", "pem": "c"}],
     ),
     "size of a backup": of_json(parse_archives.parse_data_bytes, {"size": 1}),
+    "thin metadata": of_json(
+        parse_metadata, [{"vg": "a", "lv": "b", "metadata_used": 1, "metadata_size": 2}]
+    ),
+    "pool errors": of_json(
+        hardware.parse_pool_errors,
+        {"state": "ONLINE", "errors": "1 data errors", "children": [{"name": "a", "cksum": 1}]},
+    ),
+    "physical disks": of_json(hardware.parse_disks, [{"devpath": "a", "wearout": 9}]),
+    "node memory": of_json(hardware.parse_memory_sample, [{"memused": 2, "arcsize": 1}]),
     "storage history": of_json(parse_usage.parse_storage_history, [{"time": 1, "used": 2}]),
     "lease": of_json(lease_calls.parse_entry, {"digest": "a", "map": [LEASE_MAP]}, PortError),
     "expiries": of_json(

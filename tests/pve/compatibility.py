@@ -45,6 +45,7 @@ from qlop.pve.calls import (
     oversight,
     read_calls,
 )
+from qlop.pve.calls.protections import hardware
 from qlop.pve.reads import migration
 from tests.pve.test_calls import ACTIONS
 
@@ -109,7 +110,12 @@ def every_call() -> Iterator[PveCall]:
     yield read_calls.agent_exec_status(NODE, VMID, 124)
     yield read_calls.agent_file(NODE, VMID, "/etc/app.conf")
     yield read_calls.agent_file_systems(NODE, VMID)
-    yield read_calls.storage_history(NODE, StorageId("local"))
+    yield from (
+        read_calls.storage_history(NODE, StorageId("local"), "month"),
+        hardware.disks(NODE),
+        hardware.zfs_pool(NODE, "tank"),
+        hardware.last_hour(NODE),
+    )
     yield from (read_calls.task_status(NODE, UPID), action_calls.stop_task(NODE, UPID))
     yield read_calls.task_log(NODE, UPID, limit=500)
     yield read_calls.node_tasks(NODE, VMID)

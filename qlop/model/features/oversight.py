@@ -89,6 +89,11 @@ class DamagedPool:
         return f"{self.name}@{self.node}"
 
 
+def pool_key(node: NodeName, name: str) -> str:
+    """Return the key of the problem that a ZFS pool is not ``ONLINE``."""
+    return f"zfs/{node}/{name}"
+
+
 class Unseen(Enum):
     """What qlop can't see, and so can't report."""
 
@@ -107,6 +112,8 @@ class WatchReport:
     undecided: tuple[VmId, ...] = ()
     """Guests that may be down: the cause of their stop, or their power, is not known yet."""
     pools: tuple[DamagedPool, ...] = ()
+    pool_healths: Mapping[NodeName, Mapping[str, str]] = field(default_factory=dict)
+    """All ZFS pools of each node that has answered its last read."""
     unseen: tuple[Unseen, ...] = ()
     interrupted: frozenset[VmId] = frozenset()
     """The guests that have run, and are off while a task works on them."""

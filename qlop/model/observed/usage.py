@@ -6,7 +6,7 @@ These figures change in every cycle. A plan depends on them only if it lowers a 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from statistics import median
+from math import isclose
 
 from qlop.model.ids import NodeName, StorageId, VmId
 
@@ -16,9 +16,6 @@ FULL_SHARE = 0.9
 
 PERIODS = ("hour", "day", "week", "month", "year")
 """The periods for which PVE keeps statistics."""
-
-HISTORY_DAYS_MIN = 3
-"""With a shorter history, one new disk would look like daily growth."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,15 +80,43 @@ class StorageUsage:
     total_bytes: int
     growth_bytes_per_day: float | None = None
     """None if the history of the storage is unknown or too short."""
-    has_reserve: bool = False
-    """It is on a file system, which may keep 5 % of its size from those who write to it."""
+    pruned_bytes: int = 0
+    """The space that a growing storage frees each day or week, and then needs again."""
+    peak_bytes: int | None = None
+    """The most that the history of a growing storage explains today."""
+    plugin: str = ""
+
+    @property
+    def subject(self) -> str:
+        """Return its name in problems and orders."""
+        return storage_subject(self.storage, self.node)
+
+    @property
+    def used_share(self) -> float:
+        """Return how full the storage is, from 0 to 1."""
+        return self.used_bytes / (self.total_bytes or 1)
+
+    @property
+    def free_bytes(self) -> int:
+        """Return the free space, at least 0."""
+        return max(0, self.total_bytes - self.used_bytes)
+
+    @property
+    def has_reserve(self) -> bool:
+        """Return whether it is on a file system, which may keep 5 % of its size from writers."""
+        return self.plugin in {"dir", "nfs", "cifs", "pbs"}
+
+    @property
+    def is_thick_lvm(self) -> bool:
+        """Return whether each disk has all its space from the beginning, so that no write fails."""
+        return self.plugin == "lvm"
 
     @property
     def days_until_full(self) -> float | None:
         """Return the days until the storage is full, None if it is not known to grow."""
         if self.growth_bytes_per_day is None or self.growth_bytes_per_day <= 0:
             return None
-        return max(0, self.total_bytes - self.used_bytes) / self.growth_bytes_per_day
+        return self.free_bytes / self.growth_bytes_per_day
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -104,6 +129,22 @@ class Usage:
     storages: tuple[StorageUsage, ...] = ()
     inactive_storages: tuple[tuple[StorageId, NodeName], ...] = ()
     """Storages that an online node can't use."""
+
+    def root_of(self, node: NodeName | None) -> FileSystem | None:
+        """Return the root file system of a node, None if it is unknown."""
+        load = None if node is None else self.nodes.get(node)
+        return None if load is None else load.fullest
+
+    def is_on_root(self, store: StorageUsage) -> bool:
+        """Return whether a storage is a folder of its node's root file system, as ``local`` is.
+
+        PVE does not say so, but it reports the same figures for both, a few seconds apart.
+        """
+        root = self.root_of(store.node)
+        if root is None or store.plugin not in {"dir", "btrfs"}:
+            return False
+        has_same_size = isclose(store.total_bytes, root.total_bytes, rel_tol=0.001)
+        return has_same_size and isclose(store.used_share, root.used_share, abs_tol=0.03)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -118,13 +159,6 @@ class UsageSeries:
     written_bytes_per_s: tuple[int | None, ...]
 
 
-def daily_growth(used_bytes: Mapping[int, int]) -> float | None:
-    """Return the usual growth in a day, from the used space at times in seconds.
-
-    Each figure is compared with that of the day before, so nightly backups that are pruned again
-    do not count. The median ignores single jumps. None if the history is too short.
-    """
-    later = [at for at in used_bytes if at - DAY_S in used_bytes]
-    if not later or max(later) - min(later) < (HISTORY_DAYS_MIN - 1) * DAY_S:
-        return None
-    return float(median(used_bytes[at] - used_bytes[at - DAY_S] for at in later))
+def storage_subject(storage: StorageId, node: NodeName | None) -> str:
+    """Return the name of a storage in problems and orders. A shared storage has no node."""
+    return f"{node}/{storage}" if node else storage

@@ -126,10 +126,10 @@ def guest_history(kind: GuestKind, node: NodeName, vmid: VmId, period: str) -> P
     return _read(f"/nodes/{{node}}/{kind.value}/{{vmid}}/rrddata", at, timeframe=period)
 
 
-def storage_history(node: NodeName, storage: StorageId) -> PveCall:
-    """Read the used space of a storage during the last week."""
+def storage_history(node: NodeName, storage: StorageId, period: str) -> PveCall:
+    """Read the used space of a storage during the last ``week`` or ``month``."""
     at = {"node": node, "storage": storage}
-    return _read("/nodes/{node}/storage/{storage}/rrddata", at, timeframe="week")
+    return _read("/nodes/{node}/storage/{storage}/rrddata", at, timeframe=period)
 
 
 def agent_file(node: NodeName, vmid: VmId, path: str) -> PveCall:

@@ -7,51 +7,76 @@ from typing import Final
 from qlop.model.guest.guest import GuestKind
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import names_text
+from qlop.model.observed.space_levels import (
+    FREED_SHARE,
+    MARGIN,
+    RISKS,
+    ROOT_HARM,
+    level_at,
+    storage_key,
+)
 from qlop.model.observed.usage import FULL_SHARE, FileSystem, StorageUsage
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, file_systems_of
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Delay, Problem, Problems, Proof
 from qlop.model.status.status import Status
 
-RISKS: Final = ("little-space", "only-reserve", "no-space")
-"""The name of the risk at each level."""
-FREED_SHARE: Final = 0.88
-"""The problem ends only below this, so that a level near the limit sends no flood."""
-_RESERVE_SHARE: Final = 0.935
-"""PVE counts the reserve of ext4 as free, so such a file system is full at 94 %."""
-_LAST_SHARE: Final = 0.975
+__all__ = ["RISKS", "freed", "full", "inactive_key", "inactive_storages", "storage_key"]
+
 _NO_WRITES_SHARE: Final = 0.999
 """From here on, QEMU pauses VMs. People must hear of the cause together with the outage."""
-_MARGIN: Final = 0.03
+_NO_WRITES_LEVEL: Final = len(RISKS)
+"""People have heard "nearly full" before, and must still hear "full"."""
 
 
 def full(status: Status) -> Problems:
     """Yield the storages, and the guests with a full file system."""
-    for one in status.usage.storages:
-        if (share := one.used_bytes / (one.total_bytes or 1)) >= FREED_SHARE:
-            where = f" on {one.node}" if one.node else ""
-            found = Problem(
-                key=storage_key(one),
-                code="space",
-                subjects=(_name(one),),
-                title=f"Storage {one.storage}{where} is nearly full.",
-                message=f"Storage {one.storage} is {share:.0%} full.",
-                remedy="Free some space, or enlarge it. When it is full, guests and backups fail.",
-                other_names=(one.storage,),
-                proof=Proof.SPACE,
-                node=one.node,
-            )
-            if share >= _NO_WRITES_SHARE:
-                found = replace(
-                    found,
-                    title=f"Storage {one.storage}{where} is full.",
-                    remedy="Guests and backups can't write there. Free some space, or enlarge it."
-                    " Do not stop a paused VM: it would lose the data that it has not written.",
-                    delay=Delay.SHORT,
-                )
-            yield _rated(found, share, has_reserve=one.has_reserve)
+    for store in status.usage.storages:
+        if store.used_share >= FREED_SHARE:
+            yield _full_storage(store, is_on_root=status.usage.is_on_root(store))
     for guest in _full_guests(status):
         yield _full_guest(guest)
+
+
+def _full_storage(store: StorageUsage, *, is_on_root: bool) -> Problem:
+    share = store.used_share
+    where = f" on {store.node}" if store.node else ""
+    problem = Problem(
+        key=storage_key(store),
+        code="space",
+        subjects=(store.subject,),
+        title=f"Storage {store.storage}{where} is nearly full.",
+        message=f"Storage {store.storage} is {share:.0%} full.",
+        remedy="Free some space, or enlarge it. When it is full, guests and backups fail.",
+        other_names=(store.storage,),
+        proof=Proof.SPACE,
+        node=store.node,
+    )
+    problem = _rated(problem, share, has_reserve=store.has_reserve)
+    if store.is_thick_lvm:
+        return replace(
+            problem,
+            need=Need.INFO,
+            message=f"Storage {store.storage} has given {share:.0%} of its space to disks."
+            " This stops no running guest.",
+            remedy="Enlarge it before you add, enlarge or restore a disk, or take a snapshot.",
+        )
+    if is_on_root:
+        message = f"{problem.message} It is on the root file system of {store.node}. {ROOT_HARM}"
+        delay = Delay.SHORT if problem.level else problem.delay
+        problem = replace(problem, message=message, delay=delay)
+    if share + MARGIN >= _NO_WRITES_SHARE:
+        problem = replace(problem, near_level=_NO_WRITES_LEVEL)
+    if share < _NO_WRITES_SHARE:
+        return problem
+    return replace(
+        problem,
+        title=f"Storage {store.storage}{where} is full.",
+        remedy="Guests and backups can't write there. Free some space, or enlarge it."
+        " Do not stop a paused VM: it would lose the data that it has not written.",
+        delay=Delay.SHORT,
+        level=_NO_WRITES_LEVEL,
+    )
 
 
 def _full_guests(status: Status) -> Iterator[GuestRecord]:
@@ -93,15 +118,13 @@ def _full_guest(guest: GuestRecord) -> Problem:
 
 
 def _rated(found: Problem, share: float, *, has_reserve: bool) -> Problem:
-    def level_at(used: float) -> int:
-        return 2 if used >= _LAST_SHARE else int(has_reserve and used >= _RESERVE_SHARE)
-
+    level = level_at(share, has_reserve=has_reserve)
     return replace(
         found,
         need=Need.PERSON if share > FULL_SHARE else Need.INFO,
-        level=level_at(share),
-        near_level=level_at(share + _MARGIN),
-        risk=RISKS[level_at(share)],
+        level=level,
+        near_level=level_at(share + MARGIN, has_reserve=has_reserve),
+        risk=RISKS[level],
     )
 
 
@@ -110,25 +133,16 @@ def freed(status: Status) -> dict[str, str]:
     stores = (
         one for one in status.usage.storages if one.used_bytes < FREED_SHARE * one.total_bytes
     )
-    names = {storage_key(one): _name(one) for one in stores}
+    names = {storage_key(one): one.subject for one in stores}
     for guest in GuestRecords(status):
         if guest.file_systems and not _is_tight(guest.file_systems):
             names[_guest_key(guest.name)] = guest.name
     return names
 
 
-def _name(storage: StorageUsage) -> str:
-    return f"{storage.node}/{storage.storage}" if storage.node else storage.storage
-
-
 def inactive_key(storage: str) -> str:
     """Return the key of the problem that a storage does not answer."""
     return f"storage/{storage}"
-
-
-def storage_key(storage: StorageUsage) -> str:
-    """Return the key of the problem that a storage is nearly full."""
-    return f"space/{storage.node or ''}/{storage.storage}"
 
 
 def _guest_key(name: str) -> str:

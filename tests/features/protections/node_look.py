@@ -34,14 +34,14 @@ class NodeLook:
         self.reads.append(read)
         return read.parse(self._payloads[read.call.route.removeprefix("/nodes/{node}/")])
 
-    def faults(self, payloads=None, *, online=True, **usage):
+    def faults(self, payloads=None, *, online=True, uptime_s=9000, **usage):
         """Return the faults that are problems after their patience."""
         self._payloads = payloads
         observed = Observed(
             taken_at=self._now,
             quorate=Known(value=True),
             complete=True,
-            nodes={"pve1": ObservedNode(name="pve1", online=online, uptime_s=9000)},
+            nodes={"pve1": ObservedNode(name="pve1", online=online, uptime_s=uptime_s)},
             guests=self.guests,
             storages={("thin", "pve1"): STORE},
             usage=Usage(**usage),

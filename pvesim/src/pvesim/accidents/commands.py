@@ -38,6 +38,7 @@ _HELP = (
     guest_commands.HELP
     + archive_commands.HELP
     + root_commands.HELP
+    + hardware_commands.HELP
     + image_commands.HELP
     + mirror_commands.HELP
     + replication_commands.HELP
@@ -132,6 +133,8 @@ def _node(cluster: Cluster, words: list[str]) -> str:
     if words[1] == "upgrade":
         upgrade.upgrade(world, name, *words[2:3])
         return f"node {name} has PVE {world.nodes[name].version}"
+    if words[1] in {"root", "memory", "arc"}:
+        return hardware_commands.node_usage(world.nodes[name], words[1:])
     if words[1] in {"shutdown", "reboot"}:
         step = Step(method="POST", path=f"/nodes/{name}/status", params={"command": words[1]})
         guest_commands.act(cluster, ROOT, [step])
@@ -164,12 +167,19 @@ def _switch(world: World, name: str, what: str, *, is_up: bool) -> None:
         failures.power_off(world, name)
 
 
+def _disk(cluster: Cluster, words: list[str]) -> str:
+    name = _node_of(cluster.world, words[0])
+    return hardware_commands.disk(cluster.world.nodes[name], words[1:])
+
+
 def _zpool(cluster: Cluster, words: list[str]) -> str:
+    host = cluster.world.nodes[_node_of(cluster.world, words[0])]
+    if words[2] in hardware_commands.POOL_VERBS:
+        return hardware_commands.pool(host, words[1:])
     if words[2] == "errors":
-        cluster.world.nodes[_node_of(cluster.world, words[0])].zfs_errors[words[1]] = int(words[3])
+        host.zfs_errors[words[1]] = int(words[3])
         return f"pool {words[1]} on {words[0]} has {words[3]} data errors"
     node, pool, health = words
-    host = cluster.world.nodes[_node_of(cluster.world, node)]
     if health == "gone":
         host.zfs_gone.add(pool)
         return f"pool {pool} on {node} is gone"
@@ -384,6 +394,7 @@ _COMMANDS: Mapping[str, Callable[[Cluster, list[str]], str]] = {
     "node": _node,
     "quorum": _quorum,
     "crm": _crm,
+    "disk": _disk,
     "zpool": _zpool,
     "ceph": ceph_commands.command,
     "qdevice": _qdevice,

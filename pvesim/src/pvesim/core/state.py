@@ -11,6 +11,7 @@ from enum import Enum
 
 from pvesim.core import conffile
 from pvesim.core.ceph_state import Ceph
+from pvesim.core.disk_state import Disk
 from pvesim.core.pbs_state import BackupServer
 from pvesim.core.sdn_state import AppliedSdn
 from pvesim.core.software import NOTHING, Haproxy, Software, UnitState
@@ -429,6 +430,13 @@ class Node:
     vzdump_conf: dict[str, str] = field(default_factory=dict)
     """The options in ``/etc/vzdump.conf``."""
     rootfs_bytes: int = 1_000_000_000_000
+    rootfs_share: float = 0.05
+    """The used part of the root file system."""
+    memory_fill_bytes: int = 0
+    """Other programs take memory until the node uses this much, without ZFS's cache."""
+    arc_max_bytes: int = 0
+    """ZFS's cache takes free memory up to this size."""
+    disks: dict[str, Disk] = field(default_factory=lambda: {"sda": Disk()})
     has_kvm: bool = True
     """Whether the processor supports virtualization. Without it only VMs with ``kvm: 0`` start."""
     hotplugs_containers: bool = True
@@ -446,12 +454,21 @@ class Node:
     """The number of damaged blocks in each ZFS pool. They don't change its health."""
     clock_ahead_s: int = 0
     """The error of its clock. Only ``GET /nodes/{node}/time`` shows it."""
+    zfs_counters: dict[str, dict[str, int]] = field(default_factory=dict)
+    """The ``read``, ``write`` and ``cksum`` errors of each pool's disk that ZFS has repaired."""
+    zfs_scans: dict[str, str] = field(default_factory=dict)
+    """The running ``scrub`` or ``resilver`` of each pool."""
     zfs_health: dict[str, str] = field(default_factory=dict)
     """The health of ZFS pools, also of those without a storage. The default is ``ONLINE``."""
     zfs_gone: set[str] = field(default_factory=set)
     """The pools that are not imported, so that ``zpool list`` lacks them."""
     earlier_uptime_s: int = 0
     """The last uptime that it published before this boot. It is listed until the next push."""
+
+    @property
+    def rootfs_used(self) -> int:
+        """Return the used bytes of the root file system."""
+        return round(self.rootfs_bytes * self.rootfs_share)
 
     @property
     def release(self) -> tuple[int, ...]:

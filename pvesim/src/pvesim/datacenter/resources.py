@@ -157,13 +157,20 @@ def node_row(world: World, name: str, *, full: bool) -> Row:
         cpu, mem = node_load(world, name)
         row["cpu"] = cpu
         row["mem"] = mem
-        row["disk"] = node.rootfs_bytes // 20
+        row["disk"] = node.rootfs_used
         row["uptime"] = listed_uptime(world, name)
     return row
 
 
 def node_load(world: World, name: str) -> tuple[float, int]:
-    """Return the share of the processor and the memory that a node uses, including its guests."""
+    """Return the share of the processor and the memory that a node uses, with ZFS's cache."""
+    cpu, memory = load_without_cache(world, name)
+    node = world.nodes[name]
+    return cpu, min(memory + node.arc_max_bytes, node.memory_bytes)
+
+
+def load_without_cache(world: World, name: str) -> tuple[float, int]:
+    """Return the share of the processor and the memory that a node and its guests need."""
     node = world.nodes[name]
     cores, memory = 0.0, 1_500_000_000
     if len(world.guests) <= 2_000:
@@ -172,6 +179,7 @@ def node_load(world: World, name: str) -> tuple[float, int]:
                 cpu, share = status.load_of(guest, world.pushed_at[name])
                 cores += cpu * status.cpu_count(world, guest)
                 memory += int(status.maxmem(guest) * share)
+    memory = max(memory, node.memory_fill_bytes)
     return round(min(1.0, 0.01 + cores / node.cores), 6), min(memory, node.memory_bytes)
 
 

@@ -26,7 +26,7 @@ def node_status(call: Call) -> Json:
     world = call.world
     node = world.nodes[call.node]
     cpu, memory = resources.node_load(world, call.node)
-    used = node.rootfs_bytes // 20
+    used = node.rootfs_used
     flags = processor.flags(world, node.name)
     return {
         "uptime": int(world.now - node.boot_at),
@@ -217,19 +217,25 @@ def disks(call: Call) -> Json:
         for storage in call.world.storages.values()
         if not storage.shared and volumes.is_on_node(storage, call.node)
     )
-    return [
-        {
-            "devpath": "/dev/sda",
-            "type": "ssd",
-            "size": total,
-            "used": "LVM",
-            "health": "PASSED",
-            "gpt": 1,
-            "model": "SIMULATED",
-            "serial": call.node,
-            "vendor": "ATA",
-        }
-    ]
+    rows: list[Json] = []
+    for name, disk in sorted(call.world.nodes[call.node].disks.items()):
+        health = "UNKNOWN" if call.flag("skipsmart") else disk.health
+        is_first = name == "sda" and not disk.replacements
+        rows.append(
+            {
+                "devpath": f"/dev/{name}",
+                "type": "ssd",
+                "size": total,
+                "used": "LVM",
+                "health": health,
+                "wearout": "N/A" if health == "UNKNOWN" else 100 - disk.wear_percent,
+                "gpt": 1,
+                "model": "SIMULATED",
+                "serial": call.node if is_first else f"{call.node}-{name}-{disk.replacements}",
+                "vendor": "ATA",
+            }
+        )
+    return rows
 
 
 def subscription(call: Call) -> Json:

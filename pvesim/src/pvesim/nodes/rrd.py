@@ -92,16 +92,17 @@ def node(call: Call) -> Json:
         "iowait": 0,
         "memtotal": host.memory_bytes,
         "memused": used,
-        "memavailable": host.memory_bytes - used,
         "swaptotal": 0,
         "swapused": 0,
         "roottotal": host.rootfs_bytes,
-        "rootused": host.rootfs_bytes // 20,
+        "rootused": host.rootfs_used,
         "netin": 0,
         "netout": 0,
-        "arcsize": 0,
-        **{f"pressure{name}": 0 for name in _PRESSURES},
     }
+    if host.release >= (9,):
+        _, needed = resources.load_without_cache(call.world, call.node)
+        point |= {"memavailable": host.memory_bytes - used, "arcsize": used - needed}
+        point |= {f"pressure{name}": 0 for name in _PRESSURES}
     return _series(call, host.boot_at, lambda _: point)
 
 

@@ -40,10 +40,13 @@ def detail(call: Call) -> Json:
         raise ApiError(f"command '/sbin/zpool status -P {name}' failed: exit code 1")
     state, errors = node.zfs_health.get(name, "ONLINE"), node.zfs_errors.get(name, 0)
     counters: Row = {"state": state, "msg": "", "read": 0, "write": 0, "cksum": errors}
-    disk: Row = {**counters, "name": "/dev/sdb1", "leaf": 1}
+    repaired = node.zfs_counters.get(name, {})
+    disk: Row = {**counters, **repaired, "name": "/dev/sdb1", "leaf": 1}
     root: Row = {**counters, "name": name, "leaf": 0, "children": [disk]}
     row: Row = {"name": name, "state": state, "leaf": 0, "children": [root]}
     row["errors"] = "No known data errors"
+    if name in node.zfs_scans:
+        row["scan"] = f"{node.zfs_scans[name]} in progress since Sun Jan 11 00:24:01 2026"
     if errors:
         row["errors"] = f"{errors} data errors, use '-v' for a list"
         row["status"] = (

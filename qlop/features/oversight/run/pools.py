@@ -30,6 +30,8 @@ class PoolWatch:
     accepted: Sequence[Accept] = ()
     silent_nodes: Collection[NodeName] = ()
     """A dead service explains why these nodes list no pools."""
+    healths: dict[NodeName, Mapping[str, str]] = field(default_factory=dict)
+    """All pools of each node that has answered its last read."""
     _due: dict[NodeName, datetime] = field(default_factory=dict)
     _failures: dict[NodeName, int] = field(default_factory=dict)
 
@@ -43,6 +45,7 @@ class PoolWatch:
         self._due[node] = now + EVERY
         found = await ask(self.api, zfs_pools(node), parse_pools, TIMEOUT_S)
         if isinstance(found, Unknown) and NO_ZFS not in found.reason:
+            self.healths.pop(node, None)
             if node in self.silent_nodes:
                 return True
             self._failures[node] = self._failures.get(node, 0) + 1
@@ -58,6 +61,7 @@ class PoolWatch:
     def _note(
         self, node: NodeName, listed: Mapping[str, str], nodes: Collection[NodeName]
     ) -> None:
+        self.healths[node] = listed
         pools = []
         for name, health in listed.items():
             if health != "ONLINE":

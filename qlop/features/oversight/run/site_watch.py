@@ -75,6 +75,7 @@ class SiteWatch:
             silent=self._agents.awaited(),
             names=self._names,
             pools=memory.pools,
+            pool_healths=dict(self._pools.healths),
             unseen=tuple(limit for limit in Unseen if limit in memory.unseen),
         )
         status = last_names.in_status(status, self._names)

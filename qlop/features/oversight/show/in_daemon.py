@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from qlop.model.features.oversight import MISSING_POOL, DamagedPool, Unseen
+from qlop.model.features.oversight import MISSING_POOL, DamagedPool, Unseen, pool_key
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import NOTE, Delay, Problem, Problems, Proof
 from qlop.model.status.status import Status
@@ -68,7 +68,7 @@ def _damaged(pool: DamagedPool) -> Problem:
     if pool.health == MISSING_POOL:
         remedy = f"The pool was damaged before. `zpool import` on {pool.node} shows its disks."
     return Problem(
-        key=f"zfs/{pool.node}/{pool.name}",
+        key=pool_key(pool.node, pool.name),
         code="zfs-pool",
         subjects=(pool.subject,),
         node=pool.node,

@@ -1,6 +1,14 @@
 """List the checks of all protections."""
 
-from qlop.features.protections.plan.checks import replication, thin_metadata
+from qlop.features.protections.plan.checks import (
+    disk_health,
+    node_memory,
+    replication,
+    root_space,
+    storage_growth,
+    thin_metadata,
+    zfs_data,
+)
 from qlop.features.protections.plan.checks.twins import TwinCheck
 from qlop.features.protections.plan.look import Check
 
@@ -17,6 +25,9 @@ def new_checks(*, reads_smart: bool) -> list[Check]:
     # The cluster
 
     # Nodes and storages
-    checks.append(thin_metadata.check)
+    checks += [thin_metadata.check, zfs_data.check]
+    if reads_smart:
+        checks.append(disk_health.check)
+    checks += [root_space.check, node_memory.check, storage_growth.check]
 
     return checks

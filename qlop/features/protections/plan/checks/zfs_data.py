@@ -1,0 +1,114 @@
+"""Find damaged data and failing devices in ZFS pools that call themselves ``ONLINE``."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from datetime import timedelta
+from typing import Final
+
+from qlop.features.protections.plan.look import Look, Read, hidden
+from qlop.model.features.oversight import pool_key
+from qlop.model.features.protections import Fault, Protection, Sight
+from qlop.model.ids import NodeName
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.messages.text import names_text
+from qlop.model.protections.hardware import PoolErrors
+from qlop.model.reading import Known
+from qlop.pve.calls.protections.hardware import zfs_pool
+from qlop.pve.parsers.protections.hardware import parse_pool_errors
+
+EVERY: Final = timedelta(minutes=5)
+"""The time for each pool of a node, so that more pools cause no more calls."""
+_AFTER_BOOT: Final = timedelta(minutes=20)
+_READABLE: Final = frozenset({"ONLINE", "DEGRADED"})
+"""The other pools have a worse problem, and ``zpool status`` may hang on them."""
+
+
+def check(look: Look) -> Iterator[Sight]:
+    """Yield a sight for each node with ZFS pools."""
+    for node in look.source.observed.nodes:
+        healths = look.status.seen.pool_healths.get(node)
+        # During its boot, a node may not list its pools yet.
+        if healths is None or not look.can_ask(node):
+            yield hidden(Protection.ZFS_DATA, node, None)
+        elif healths:
+            yield _sight(look, node, healths)
+
+
+def _sight(look: Look, node: NodeName, healths: Mapping[str, str]) -> Sight:
+    faults: list[Fault] = []
+    working: set[str] = set()
+    undecided: set[str] = set()
+    unread = ""
+    for name, health in healths.items():
+        subject = f"{name}@{node}"
+        read = Read(call=zfs_pool(node, name), parse=parse_pool_errors, every=EVERY * len(healths))
+        answer = look.of_node(node, read) if health in _READABLE else None
+        if not isinstance(answer, Known):
+            undecided.add(subject)
+            if answer is not None:
+                unread = answer.reason
+            continue
+        errors = answer.value
+        is_degraded = health != "ONLINE"
+        # Until both reads agree, the errors of a dying disk would be told before its pool.
+        if errors.health != health or (is_degraded and not errors.data_errors):
+            undecided.add(subject)
+        elif errors.data_errors or errors.devices:
+            faults.append(_fault(name, node, errors))
+        elif not _has_lost_counters(look, node):
+            working.add(subject)
+    return Sight(
+        protection=Protection.ZFS_DATA,
+        node=node,
+        faults=tuple(faults),
+        working=frozenset(working),
+        undecided=frozenset(undecided),
+        is_hidden=len(undecided) == len(healths),
+        unread=unread,
+    )
+
+
+def _has_lost_counters(look: Look, node: NodeName) -> bool:
+    """Return whether a boot has just reset the counters. That has mended no disk."""
+    return 0 < look.source.observed.nodes[node].uptime_s < _AFTER_BOOT.total_seconds()
+
+
+def _fault(name: str, node: NodeName, errors: PoolErrors) -> Fault:
+    subject = f"{name}@{node}"
+    devices = f" Devices with errors: {names_text(errors.devices)}." if errors.devices else ""
+    clear, scrub = command("zpool", "clear", name), command("zpool", "scrub", "-w", name)
+    fault = Fault(
+        subject=subject,
+        cause="devices",
+        parts=frozenset({subject, *errors.devices}),
+        title=f"A device of ZFS pool {name} on {node} has errors.",
+        message=f"ZFS knows of no lost data.{devices}",
+        remedy=Remedy(
+            f"Check the disk and its cable. Then run on {node}: ",
+            clear,
+            " and ",
+            scrub,
+            ". If the errors return, replace the disk.",
+        ),
+        node=node,
+        other_names=(name,),
+        part_of=(pool_key(node, name),),
+    )
+    if not errors.data_errors:
+        return fault
+    return replace(
+        fault,
+        cause="data",
+        title=f"ZFS pool {name} on {node} has damaged data.",
+        message=f"Errors that ZFS can't repair: {errors.data_errors}."
+        f" Guests and backups fail when they read this data.{devices}",
+        remedy=Remedy(
+            f"On {node}, `zpool status -v {name}` lists the damaged files, disks and snapshots."
+            " Restore them from a backup, and only then delete the damaged ones. Run ",
+            scrub,
+            " twice, and then ",
+            clear,
+            ".",
+        ),
+        level=1,
+    )

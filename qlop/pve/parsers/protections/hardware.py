@@ -1,0 +1,85 @@
+"""Parse the state of a node's disks, ZFS pools and memory."""
+
+import re
+
+from qlop.model.messages.text import short
+from qlop.model.protections.hardware import MemorySample, PhysicalDisk, PoolErrors
+from qlop.ports import Json
+from qlop.pve.parsers.payload import Row, integer, name_in, reading_of, row_of, rows_of, text
+
+_DEAD = frozenset({"FAULTED", "UNAVAIL", "REMOVED"})
+"""A pool stays ``ONLINE`` if a spare or a cache device has such a state."""
+_NO_VERDICT = ("UNKNOWN", "SMART Disabled")
+
+
+@reading_of("ZFS pool")
+def parse_pool_errors(payload: Json) -> PoolErrors:
+    """Return the errors in ``GET /nodes/{node}/disks/zfs/{name}``.
+
+    ``status`` and ``scan`` are left out. They also tell of scrubs, and of features not enabled.
+    """
+    pool = row_of(payload)
+    return PoolErrors(
+        health=name_in(pool, "state"),
+        data_errors=_data_errors(text(pool, "errors")),
+        devices=tuple(sorted(_bad_devices(pool))),
+    )
+
+
+def _data_errors(line: str) -> int:
+    if line.startswith("No known data errors"):
+        return 0
+    count = re.match(r"(\d+) data errors", line)
+    if count is None:
+        raise ValueError(f"errors: {short(line) or 'missing'}")
+    return int(count[1])
+
+
+def _bad_devices(device: Row) -> set[str]:
+    """Return the lowest devices with errors. In RAID-Z, ZFS may only know the group."""
+    names: set[str] = set()
+    for child in rows_of(device.get("children", [])):
+        names |= _bad_devices(child)
+    # The numbers are not shown, because PVE turns "1.2K" into 1.2.
+    has_errors = any(integer(device, counter) for counter in ("read", "write", "cksum"))
+    if not names and (has_errors or text(device, "state") in _DEAD):
+        names.add(name_in(device, "name"))
+    return names
+
+
+@reading_of("disks")
+def parse_disks(payload: Json) -> tuple[PhysicalDisk, ...]:
+    """Return the disks in ``GET /nodes/{node}/disks/list``."""
+    return tuple(map(_disk, rows_of(payload)))
+
+
+def _disk(row: Row) -> PhysicalDisk:
+    serial, verdict = text(row, "serial"), text(row, "health").strip()
+    has_wear = text(row, "wearout") not in {"", "N/A"}
+    is_usb = text(row, "type") == "usb" or "/usb-" in text(row, "by_id_link")
+    return PhysicalDisk(
+        path=name_in(row, "devpath"),
+        serial="" if serial == "unknown" else serial,
+        model=text(row, "model"),
+        verdict="" if verdict.startswith(_NO_VERDICT) else verdict,
+        life_left_percent=integer(row, "wearout") if has_wear else None,
+        should_have_smart=bool(row.get("used")) and not is_usb,
+    )
+
+
+@reading_of("node's history")
+def parse_memory_sample(payload: Json) -> MemorySample | None:
+    """Return the newest point in ``GET /nodes/{node}/rrddata`` with ZFS's cache. PVE 8 has none."""
+    points = [row for row in rows_of(payload) if row.get("memused") and "arcsize" in row]
+    if not points:
+        return None
+    newest = max(points, key=lambda row: integer(row, "time"))
+    return MemorySample(
+        used_bytes=integer(newest, "memused"), cache_bytes=integer(newest, "arcsize")
+    )
+
+
+@reading_of("node's status")
+def parse_shared_memory(payload: Json) -> int:
+    """Return the bytes that KSM saves, from ``GET /nodes/{node}/status``."""
+    return integer(row_of(row_of(payload).get("ksm", {})), "shared")

@@ -1,0 +1,204 @@
+"""Failing disks, and nodes without space or memory, are told. Their usual work is not."""
+
+from datetime import timedelta
+from types import SimpleNamespace
+
+import pytest
+
+from qlop.features.protections.plan.checks import disk_health, node_memory, root_space, zfs_data
+from qlop.model.features.oversight import WatchReport
+from qlop.model.observed.usage import FileSystem, Load, StorageUsage
+from tests.features.protections.node_look import NodeLook
+from tests.features.protections.small_site import BOTH, alarms, entered, plan_of, skip
+from tests.inherited.site import watched
+
+DAMAGE = "1 data errors, use '-v' for a list"
+
+
+def with_pool(check, health="ONLINE"):
+    node = NodeLook(check)
+    node.seen = WatchReport(pool_healths={"pve1": {"tank": health}})
+    return node
+
+
+def pool(cksum=0, spare="AVAIL", **fields):
+    device = {"name": "/dev/sdb1", "state": "ONLINE", "read": 0, "write": 0, "cksum": cksum}
+    spares = {"name": "spares", "children": [{"name": "/dev/sdc1", "state": spare}]}
+    children = [{**device, "name": "tank", "children": [device]}, spares]
+    row = {"name": "tank", "state": "ONLINE", "errors": "No known data errors"}
+    return {"disks/zfs/{name}": {**row, "children": children, **fields}}
+
+
+@pytest.mark.parametrize(
+    ("health", "answer", "causes"),
+    [
+        ("ONLINE", pool(scan="scrub in progress since Sun Jan 11 00:24:01 2026"), []),
+        ("ONLINE", pool(status="One or more devices is currently being resilvered."), []),
+        ("ONLINE", pool(status="Some supported and requested features are not enabled."), []),
+        ("ONLINE", pool(cksum=1.2), ["devices"]),
+        ("ONLINE", pool(spare="UNAVAIL"), ["devices"]),
+        ("ONLINE", pool(errors=DAMAGE), ["data"]),
+        ("ONLINE", pool(cksum=9, state="DEGRADED"), []),
+        ("DEGRADED", pool(cksum=9, state="DEGRADED"), []),
+        ("SUSPENDED", {}, []),
+    ],
+)
+def test_only_errors_are_a_fault_of_a_pool(health, answer, causes):
+    assert with_pool(zfs_data.check, health).causes(answer) == causes
+
+
+def test_damaged_data_stays_while_zfs_can_not_list_it():
+    node = with_pool(zfs_data.check)
+    node.faults(pool(errors=DAMAGE))
+
+    assert node.causes(pool(errors="List of errors unavailable")) == ["data"]
+    assert node.causes(online=False) == ["data"]
+
+
+@pytest.mark.parametrize(("uptime_s", "is_mended"), [(400, False), (9000, True)])
+def test_counters_that_a_boot_has_reset_resolve_nothing(uptime_s, is_mended):
+    node = with_pool(zfs_data.check)
+    node.faults(pool(cksum=3))
+
+    node.faults(pool(), uptime_s=uptime_s)
+
+    assert bool(node.report.mended) == is_mended
+
+
+def disk(**fields):
+    row = {"devpath": "/dev/sda", "serial": "S1", "health": "PASSED", "used": "LVM"}
+    return {"disks/list": [{**row, "wearout": "N/A", **fields}]}
+
+
+@pytest.mark.parametrize(
+    ("answer", "causes", "is_unseen"),
+    [
+        (disk(wearout=11.5), [], False),
+        (disk(health="OK"), [], False),
+        (disk(wearout=10), ["worn"], False),
+        (disk(wearout=0), ["worn-out"], False),
+        (disk(health="FAILED!"), ["failing"], False),
+        (disk(health="FAILURE PREDICTION THRESHOLD EXCEEDED"), ["failing"], False),
+        (disk(health="UNKNOWN"), [], True),
+        (disk(health="SMART Disabled"), [], True),
+        (disk(health="UNKNOWN", type="usb"), [], False),
+    ],
+)
+def test_disk_is_judged_once_a_day(answer, causes, is_unseen):
+    node = NodeLook(disk_health.check)
+
+    assert node.causes(answer) == causes
+    assert bool(node.report.blind_spots) == is_unseen
+    assert all(read.every == read.after_failure == timedelta(days=1) for read in node.reads)
+
+
+def test_failing_disk_stays_one_problem_under_another_path():
+    node = NodeLook(disk_health.check)
+    node.faults(disk(health="FAILED!"))
+
+    (fault,) = node.faults(disk(health="UNKNOWN", devpath="/dev/sdb"))
+
+    assert fault.subject == "S1@pve1"
+
+
+def load(memory=10, root=10):
+    disks = (FileSystem(mountpoint="/", used_bytes=root, total_bytes=100),)
+    return Load(cpu=0, memory_used_bytes=memory, memory_bytes=100, file_systems=disks)
+
+
+def test_root_gets_worse_at_the_reserve_and_ends_below_the_limit():
+    node = NodeLook(root_space.check)
+
+    seen = [node.causes(nodes={"pve1": load(root=used)}) for used in (89, 91, 94, 89, 80)]
+
+    assert seen == [[], ["little-space"], ["only-reserve"], ["little-space"], []]
+
+
+def test_root_is_part_of_its_full_zfs_pool():
+    store = StorageUsage(
+        storage="local-zfs", node="pve1", used_bytes=8998, total_bytes=9000, plugin="zfspool"
+    )
+
+    (fault,) = NodeLook(root_space.check).faults(nodes={"pve1": load(root=98)}, storages=(store,))
+
+    assert fault.part_of == ("space/pve1/local-zfs",)
+
+
+@pytest.mark.parametrize(
+    ("cache", "guests", "shared", "causes"),
+    [
+        ({"arcsize": 40.5}, 50, 0, []),
+        ({"arcsize": 3.2}, 50, 0, ["short"]),
+        ({}, 50, 0, []),
+        ({}, 93, 0, ["short"]),
+        ({}, 93, 30, []),
+    ],
+)
+def test_cache_of_zfs_is_no_shortage_even_if_its_size_is_unknown(cache, guests, shared, causes):
+    node = with_pool(node_memory.check)
+    node.guests = {100: SimpleNamespace(node="pve1")}
+    points = [{"time": 60, "memused": 98, **cache}, {"time": 120}]
+    answers = {"rrddata": points, "status": {"ksm": {"shared": shared}}}
+
+    assert node.causes(answers, nodes={"pve1": load(98)}, guests={100: load(guests)}) == causes
+
+
+def test_memory_without_zfs_needs_no_read_and_ends_below_the_limit():
+    node = NodeLook(node_memory.check)
+    node.seen = WatchReport(pool_healths={"pve1": {}})
+
+    seen = [node.causes(nodes={"pve1": load(used)}) for used in (93, 96, 93, 85)]
+
+    assert seen == [[], ["short"], ["short"], []]
+
+
+def codes(site):
+    return sorted(problem["code"] for problem in alarms(site))
+
+
+@pytest.mark.real
+@pytest.mark.slow
+@BOTH
+def test_each_fault_is_sent_once_and_ends_with_its_remedy(tmp_path, daemon):
+    texts = ("/dev/sdb1", "root file system of", "out of memory", "is failing")
+    with entered(daemon, tmp_path, plan_of(disks="tank")) as site:
+        site.do("disk pve1 sda health FAILED")
+        site.do("zpool pve1 tank cksum 3")
+        site.do("node pve1 root fill 92%")
+        site.do("node pve1 memory fill 97%", wait_s=840)
+        assert [len(site.titles(text)) for text in texts] == [1, 1, 1, 0]
+
+        skip(site, 60)
+        site.sleep_through(240)
+        assert [len(site.titles(text)) for text in texts] == [1, 1, 1, 1]
+        assert not site.titles("Resolved")
+
+        site.do("zpool pve1 tank clear")
+        site.do("zpool pve1 tank scan scrub")
+        site.do("node pve1 root fill 50%")
+        site.do("node pve1 arc fill 60%")
+        site.do("node pve1 memory fill 50%", wait_s=420)
+        assert codes(site) == ["disk-health"]
+
+        site.do("disk pve1 sda replace")
+        skip(site, 60)
+        site.sleep_through(90)
+        assert codes(site) == []
+
+
+@pytest.mark.real
+@pytest.mark.slow
+def test_older_problems_get_no_second_one_and_smart_can_be_off(tmp_path):
+    with entered(watched, tmp_path, plan_of(disks="tank"), settings="read_smart: false") as site:
+        world = site.cluster.world
+        world.nodes["pve1"].rootfs_bytes = world.storages["local"].total_bytes
+        site.do("node pve1 root fill 95%")
+        site.do("storage local fill 95%")
+        site.do("zpool pve1 tank errors 2")
+        site.do("zpool pve1 tank DEGRADED")
+        site.do("disk pve1 sda health FAILED")
+        skip(site, 60)
+        site.sleep_through(240)
+
+        assert codes(site) == ["space", "zfs-pool"]
+        assert len(site.titles("root file system of pve1")) == 1
