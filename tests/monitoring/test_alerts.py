@@ -8,9 +8,11 @@ from pathlib import Path
 import pytest
 
 from pvesim.cluster_spec import Timing
+from qlop.features.protections.plan import ledger
 from qlop.model.features.backups import BackupState, MissingKey
 from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.features.firewall import AccessProbed
+from qlop.model.features.protections import Fault, Protection, ProtectionReport, Sight
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import NodeName, ObjectId, StorageId
 from qlop.model.status.needs import Need, need_of
@@ -183,7 +185,6 @@ CAUSES: dict[str, Scrape] = {
     },
     "GuestDisksUnknown guest=db": {f"qlop_guest_agent_up{OF_DB}": 0},
     "NodeCpuHigh node=pve1": {'qlop_node_cpu_ratio{node="pve1"}': 0.95},
-    "NodeMemoryLow node=pve1": {'qlop_node_memory_used_bytes{node="pve1"}': 1e12},
     "NodeDiskLow node=pve1": {'qlop_node_root_used_ratio{node="pve1"}': 0.95},
     "DumpTooOld dump=lis": {'qlop_dump_verified_timestamp_seconds{dump="lis"}': 0},
     "LoadTestFailed": {"qlop_load_tests_failed": 1},
@@ -266,6 +267,12 @@ async def test_late_copy_alerts_at_once_and_first_copy_does_not(tmp_path: Path) 
 LOST_KEY = MissingKey(storage=StorageId("pbs"), fingerprint="ab:cd")
 
 
+def short_of_memory(now):
+    fault = Fault(subject="pve1", cause="short", title="Node pve1 is out of memory.", remedy="")
+    sight = Sight(protection=Protection.NODE_MEMORY, node="pve1", faults=(fault,))
+    return ledger.updated(ProtectionReport(), [sight], now)
+
+
 def bad_statuses(good: Status) -> dict[str, Status]:
     """Return a status for each of the other alerts. A comma separates alerts with one cause."""
     db, usage = good.subjects[0], good.usage
@@ -308,6 +315,7 @@ def bad_statuses(good: Status) -> dict[str, Status]:
         "BackupKeyMissing": replace(
             good, backups=(replace(good.backups[0], missing_keys=(LOST_KEY,)),)
         ),
+        "NodeMemoryLow node=pve1": replace(good, protections=short_of_memory(good.at)),
         "GuestUnseen guest=db": replace(good, unseen=frozenset({"db"})),
         "AccessWrong": replace(
             good,

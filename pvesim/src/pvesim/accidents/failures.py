@@ -33,6 +33,7 @@ def power_on(world: World, name: str) -> None:
     if node.up:
         return
     node.up = True
+    node.zfs_counters.clear()
     node.earlier_uptime_s = reports.listed_uptime(world, name)
     node.boot_at = world.now
     node.proxy_up = node.daemon_up = node.statd_up = True
