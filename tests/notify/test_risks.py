@@ -106,12 +106,13 @@ async def test_backups_that_stay_unread_for_a_day_are_sent(people):
     assert kinds(people) == ["warning"]
 
 
-async def test_storage_that_fills_up_is_sent_once_more(people):
+async def test_storage_that_fills_up_is_sent_at_each_level(people):
     await people.run(
         (CALM, 5), *((site(percent=one), 15) for one in (91, 89, 99, 96, 100, 89, 100, 50))
     )
 
-    assert kinds(people) == ["warning", "warning", "warning", "success"]
+    # They tell of 91 %, of 99 %, and twice that it is full.
+    assert kinds(people) == ["warning", "warning", "warning", "warning", "success"]
 
 
 async def test_accepted_risk_is_silent_until_it_grows(people):
