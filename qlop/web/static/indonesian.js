@@ -65,7 +65,6 @@ export default {
   "Last checked {time}": "Terakhir diperiksa {time}",
   "State unknown:": "Kondisi tidak diketahui:",
   "Storage {name} does not answer": "Penyimpanan {name} tidak menjawab",
-  "Thin pool {name} is read-only": "Thin pool {name} hanya bisa dibaca",
   "Storage {name} is nearly full": "Penyimpanan {name} hampir penuh",
   "Down, with a disk on this storage:": "Terganggu, dengan disk di penyimpanan ini:",
   "Dependent guests, also down:": "Guest yang bergantung, ikut terganggu:",

@@ -47,7 +47,6 @@ export function outageTitle({ cause, subject: name, node }) {
     "thin-metadata": t("The metadata of {name} is full", { name }),
     "route-down": t("No request works through {name}", { name }),
     "storage-unreadable": t("Storage {name} does not answer", { name }),
-    "thin-metadata": t("Thin pool {name} is read-only", { name }),
     "storage-space": t("Storage {name} is nearly full", { name }),
   }[cause];
 }

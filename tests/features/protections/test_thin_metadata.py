@@ -43,10 +43,12 @@ def test_fault_ends_only_when_the_pool_is_seen_with_clearly_more_space():
     assert node.report.mended
 
 
-def test_largest_metadata_is_not_enlarged():
-    (fault,) = NodeLook(thin_metadata.check).faults(pool(0.8, size=16_192 * 2**20))
+@pytest.mark.parametrize(("share", "can_delete"), [(0.8, True), (1, False)])
+def test_largest_metadata_is_not_enlarged(share, can_delete):
+    (fault,) = NodeLook(thin_metadata.check).faults(pool(share, size=16_192 * 2**20))
 
     assert "lvextend" not in fault.remedy
+    assert ("delete snapshots" in fault.remedy) == can_delete
 
 
 @pytest.mark.real

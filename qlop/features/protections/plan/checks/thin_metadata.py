@@ -125,10 +125,10 @@ def _enlarge(pool: PoolMetadata, node: NodeName) -> Remedy:
     size_mib = max(1, pool.size_bytes // 2**20)
     added_mib = min(size_mib, _SIZE_MAX_MIB - size_mib)
     if added_mib <= 0:
-        return Remedy(
-            "The metadata has the largest size that LVM allows."
-            " Move disks to another storage, or delete snapshots that you don't need."
-        )
+        advice = "Move disks to another storage, or delete snapshots that you don't need."
+        if pool.used_percent == _FULL_PERCENT:  # A read-only pool can't delete a volume.
+            advice = "Copy or restore all its disks to another storage, and replace the pool."
+        return Remedy(f"The metadata has the largest size that LVM allows. {advice}")
     return Remedy(
         f"On {node}, run ",
         command("lvextend", "--poolmetadatasize", f"+{added_mib}M", pool.path),
