@@ -24,6 +24,7 @@ from qlop.features.risks.plan.outside_backups import OutsideBackups
 from qlop.features.risks.plan.report import without_manifests
 from qlop.features.risks.run.check import RiskCheck
 from qlop.features.risks.run.kept_rehearsal import Rehearse
+from qlop.features.survive.plan.causes import with_causes
 from qlop.features.survive.plan.outlook_check import OutlookCheck
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.model.desired.state import Desired
@@ -119,6 +120,7 @@ class CycleFeatures:
         if self.risks is None or self.protections is None:
             return status
         status = self.protections.added_to(status, source)
+        status = with_causes(status, source.observed)
         status = self.next_start.added_to(status, source)
         status = replace(status, risks=self.risks.current(source, status, plan))
         return self.protections.with_failovers(status, source)
@@ -131,6 +133,7 @@ class CycleFeatures:
         source = self.damage.added_to(source)
         await self.protections.read_once(api, clock, status, source)
         status = self.protections.added_to(status, source)
+        status = with_causes(status, source.observed)
         return replace(status, risks=self.risks.current(source, status, plan))
 
     def with_reads(self, wanted: WantedReads, desired: Desired, now: datetime) -> WantedReads:

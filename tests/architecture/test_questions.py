@@ -127,8 +127,10 @@ FILLED_IN_OTHER_TESTS = {
     "edits": "it needs a line in the cluster log",
     "job_defaults": "it needs a backup job",
     "is_sparse": "it needs ZFS",
+    "zfs_pools": "it needs ZFS",
     "skipped": "it needs an invalid answer",
     "ceph": "it needs a guest of PVE HA on Ceph",
+    "ceph_health": "it needs Ceph",
 }
 
 

@@ -28,7 +28,7 @@ REASONS: Mapping[str, str] = {
     "/nodes/{node}/syslog": "the host's journal",
     "/nodes/{node}/network": "bridges are part of the cluster's description",
     "/nodes/{node}/report": "the host's report for support",
-    "/nodes/{node}/services": "services of the host",
+    "/nodes/{node}/services": "only the list of services is simulated",
 }
 
 PAGES = frozenset({"/", "/api2/html/version", "/api2/htmljs/version"})

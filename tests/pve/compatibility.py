@@ -45,7 +45,7 @@ from qlop.pve.calls import (
     oversight,
     read_calls,
 )
-from qlop.pve.calls.protections import hardware
+from qlop.pve.calls.protections import cluster, hardware
 from qlop.pve.reads import migration
 from tests.pve.test_calls import ACTIONS
 
@@ -177,6 +177,7 @@ def optional_calls() -> Iterator[PveCall]:
 
 def _survive_calls() -> Iterator[PveCall]:
     yield read_calls.qdevice()
+    yield from (cluster.totem(), cluster.services(NODE), cluster.node_firewall(NODE))
     job = {"target": "pve2", "schedule": "*/1", "rate": "10"}
     yield from _object_calls(SubjectKind.REPLICATION, "100-0", job, {"rate": "", "disable": "0"})
     for kind, options in ((EditObject, {RUN_ON: NODE}), (RemoveObject, {"force": "1"})):

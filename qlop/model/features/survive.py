@@ -132,6 +132,10 @@ class SurviveStatus:
     is_certain: bool = True
     """False after a hold or a missing fact. ``targets`` are no promise then."""
     stays_stopped: bool = False
+    has_broken_job: bool = False
+    """It is ``BROKEN``, because its replication fails or is disabled."""
+    told_by: tuple[str, ...] = ()
+    """The keys or codes of the problems that name the cause of its state."""
 
     @property
     def is_ready(self) -> bool:

@@ -27,6 +27,7 @@ from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import NodeName, PoolId, ServiceName, StorageId, Upid, VmId
 from qlop.model.observed.account import TokenRights
+from qlop.model.observed.ceph_health import CephHealth
 from qlop.model.observed.guest_permissions import GuestPermissions
 from qlop.model.observed.ha_services import CephRisks, HaServices, Votes
 from qlop.model.observed.migration import MigrationCheck, NodeLimits
@@ -359,6 +360,8 @@ class Observed:
     """When the facts were read. Only the status uses these times."""
     ceph: Known[CephRisks] | Unknown | None = None
     """None if not read."""
+    ceph_health: Known[CephHealth] | Unknown | None = field(default=None, compare=False)
+    """None if not read, or if the nodes have no Ceph. Only the status uses it."""
     guest_volumes: Mapping[VmId, frozenset[StoredVolume]] = field(default_factory=dict, repr=False)
     """The disk images with the VMIDs that were asked for, on the storages that have answered."""
     target_volumes: Mapping[VolumePlace, Known[tuple[StoredVolume, ...]] | Unknown] = field(
@@ -371,6 +374,8 @@ class Observed:
     """The pools of the LVM-thin storages, on the nodes on which disks may be rolled back."""
     is_sparse: Mapping[StorageId, bool] = field(default_factory=dict)
     """Whether each ZFS storage has thin provisioning. Missing entries are unknown."""
+    zfs_pools: Mapping[StorageId, str] = field(default_factory=dict, compare=False)
+    """The pool of each storage on local ZFS. Only the status uses it."""
     listed_backups: Archives | None = field(default=None, compare=False, repr=False)
     """The last lists that were read, also if no plan needs ``archives``. Only the status uses them."""
     job_defaults: DefaultsByPlace = field(default_factory=dict)

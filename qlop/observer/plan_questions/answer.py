@@ -15,7 +15,8 @@ from qlop.features.images.run.read_images import ImageReader
 from qlop.features.objects.run.read_objects import ObjectReader
 from qlop.features.risks.run.read_hidden import HiddenBackupReader
 from qlop.features.software.run.run_records import RunReader
-from qlop.features.survive.run.read_ha_services import CephRiskReader, HaServiceReader
+from qlop.features.survive.run.read_ceph_risks import CephRiskReader
+from qlop.features.survive.run.read_ha_services import HaServiceReader
 from qlop.features.survive.run.read_protection import ProtectionReader
 from qlop.features.templates.run.in_guest import read_boot
 from qlop.model.guest.guest_run import RunState
@@ -112,6 +113,7 @@ class AnswerReader:
         await self.firewalls.close()
         await self._archives.close()
         await self._opener.close()
+        await self._ceph.close()
 
     def forget_archives(self) -> None:
         """Read the backups again in the next observation, because they may have changed."""
@@ -228,7 +230,7 @@ class AnswerReader:
     ) -> Observed:
         """Return the observation with the answers that need its guests: offers, Ceph, backups."""
         await self._offers.read_due(observed, wanted.questions, overview)
-        await self._ceph.read_due(observed, wanted=wanted.questions.ha_services)
+        await self._ceph.read_due(observed, wanted)
         await self._hidden.read_due(observed, overview, wanted=wanted.hidden_backups)
         await self._reused.read_due(observed, wanted=wanted.questions.reused_vmids)
         is_shown = wanted.questions.reused_vmids or wanted.lists_backups
@@ -241,7 +243,11 @@ class AnswerReader:
         )
         read_at = {**observed.read_at, **self._offers.read_at, **self._ceph.read_at}
         observed = replace(
-            observed, offers=self._offers.found, ceph=self._ceph.found, read_at=read_at
+            observed,
+            offers=self._offers.found,
+            ceph=self._ceph.found,
+            ceph_health=self._ceph.health,
+            read_at=read_at,
         )
         is_wanted = wanted.questions.archived
         found = await self._searcher.search(observed, wanted.cluster, wanted=is_wanted)
@@ -258,6 +264,7 @@ class AnswerReader:
             guest_volumes=self._guest_volumes.found,
             target_volumes=self._target_volumes.found,
             is_sparse=self._sparse.found,
+            zfs_pools=self._sparse.pools,
             thin_pools=self._thin_pools.found,
             past_tasks=self._past.tasks,
             past_by_node=self._past.by_node,

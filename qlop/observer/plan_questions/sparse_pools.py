@@ -1,4 +1,4 @@
-"""Read which ZFS storages have thin provisioning. Only their settings show it."""
+"""Read the pools of the ZFS storages, and which have thin provisioning."""
 
 from collections.abc import Mapping
 from datetime import datetime, timedelta
@@ -7,7 +7,7 @@ from qlop.model.ids import StorageId
 from qlop.model.reading import Known
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
-from qlop.pve.parsers.parse_resources import parse_sparse
+from qlop.pve.parsers.parse_resources import parse_sparse, parse_zfs_pools
 from qlop.pve.reads import api_reads
 from qlop.pve.reads.assemble import Overview
 
@@ -23,6 +23,7 @@ class SparseReader:
         self._api = api
         self._last: tuple[datetime, frozenset[StorageId]] | None = None
         self.found: Mapping[StorageId, bool] = {}
+        self.pools: Mapping[StorageId, str] = {}
 
     async def read_due(self, now: datetime, overview: Overview) -> None:
         """Read it if it is old, or if the storages have changed."""
@@ -32,7 +33,10 @@ class SparseReader:
             return
         known = self.found
         if pools:
-            answer = await api_reads.ask(self._api, read_calls.storages(), parse_sparse, TIMEOUT_S)
+            answer = await api_reads.read(self._api, read_calls.storages(), TIMEOUT_S)
             if isinstance(answer, Known):
-                known, self._last = answer.value, (now, pools)
+                sparse, names = parse_sparse(answer.value), parse_zfs_pools(answer.value)
+                if isinstance(sparse, Known) and isinstance(names, Known):
+                    known, self._last = sparse.value, (now, pools)
+                    self.pools = names.value
         self.found = {name: known[name] for name in pools & known.keys()}

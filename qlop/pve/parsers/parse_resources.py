@@ -246,6 +246,15 @@ def parse_sparse(payload: Json) -> dict[StorageId, bool]:
     return {StorageId(name_in(row, "storage")): flag(row, "sparse") for row in rows_of(payload)}
 
 
+@reading_of("settings of the storages")
+def parse_zfs_pools(payload: Json) -> dict[StorageId, str]:
+    """Return the pool of each storage on local ZFS. Its setting may name a dataset of the pool."""
+    rows = (row for row in rows_of(payload) if row.get("type") == "zfspool" and "pool" in row)
+    return {
+        StorageId(name_in(row, "storage")): text(row, "pool").partition("/")[0] for row in rows
+    }
+
+
 @reading_of("cluster's status")
 def parse_cluster_status(payload: Json) -> ClusterStatus:
     """Return the status of the cluster from ``GET /cluster/status``."""

@@ -20,6 +20,7 @@ from pvesim.accidents import (
     mirror_commands,
     replication_commands,
     root_commands,
+    service_commands,
     upgrade,
 )
 from pvesim.accidents.colleague import ROOT, Step
@@ -43,6 +44,7 @@ _HELP = (
     + mirror_commands.HELP
     + replication_commands.HELP
     + ceph_commands.HELP
+    + service_commands.HELP
     + """\
 volume VOLID[@NODE] remove                       delete a volume from its storage
 volume VOLID[@NODE] write SIZE                   write data to a volume (900M); a full storage halts its VM
@@ -62,8 +64,6 @@ node NODE lrm down | up                          stop or start pve-ha-lrm: its g
 zpool NODE POOL HEALTH                           set the health of a ZFS pool: DEGRADED, ONLINE, …
 zpool NODE POOL gone                             the node's list lacks the pool, until it gets a health
 zpool NODE POOL errors N                         damage N blocks of a ZFS pool; its health stays
-crm down | up                                    stop or start pve-ha-crm on all nodes
-qdevice down | up | remove                       stop, start or remove the QDevice of the cluster
 quorum lose | force | restore                    set the quorum, or count the votes again
 storage NAME[@NODE] fill PERCENT                 fill a storage with other data
 storage NAME[@NODE] metadata PERCENT             fill the metadata of a thin pool
@@ -153,14 +153,9 @@ def _node(cluster: Cluster, words: list[str]) -> str:
 
 
 def _switch(world: World, name: str, what: str, *, is_up: bool) -> None:
-    if what == "daemon":
-        world.nodes[name].daemon_up = is_up
-    elif what == "proxy":
-        world.nodes[name].proxy_up = is_up
-    elif what == "statd":
-        world.nodes[name].statd_up = is_up
-    elif what == "lrm":
-        (world.ha.stopped_lrms.discard if is_up else world.ha.stopped_lrms.add)(name)
+    if what != "power":
+        unit = "pve-ha-lrm" if what == "lrm" else f"pve{what}"
+        service_commands.switch(world, name, unit, is_up=is_up)
     elif is_up:
         failures.power_on(world, name)
     else:
@@ -196,19 +191,6 @@ def _dead_node(world: World, word: str, what: str) -> str:
         raise ScriptError(f"node {name} is running. First write: node {name} down")
     (failures.remove if what == "remove" else failures.forget)(world, name)
     return f"node {name} {'has left the cluster' if what == 'remove' else 'has no guests'}"
-
-
-def _crm(cluster: Cluster, words: list[str]) -> str:
-    cluster.world.ha.is_crm_stopped = {"down": True, "up": False}[words[0]]
-    return f"the HA manager is {words[0]}"
-
-
-def _qdevice(cluster: Cluster, words: list[str]) -> str:
-    if not cluster.world.spec.qdevice:
-        raise ScriptError("the cluster has no QDevice. Write 'qdevice: true' in its description.")
-    states = {"up": "Connected", "down": "Connect failed", "remove": ""}
-    cluster.world.qdevice_state = states[words[0]]
-    return f"QDevice: {words[0]}"
 
 
 def _quorum(cluster: Cluster, words: list[str]) -> str:
@@ -393,11 +375,12 @@ _COMMANDS: Mapping[str, Callable[[Cluster, list[str]], str]] = {
     "guest": guest_commands.command,
     "node": _node,
     "quorum": _quorum,
-    "crm": _crm,
     "disk": _disk,
+    "crm": service_commands.crm,
     "zpool": _zpool,
     "ceph": ceph_commands.command,
-    "qdevice": _qdevice,
+    "qdevice": service_commands.qdevice,
+    "service": service_commands.service,
     "storage": _storage,
     "volume": _volume,
     "task": _task,

@@ -1,5 +1,6 @@
 """Simulate failures of nodes, quorum and disks, and their end."""
 
+from pvesim.accidents import isolation
 from pvesim.core import reports, task_workers
 from pvesim.core.engine import World
 from pvesim.core.state import Guest, Kind, Volume
@@ -37,6 +38,9 @@ def power_on(world: World, name: str) -> None:
     node.earlier_uptime_s = reports.listed_uptime(world, name)
     node.boot_at = world.now
     node.proxy_up = node.daemon_up = node.statd_up = True
+    if node.stopped_units & {"corosync", "pve-cluster"}:
+        isolation.rejoin(world, name)
+    node.stopped_units.clear()
     for guest in world.guests.values():
         if guest.node == name:
             world.changed(guest)

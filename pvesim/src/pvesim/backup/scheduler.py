@@ -33,6 +33,8 @@ def begin(world: World, route: Route) -> None:
 def _look(world: World, route: Route) -> None:
     begin(world, route)
     for name, node in world.nodes.items():
+        if "pvescheduler" in node.stopped_units:
+            continue
         with world.seen_from(name):
             if node.up and (world.jobs or world.job_states) and world.is_quorate():
                 _run_due(world, route, name)
@@ -49,7 +51,8 @@ def _run_due(world: World, route: Route, node: str) -> None:
 
 def _is_due(world: World, node: str, job_id: str, job: Mapping[str, str]) -> bool:
     """Return whether a node has to run a job now, and update its state of the job."""
-    now, boot_at = world.stamp(), world.nodes[node].boot_at
+    now = world.stamp()
+    boot_at = max(world.nodes[node].boot_at, world.nodes[node].scheduler_at)
     schedule, enabled = job["schedule"], job.get("enabled", "1")
     state = world.job_states.get((node, job_id))
     is_missed = state is not None and state.boot_at != boot_at and job.get("repeat-missed") != "1"

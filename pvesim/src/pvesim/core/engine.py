@@ -132,6 +132,7 @@ class World:
     forced_quorum: bool | None = None
     qdevice_state: str = "Connected"
     """For a cluster with a QDevice. Empty after its removal."""
+    corosync_edits: int = 0
     zones: dict[str, dict[str, str]] = field(default_factory=dict)
     mappings: dict[str, dict[str, dict[str, str]]] = field(default_factory=dict)
     """Mappings of devices and directories, by kind and name."""

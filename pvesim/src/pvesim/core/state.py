@@ -419,6 +419,10 @@ class Node:
     """Whether ``pveproxy`` runs: without it the node refuses connections."""
     statd_up: bool = True
     """Whether ``pvestatd`` runs: without it, the node publishes no status."""
+    stopped_units: set[str] = field(default_factory=set)
+    """The other services that are stopped until the next boot."""
+    scheduler_at: float = 0.0
+    """When ``pvescheduler`` was last started by hand."""
     shuts_down: bool = False
     next_pid: int = 1000
     bridges: list[str] = field(default_factory=lambda: ["vmbr0"])

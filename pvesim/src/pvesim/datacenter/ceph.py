@@ -13,6 +13,7 @@ _NOTICED_S = {"mon": 15.0, "osd": 25.0, "mgr": 30.0}
 _PGS = 32
 _COPIES = 3
 _CLEAN = "active+clean"
+_INACTIVE = "undersized+degraded+peered"
 
 
 def _down(call: Call, ceph: Ceph, kind: str, *, within_s: float = 0.0) -> list[str]:
@@ -44,8 +45,9 @@ def _connect(call: Call) -> Ceph:
 def _pg_state(call: Call, ceph: Ceph) -> str:
     if not _up(call, ceph, "mgr"):
         return _CLEAN  # Only a manager updates these figures.
-    if _down(call, ceph, "osd"):
-        return "active+undersized+degraded"
+    if down := _down(call, ceph, "osd"):
+        has_enough = min(_COPIES, len(ceph.nodes)) - len(down) >= ceph.min_size
+        return "active+undersized+degraded" if has_enough else _INACTIVE
     is_behind = _down(call, ceph, "osd", within_s=ceph.recovery_s)
     return "active+recovering+degraded" if is_behind else _CLEAN
 
@@ -61,8 +63,18 @@ def _checks(call: Call, ceph: Ceph) -> Iterator[tuple[str, str, int]]:
     if down := len(_down(call, ceph, "osd")):
         yield "OSD_DOWN", f"{down} osds down", down
         yield "OSD_HOST_DOWN", f"{down} host{'s' * (down > 1)} ({down} osds) down", down
+    if _pg_state(call, ceph) == _INACTIVE:
+        yield "PG_AVAILABILITY", f"Reduced data availability: {_PGS} pgs inactive", _PGS
     if _pg_state(call, ceph) != _CLEAN:
         yield "PG_DEGRADED", f"Degraded data redundancy: {_PGS} pgs degraded", _PGS
+
+
+def _down_osds(call: Call, ceph: Ceph) -> list[Json]:
+    details: list[Json] = []
+    for name in _down(call, ceph, "osd"):
+        place = f"root=default,host={name}{ceph.host_suffix}"
+        details.append({"message": f"osd.{ceph.nodes.index(name)} ({place}) is down"})
+    return details
 
 
 def status(call: Call) -> Json:
@@ -72,7 +84,7 @@ def status(call: Call) -> Json:
         code: {
             "severity": "HEALTH_WARN",
             "summary": {"message": message, "count": count},
-            "detail": [],
+            "detail": _down_osds(call, ceph) if code == "OSD_DOWN" else [],
             "muted": code in ceph.muted,
         }
         for code, message, count in _checks(call, ceph)

@@ -1,6 +1,7 @@
 """Answer API calls about the whole cluster: version, membership, log."""
 
 from pvesim.core.call import Call, Handlers, constant
+from pvesim.messages import ApiError
 from pvesim.outside import Json
 
 RELEASE = "9.1"
@@ -93,8 +94,13 @@ def config_nodes(call: Call) -> Json:
 def config_qdevice(call: Call) -> Json:
     """Answer ``GET /cluster/config/qdevice``. The node answers also if that machine is dead."""
     world = call.world
-    if not (world.spec.qdevice and world.qdevice_state):
+    if not world.spec.qdevice or world.qdevice_state in {"", "stopped"}:
         return {}
+    if world.qdevice_state == "crashed":  # Its socket is left, and refuses the connection.
+        raise ApiError(
+            "Can't use an undefined value as a symbol reference at"
+            " /usr/share/perl5/PVE/API2/ClusterConfig.pm line 720."
+        )
     return {
         "Algorithm": "LMS" if len(world.nodes) % 2 else "Fifty-Fifty split",
         "Model": "Net",
@@ -111,7 +117,7 @@ def config_totem(call: Call) -> Json:
         return None
     return {
         "cluster_name": world.spec.name,
-        "config_version": str(len(world.nodes)),
+        "config_version": str(len(world.nodes) + world.corosync_edits),
         "interface": {"0": {"linknumber": "0"}},
         "ip_version": "ipv4-6",
         "link_mode": "passive",

@@ -51,16 +51,19 @@ def _tick(world: World) -> None:
     world.schedule(TICK_S * world.spec.timing.ha_factor, lambda: _tick(world))
     if not world.is_quorate() or world.ha.is_crm_stopped:
         return
+    here = ha_rules.online(world)
+    managers = [name for name in here if "pve-ha-crm" not in world.nodes[name].stopped_units]
+    if here and not managers:
+        return
     world.ha.looked_at = world.now
     world.ha.leaving.clear()
-    here = ha_rules.online(world)
     for name in world.nodes:
         if name in here:
             world.ha.offline_since.pop(name, None)
         else:
             world.ha.offline_since.setdefault(name, world.now)
-    if world.ha.master not in here:
-        world.ha.master = min(here, default=world.ha.master)
+    if world.ha.master not in managers:
+        world.ha.master = min(managers, default=world.ha.master)
     ha_groups.convert(world)
     for _, service in sorted(world.ha.services.items()):
         _update(world, service)

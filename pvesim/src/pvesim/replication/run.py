@@ -35,6 +35,8 @@ def _run_due_jobs(world: World) -> None:
         return
     world.schedule(world.spec.timing.replication_round_s, functools.partial(_run_due_jobs, world))
     for node in world.nodes:
+        if "pvescheduler" in world.nodes[node].stopped_units:
+            continue
         if _has_quorum(world, node) and not any(job.pid for job in _jobs_on(world, node)):
             copies.follow_guests(world, node)
             _run_next(world, node, world.stamp())
@@ -201,7 +203,9 @@ def _check_receivable(world: World, volume: Volume, sent: Volume, older: Volume 
 
 
 def _check_target(world: World, job: Replication, guest: Guest) -> None:
-    if not world.nodes[job.target].up or {job.target, guest.node} & world.isolated_at.keys():
+    target = world.nodes[job.target]
+    listens = target.up and "sshd" not in target.stopped_units
+    if not listens or {job.target, guest.node} & world.isolated_at.keys():
         where = f"-o 'HostKeyAlias={job.target}' root@{world.nodes[job.target].ip}"
         what = f"pvesr prepare-local-job {job.id} --last_sync {job.last_sync}"
         command = f"/usr/bin/ssh -e none -o 'BatchMode=yes' {where} -- {what}"

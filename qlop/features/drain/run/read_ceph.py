@@ -6,9 +6,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from qlop.model.ids import NodeName
+from qlop.model.observed.ceph_health import CephHealth, Concern
 from qlop.model.reading import Unknown
 from qlop.ports import Json, Method, PveApi, PveCall
-from qlop.pve.parsers.payload import FormatError, Row, flag, integer, row_of, rows_of, text
+from qlop.pve.parsers.payload import FormatError, Row, flag, row_of, rows_of, text
+from qlop.pve.parsers.protections.ceph import health_of
 from qlop.pve.reads import api_reads
 
 MORE_COPIES = "Each pool needs a size above its min_size: `pveceph pool ls`."
@@ -16,19 +18,11 @@ MORE_MONITORS = "Create three: `pveceph mon create`."
 
 _NO_CEPH = re.compile("binary not installed|pveceph configuration not initialized")
 """The errors of ``check_ceph_inited`` in PVE/Ceph/Tools.pm. They are only about one node."""
-_HARMLESS_FLAGS = re.compile(
-    r"((noout|noscrub|nodeep-scrub|notieragent),?)+ flag\(s\) set|.* has flags noout"
-)
-_MAY_BE_MUTED = re.compile(
-    "AUTH_|RECENT_|MGR_MODULE_|TELEMETRY_|DAEMON_OLD_VERSION|PG_NOT_(DEEP_)?SCRUBBED"
-    "|POOL_APP_|(POOL_)?TOO_(MANY|FEW)_PGS|MON_CLOCK_SKEW|LARGE_OMAP_OBJECTS"
-    "|BLUESTORE_(SLOW_OP_ALERT|DISK_SIZE_MISMATCH|NO_PER_|LEGACY_STATFS)|BLUEFS_SPILLOVER"
-    "|MON_DISK_(LOW|BIG)|MON_MSGR2_NOT_ENABLED|MANY_OBJECTS_PER_PG|POOL_PG_NUM_NOT_POWER_OF_TWO"
-    "|OLD_CRUSH_|OSD_UPGRADE_FINISHED"
-)
-"""Checks that say nothing about the copies of the data. PVE/Ceph/Services.pm has a similar list."""
-_CLEAN = frozenset({"active", "clean"})
-_ROUTINE = frozenset({"scrubbing", "deep", "snaptrim", "snaptrim_wait"})
+_NO_MONITOR = re.compile("got timeout|rados_connect failed - Connection timed out")
+
+
+class SilentMonitorsError(FormatError):
+    """The nodes answer that they can't reach the monitors."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,9 +39,10 @@ async def read_ceph(api: PveApi, node: NodeName, asked: Sequence[NodeName]) -> C
         if (found := await first_status(api, (node, *asked))) is None:
             return None
         via, status = found
-        if faults := "; ".join(faults_of(status)):
+        health = health_of(status)
+        if faults := "; ".join(faults_of(health)):
             return CephState(f"Ceph is not healthy: {faults}.")
-        monitors = [text(one, "name") for one in _rows(status.get("monmap"), "mons")]
+        monitors = health.monitors
         # A monitor with another name than a node may run anywhere.
         if len(monitors) < 3 and (node in monitors or {*monitors} - {*asked}):
             why = f"Ceph stops without one of its monitors ({', '.join(monitors)})."
@@ -65,6 +60,7 @@ async def first_status(api: PveApi, asked: Sequence[NodeName]) -> tuple[NodeName
         FormatError: if that is not known.
     """
     failure = ""
+    without_monitors = 0
     for via in dict.fromkeys(asked):
         try:
             status = await _get(api, via, "status")
@@ -72,36 +68,26 @@ async def first_status(api: PveApi, asked: Sequence[NodeName]) -> tuple[NodeName
         except ValueError as error:
             if not _NO_CEPH.search(str(error)):
                 failure = failure or str(error) or "no answer"
+            if _NO_MONITOR.search(str(error)):
+                without_monitors += 1
+            if without_monitors == min(2, len({*asked})):  # One node may have lost its own link.
+                raise SilentMonitorsError(failure) from error
     if failure:
         raise FormatError(failure)
     return None
 
 
-def faults_of(status: Row) -> Iterator[str]:
-    """Yield what is wrong. ``HEALTH_OK`` proves nothing: it ignores muted checks and moving data."""
-    for code, value in row_of(row_of(status.get("health")).get("checks")).items():
-        check = row_of(value)
-        summary, is_muted = text(row_of(check.get("summary")), "message"), flag(check, "muted")
-        details = [text(one, "message") for one in rows_of(check.get("detail") or [])]
-        if all(map(_HARMLESS_FLAGS.fullmatch, details or [summary])):
-            continue
-        if not _MAY_BE_MUTED.match(code):
-            yield f"{summary} ({code}{', muted' * is_muted})"
-        elif not is_muted:
-            yield f"{summary} (to accept this: `ceph health mute {code} 1d --sticky`)"
-    if not flag(row_of(status.get("mgrmap")), "available"):
+def faults_of(health: CephHealth) -> Iterator[str]:
+    """Yield why no node should go down. To mute a check does not bring a copy back."""
+    for check in health.checks:
+        if check.concern not in {Concern.SCRUBS, Concern.HOUSEKEEPING}:
+            yield f"{check.summary} ({check.code}{', muted' * check.is_muted})"
+        elif not check.is_muted:
+            yield f"{check.summary} (to accept this: `ceph health mute {check.code} 1d --sticky`)"
+    if not health.has_manager:
         yield "no manager is active, so the figures are old"
-    if unclean := unclean_count(status):
-        yield f"placement groups that are not clean: {unclean}"
-
-
-def unclean_count(status: Row) -> int:
-    """Return the number of placement groups that lack a copy, or that move."""
-    return sum(
-        integer(one, "count")
-        for one in _rows(status.get("pgmap"), "pgs_by_state")
-        if {*text(one, "state_name").split("+")} - _ROUTINE != _CLEAN
-    )
+    if health.unclean:
+        yield f"placement groups that are not clean: {health.unclean}"
 
 
 async def needed_osds(

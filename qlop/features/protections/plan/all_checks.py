@@ -1,10 +1,13 @@
 """List the checks of all protections."""
 
 from qlop.features.protections.plan.checks import (
+    ceph,
     disk_health,
     node_memory,
+    qdevice,
     replication,
     root_space,
+    services,
     storage_growth,
     thin_metadata,
     zfs_data,
@@ -23,6 +26,7 @@ def new_checks(*, reads_smart: bool) -> list[Check]:
     # Backups
 
     # The cluster
+    checks += [qdevice.QDeviceCheck(), ceph.check, services.check]
 
     # Nodes and storages
     checks += [thin_metadata.check, zfs_data.check]

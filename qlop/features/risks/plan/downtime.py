@@ -1,17 +1,17 @@
 """Find the running guests that stay down after their node has rebooted, or has failed."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 
 from qlop.features.drain.plan.ha_recovery import local_disks
 from qlop.features.risks.plan.findings import Findings
 from qlop.features.survive.plan import outlook
+from qlop.features.survive.plan.weak_spots import WeakSpots
 from qlop.model.evidence import Fact, Facts, Word, first_doubt
 from qlop.model.features.drain import NodeFailure, UnplacedGuest
 from qlop.model.features.risks import RiskKind
 from qlop.model.features.survive import SurviveState, SurviveStatus
-from qlop.model.ids import GuestName, NodeName, ServiceName
+from qlop.model.ids import GuestName, ServiceName
 from qlop.model.messages.remedy import Command, command
-from qlop.model.observed.ha_services import Votes
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
@@ -50,6 +50,8 @@ def add_failures(
     source: PlanInput,
     failures: Sequence[NodeFailure],
     facts: Facts,
+    *,
+    spots: WeakSpots,
 ) -> None:
     """Add the guests that no other node would run after the failure of their own."""
     recoveries = {vmid: one for node in failures for vmid, one in node.recoveries.items()}
@@ -57,7 +59,11 @@ def add_failures(
     without_rule = {one.vmid: one for node in failures for one in node.without_ha_rule}
     for guest in guests:
         if not power.is_ha_managed(guest) or len(source.observed.nodes) < 2:
-            _add_without_ha(found, guest, source.observed, unplaced.get(guest.vmid))
+            _add_without_ha(found, guest, source.observed, unplaced.get(guest.vmid), spots)
+            continue
+        spot = spots.of_failover(guest, power.ha_targets(guest, source.observed))
+        if spot is not None and spot.is_certain:
+            found.add(guest, RiskKind.STAYS_DOWN, spot.reason.rstrip("."), spot.remedy)
             continue
         ready = SurviveStatus(
             guest=GuestName(guest.name),
@@ -68,6 +74,7 @@ def add_failures(
         recovery = recoveries.get(guest.vmid)
         one = outlook.judged(ready, guest, source, recoveries)
         one = outlook.with_doubt(one, recovery.doubt if recovery is not None else None)
+        one = outlook.with_weak_spot(one, spot)
         reason, remedy = one.reason, one.remedy
         if one.state is SurviveState.READY:
             needless = {*one.needless, Fact.CONFIGURATION}
@@ -89,21 +96,22 @@ def _for_missing_copy(
     return "Add a job for each other node under Datacenter > Replication."
 
 
-def has_quorum_without(absent: Collection[NodeName], observed: Observed) -> bool:
-    """Return whether other nodes could go on without these."""
-    votes = observed.votes.value if isinstance(observed.votes, Known) else Votes()
-    others = [name for name in observed.nodes if name not in absent]
-    return bool(others) and votes.are_enough(others, observed.nodes)
-
-
 def _add_without_ha(
-    found: Findings, guest: ObservedGuest, observed: Observed, unplaced: UnplacedGuest | None
+    found: Findings,
+    guest: ObservedGuest,
+    observed: Observed,
+    unplaced: UnplacedGuest | None,
+    spots: WeakSpots,
 ) -> None:
     """Add the first thing to do. PVE HA is offered last, because it fences nodes without quorum."""
     commands, detail = None, ""
-    if not has_quorum_without([guest.node], observed):
+    if spot := spots.of_quorum(guest.node):
+        message, remedy = spot.reason.rstrip("."), spot.remedy
+    elif not spots.has_quorum_without([guest.node]):
         message = "Too few nodes for PVE HA"
         remedy = "It needs three nodes, or two and a QDevice. Keep backups on another machine."
+        if len(observed.nodes) == 2:  # PVE does not show a QDevice whose daemon is stopped.
+            remedy += " If you have a QDevice, start corosync-qdevice on each node."
     elif not isinstance(guest.config, Known):
         message, remedy = "Not in PVE HA", _DOCTOR
     elif unplaced is not None and unplaced.is_pinned:

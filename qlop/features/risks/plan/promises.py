@@ -1,15 +1,17 @@
 """Turn the rehearsed plans of ``qlop restore --node`` into the promise for each guest."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
 
-from qlop.features.risks.plan.downtime import has_quorum_without
+from qlop.features.survive.plan.weak_spots import WeakSpot, WeakSpots, storages_of
 from qlop.model.features.risks import GuestLoss, Loss
 from qlop.model.guest.guest import Power
-from qlop.model.ids import GuestName, NodeName, VmId
-from qlop.model.observed.state import ObservedGuest
+from qlop.model.ids import GuestName, NodeName, StorageId, VmId
+from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.site_restore import Comeback, Rehearsal, Way
 from qlop.model.verdict import Hold
+from qlop.rules.changes import power
 
 _NO_ROOM = frozenset({Hold.NO_CAPACITY, Hold.NO_STORAGE, Hold.NO_BRIDGE, Hold.NO_NODE})
 
@@ -20,11 +22,13 @@ def losses(
     rehearsal: Rehearsal,
     managed: Mapping[VmId, GuestName],
     unsure_of_ha: Collection[VmId],
+    *,
+    spots: WeakSpots,
 ) -> Iterator[GuestLoss]:
     """Yield the loss of each guest that has a plan."""
     observed = source.observed
     offline = sorted(node for node in observed.nodes if not observed.is_online(node))
-    spare = {node for node in observed.nodes if has_quorum_without([node, *offline], observed)}
+    spare = {node for node in observed.nodes if spots.has_quorum_without([node, *offline])}
     for guest in guests:
         row = rehearsal.get(guest.vmid)
         if row is None:
@@ -37,7 +41,7 @@ def losses(
             obstacle = _without_quorum(guest.node, offline)
         comes_back = is_running and guest.node in spare and not (row.stays or row.chore)
         since = row.copy.taken_at if row.copy and row.way is not Way.BUILD else None
-        yield GuestLoss(
+        loss = GuestLoss(
             name=managed.get(guest.vmid) or guest.name or str(guest.vmid),
             vmid=guest.vmid,
             node=guest.node,
@@ -51,6 +55,39 @@ def losses(
             is_running=is_running,
             age=source.cluster_now - since if since else None,
         )
+        yield _with_weak_spots(loss, guest, row, observed, spots)
+
+
+def _with_weak_spots(
+    loss: GuestLoss, guest: ObservedGuest, row: Comeback, observed: Observed, spots: WeakSpots
+) -> GuestLoss:
+    """Return the loss without the promises that would rest on a broken protection."""
+    of_ha = power.ha_targets(guest, observed) if power.is_ha_managed(guest) else ()
+    targets = (*of_ha, row.node) if row.node else of_ha
+    of_data = _of_data(guest, row, targets, spots)
+    if of_data is not None:
+        loss = replace(loss, loses=Loss.UNKNOWN, since=None, age=None, detail="")
+    spot = spots.of_quorum(guest.node) or of_data
+    if spot is None and row.way is Way.HA:
+        spot = spots.of_ha(guest.node, targets)
+    spot = spot or spots.of_storages(guest.node, row.storages or storages_of(guest), targets)
+    if spot is None or not loss.is_running:
+        return loss
+    obstacle = f"{spot.reason} {spot.remedy} {loss.obstacle}".strip()
+    return replace(loss, is_restorable=False, is_recovered_by_ha=False, obstacle=obstacle)
+
+
+def _of_data(
+    guest: ObservedGuest, row: Comeback, targets: Collection[NodeName], spots: WeakSpots
+) -> WeakSpot | None:
+    """Return why the copy from which a guest would start may be unreadable."""
+    if row.copy is None or row.way is Way.BUILD:
+        return None
+    if row.copy.way is Way.REPLICA:
+        nodes = [*targets, NodeName(row.copy.place)]
+        return spots.of_storages(guest.node, storages_of(guest), nodes)
+    shared = storages_of(guest) if row.copy.way is Way.SHARED else [StorageId(row.copy.place)]
+    return spots.of_storages(guest.node, shared, targets or [guest.node])
 
 
 def _without_quorum(node: NodeName, offline: list[NodeName]) -> str:

@@ -10,6 +10,7 @@ from qlop.features.risks.plan import downtime, promises
 from qlop.features.risks.plan.data_loss import DataCheck
 from qlop.features.risks.plan.findings import Findings
 from qlop.features.risks.plan.memory import Memory
+from qlop.features.survive.plan.weak_spots import WeakSpots
 from qlop.model.desired.site_policy import Policy
 from qlop.model.desired.state import Desired, DesiredCluster, ExistingSource
 from qlop.model.evidence import Fact, Facts
@@ -48,7 +49,13 @@ def without_manifests(observed: Observed, now: datetime, ahead: timedelta) -> Pl
 
 
 def report_of(
-    source: PlanInput, status: Status | None, memory: Memory, down: set[VmId], rehearsal: Rehearsal
+    source: PlanInput,
+    status: Status | None,
+    memory: Memory,
+    down: set[VmId],
+    rehearsal: Rehearsal,
+    *,
+    spots: WeakSpots,
 ) -> RiskReport:
     """Return the risks. The guests in ``down`` should run, so their crash ends no risk."""
     observed, visible = source.observed, _without_hidden_disks(source)
@@ -86,7 +93,7 @@ def report_of(
             data.add_stopped(guest)
     data.finish()
     downtime.add_starts(found, running)
-    downtime.add_failures(found, running, source, failures, facts)
+    downtime.add_failures(found, running, source, failures, facts, spots=spots)
     risks = found.grouped()
     unsure_of_ha: set[VmId] = set()
     for risk in risks:
@@ -101,7 +108,9 @@ def report_of(
         risks=risks,
         unopened=tuple(sorted(data.storages.unopened)),
         is_reading=data.storages.is_reading,
-        losses=tuple(promises.losses(checked, source, rehearsal, managed, unsure_of_ha)),
+        losses=tuple(
+            promises.losses(checked, source, rehearsal, managed, unsure_of_ha, spots=spots)
+        ),
         helpers=frozenset(helpers),
         other_backups={
             guest.vmid: data.backup_of(guest) for guest in guests if guest.vmid not in judged

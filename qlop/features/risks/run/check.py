@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from qlop.features.risks.plan.memory import Memory
 from qlop.features.risks.plan.report import JUDGED_EVERY, report_of
 from qlop.features.risks.run.kept_rehearsal import KeptRehearsal, Rehearse
+from qlop.features.survive.plan.weak_spots import WeakSpots
 from qlop.model.features.risks import RiskReport
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import Questions
@@ -61,6 +62,8 @@ class RiskCheck:
             ),
             *(observed.objects, observed.ha_services, observed.replication),
             *(status.backups, status.node_failures),
+            *(observed.votes, observed.ceph, status.seen.pools),
+            *(status.protections.breakages, status.protections.working),
         )
         if self._last is not None:
             before, at, report = self._last
@@ -68,6 +71,7 @@ class RiskCheck:
                 return report
         self._has_ha = any(map(is_ha_managed, observed.guests.values()))
         of_manifests = status if source.desired.revision else None
-        report = report_of(source, of_manifests, self._memory, down, rehearsal)
+        spots = WeakSpots(observed, status)
+        report = report_of(source, of_manifests, self._memory, down, rehearsal, spots=spots)
         self._last = made_from, source.now, report
         return report

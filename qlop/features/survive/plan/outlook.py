@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from qlop.features.survive.plan.weak_spots import WeakSpot
 from qlop.model.evidence import Fact
 from qlop.model.features.drain import HaRecovery
 from qlop.model.features.survive import SurviveState, SurviveStatus
@@ -85,6 +86,15 @@ def with_doubt(one: SurviveStatus, doubt: tuple[str, str] | None) -> SurviveStat
     return replace(one, is_certain=False)
 
 
+def with_weak_spot(result: SurviveStatus, spot: WeakSpot | None) -> SurviveStatus:
+    """Return the status without a promise that would rest on a broken protection."""
+    if spot is None:
+        return result
+    if spot.is_certain and result.state is SurviveState.READY:
+        return _broken(result, spot.reason, spot.remedy)
+    return with_doubt(result, (spot.reason, spot.remedy))
+
+
 def with_hold(one: SurviveStatus, held: Held | None) -> SurviveStatus:
     """Return the status with the hold of its protection. Each hold ends the promise."""
     if held is None:
@@ -129,7 +139,8 @@ def alert_age(data_loss_max: timedelta, interval: timedelta) -> timedelta:
 def _without_ha(one: SurviveStatus, guest: ObservedGuest, source: PlanInput) -> SurviveStatus:
     jobs = _jobs(guest, source.observed)
     if failed := next((job for job in jobs.values() if job.error or not job.is_enabled), None):
-        return _broken(one, _job_text(failed), _check_jobs(guest.node))
+        broken = _broken(one, _job_text(failed), _check_jobs(guest.node))
+        return replace(broken, has_broken_job=True)
     if not one.has_ha and jobs and all(job.synced_at for job in jobs.values()):
         return _with_copies(replace(one, targets=tuple(sorted(jobs))), guest, source)
     if not one.has_ha and not isinstance(source.observed.replication, Known):

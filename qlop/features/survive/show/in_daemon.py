@@ -29,6 +29,8 @@ def problems(status: Status, now: datetime, are_down: Collection[str] = ()) -> P
     }
     for one in worst_first(status.survive):
         if not one.is_ready:
+            # The problem of the cause appears only after its patience.
+            awaits_cause = one.told_by and one.state is not SurviveState.LATE
             yield Problem(
                 key=key_of(one),
                 code="survive",
@@ -39,10 +41,10 @@ def problems(status: Status, now: datetime, are_down: Collection[str] = ()) -> P
                 remedy=one.remedy,
                 since=since_in(status, one),
                 topic=Topic.BACKUPS,
-                delay=delays.get(one.state, Delay.SLOW),
+                delay=Delay.SLOW if awaits_cause else delays.get(one.state, Delay.SLOW),
                 proof=Proof.SURVIVE,
                 is_unknown=one.state is SurviveState.UNKNOWN,
-                part_of=(f"{DOWN}{one.guest}", Cause.NODE_OFFLINE.value),
+                part_of=(f"{DOWN}{one.guest}", Cause.NODE_OFFLINE.value, *one.told_by),
                 has_own_row=one.guest not in are_down,
             )
 

@@ -13,11 +13,18 @@ import pytest
 
 from qlop.features.drain.run import maintain, read_ceph
 from qlop.features.drain.run.read_ceph import faults_of
+from qlop.pve.parsers.protections.ceph import health_of
 from tests.scenarios import stage, story
 from tests.scenarios.maintained_site import SimSite
 
 REAL = json.loads(Path(__file__).with_name("ceph_statuses.json").read_text())
 NODES = ["pve1", "pve2", "pve3"]
+MAPS = {
+    "quorum_names": NODES,
+    "monmap": {"mons": [{"name": name} for name in NODES]},
+    "osdmap": {"num_osds": 3, "num_up_osds": 3},
+}
+"""The parts that the recorded answers lack."""
 
 
 @pytest.mark.parametrize(
@@ -35,7 +42,7 @@ NODES = ["pve1", "pve2", "pve3"]
     ],
 )
 def test_status_of_a_real_ceph_is_understood(name, fault):
-    found = "; ".join(faults_of(REAL[name]))
+    found = "; ".join(faults_of(health_of(MAPS | REAL[name])))
 
     assert fault in found
     assert bool(found) == bool(fault)
@@ -49,7 +56,7 @@ def test_warning_that_is_not_about_data_can_be_muted(code, is_muted):
     check = {"summary": {"message": "a warning"}, "muted": is_muted}
     status = {**REAL["healthy"], "health": {"checks": {code: check}}}
 
-    named = [f"`ceph health mute {code} " in one for one in faults_of(status)]
+    named = [f"`ceph health mute {code} " in one for one in faults_of(health_of(MAPS | status))]
 
     assert named == ([] if is_muted else [True])
 

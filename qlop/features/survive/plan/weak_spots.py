@@ -1,0 +1,152 @@
+"""Find the broken protections on which a promise about the failure of a node would rest."""
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, replace
+
+from qlop.model.features.protections import Fault, Protection, key_of
+from qlop.model.ids import NodeName, StorageId
+from qlop.model.observed import ceph
+from qlop.model.observed.ha_services import CONNECTED, Votes
+from qlop.model.observed.replication import REPLICATES
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.protections.services import HA_AGENT, HA_MANAGER, service_subject
+from qlop.model.reading import Known, Unknown
+from qlop.model.status.status import Status
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WeakSpot:
+    """Why a guest may not come back. ``told_by`` is the key or code of the problem that says so."""
+
+    reason: str
+    remedy: str
+    told_by: str = ""
+    is_certain: bool = True
+
+
+class WeakSpots:
+    """The broken protections of a status. Young and accepted ones count too."""
+
+    def __init__(self, observed: Observed, status: Status) -> None:
+        report = status.protections
+        self._observed = observed
+        self._report = report
+        self._qdevice = next(iter(report.faults_of(Protection.QDEVICE)), None)
+        self._services = {fault.subject: fault for fault in report.faults_of(Protection.SERVICES)}
+        self._zfs_pools = dict(_unusable_zfs_pools(status))
+        self._thin_pools = {
+            fault.node: replace(_of_fault(Protection.THIN_METADATA, fault), is_certain=False)
+            for fault in report.faults_of(Protection.THIN_METADATA)
+            if fault.is_outage or fault.level >= 1
+        }
+        self._votes = self._present_votes()
+
+    def _present_votes(self) -> Votes:
+        """Return the votes. A cycle reads them only for PVE HA, and can't see a stopped daemon."""
+        read = self._observed.votes
+        votes = read.value if isinstance(read, Known) else Votes()
+        if votes.qdevice:
+            return votes
+        if self._qdevice is not None:  # With LMS, the quorum needs each node now.
+            return replace(votes, qdevice=self._qdevice.cause, is_lms=self._qdevice.level >= 1)
+        if Protection.QDEVICE in self._report.working:
+            return replace(votes, qdevice=CONNECTED)
+        return votes
+
+    def has_quorum_without(self, absent: Collection[NodeName]) -> bool:
+        """Return whether other nodes could go on without these."""
+        others = [name for name in self._observed.nodes if name not in absent]
+        return bool(others) and self._votes.are_enough(others, self._observed.nodes)
+
+    def of_quorum(self, node: NodeName) -> WeakSpot | None:
+        """Return the QDevice, if the other nodes need its vote, and may not get it."""
+        if self.has_quorum_without([node]):
+            return None
+        if self._qdevice is not None:
+            reason = "The QDevice does not vote, so the remaining nodes would have no quorum."
+            return replace(_of_fault(Protection.QDEVICE, self._qdevice), reason=reason)
+        if any(spot.protection is Protection.QDEVICE for spot in self._report.blind_spots):
+            reason = "The quorum would need a QDevice, whose state could not be read."
+            return WeakSpot(reason=reason, remedy="Check `pvecm status`.", is_certain=False)
+        return None
+
+    def of_ha(self, node: NodeName, targets: Collection[NodeName]) -> WeakSpot | None:
+        """Return a dead service without which PVE HA would not recover the guests of a node."""
+        if not self._services:
+            return None
+        needed = [HA_MANAGER, *(service_subject(HA_AGENT, name) for name in (node, *targets))]
+        others = filter(self._observed.is_online, sorted(self._observed.nodes.keys() - {node}))
+        successors = [service_subject(HA_MANAGER, name) for name in others]
+        if all(subject in self._services for subject in successors):
+            needed += successors
+        for subject in needed:
+            if subject in self._services:
+                return _of_fault(Protection.SERVICES, self._services[subject])
+        return None
+
+    def of_storages(
+        self, node: NodeName, storages: Collection[StorageId], targets: Collection[NodeName]
+    ) -> WeakSpot | None:
+        """Return why one of these storages may not work on a target, after the death of a node."""
+        for target in targets:
+            for name in storages:
+                if spot := self._of_storage(node, name, target):
+                    return spot
+        return None
+
+    def of_failover(self, guest: ObservedGuest, targets: Collection[NodeName]) -> WeakSpot | None:
+        """Return the first thing that keeps PVE HA from starting a guest on these nodes."""
+        return (
+            self.of_quorum(guest.node)
+            or self.of_ha(guest.node, targets)
+            or self.of_storages(guest.node, storages_of(guest), targets)
+        )
+
+    def _of_storage(self, node: NodeName, name: StorageId, target: NodeName) -> WeakSpot | None:
+        storage = self._observed.storages.get((name, target))
+        if storage is None:
+            return None
+        if storage.plugin in ceph.PLUGINS:
+            return self._of_ceph(node)
+        if storage.plugin == "lvmthin":
+            return self._thin_pools.get(target)
+        if storage.plugin == REPLICATES:
+            pool = self._observed.zfs_pools.get(name, name)
+            return self._zfs_pools.get(f"{pool}@{target}")
+        return None
+
+    def _of_ceph(self, node: NodeName) -> WeakSpot | None:
+        risks = self._observed.ceph
+        told_by = Protection.CEPH.value if self._report.faults_of(Protection.CEPH) else ""
+        if isinstance(risks, Unknown):
+            reason = f"The state of Ceph is unknown: {risks.reason}."
+            remedy = risks.remedy("Run `ceph status` on a node.")
+            return WeakSpot(reason=reason, remedy=remedy, told_by=told_by, is_certain=False)
+        if risks is None or node not in risks.value:
+            return None
+        reason, remedy = risks.value[node]
+        return WeakSpot(reason=reason, remedy=remedy, told_by=told_by)
+
+
+def storages_of(guest: ObservedGuest) -> list[StorageId]:
+    """Return the storages of the disks of a guest."""
+    disks = guest.config.value.disks.values() if isinstance(guest.config, Known) else ()
+    return [disk.storage for disk in disks if disk.storage and not disk.is_cdrom]
+
+
+def _of_fault(protection: Protection, fault: Fault) -> WeakSpot:
+    key = key_of(protection, fault.subject, fault.variant)
+    told_by = protection.value if fault.is_outage else key
+    return WeakSpot(reason=fault.title, remedy=fault.remedy, told_by=told_by)
+
+
+def _unusable_zfs_pools(status: Status) -> Iterator[tuple[str, WeakSpot]]:
+    """Yield the pools by their subjects. A degraded pool still has all of its data."""
+    for fault in status.protections.faults_of(Protection.ZFS_DATA):
+        if fault.level >= 1:
+            yield fault.subject, replace(_of_fault(Protection.ZFS_DATA, fault), is_certain=False)
+    for pool in status.seen.pools:
+        if pool.health != "DEGRADED":
+            reason = f"ZFS pool {pool.name} on {pool.node} is {pool.health}."
+            remedy = f"Repair it: see `zpool status` on {pool.node}."
+            yield pool.subject, WeakSpot(reason=reason, remedy=remedy, told_by="zfs-pool")
