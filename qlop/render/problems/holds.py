@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Mapping
 from datetime import datetime
 from typing import Final
 
+from qlop.model.features.protections import Protection
 from qlop.model.guest.purpose import Purpose, copy_in
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import title_of
@@ -64,6 +65,8 @@ def _hold(status: Status, hold: OneHold, *, is_down: bool) -> Problem:
         part_of += backup_keys(original)
     if subject.name.startswith(f"{SubjectKind.SURVIVE.value}/"):
         part_of += (Cause.NODE_OFFLINE.value,)
+        if held.reason in {Hold.NO_NODE, Hold.OBSERVATION_INCOMPLETE}:  # It lacks the third vote.
+            part_of += (Protection.QDEVICE.value,)
     # A backup or a dead node may hide the hold that an earlier release has sent.
     may_have_been_sent = need is Need.PERSON and held.reason not in _ONE_ROW
     return Problem(

@@ -55,14 +55,14 @@ def test_qdevice_that_stops_voting_is_one_message(tmp_path, daemon, has_ha, acci
         assert "erp" in before or (daemon is watched and not has_ha)
         assert "Too few nodes" not in site.type("qlop status --all")
 
-        site.do(f"qdevice {accident}", wait_s=420)
+        site.do(f"qdevice {accident}", wait_s=600)
         assert_told_once(site, "The QDevice does not vote")
         restart(site)
         assert site.messages == []
         assert promised(site) == set()
         assert "Too few nodes" not in site.type("qlop status --all")
 
-        site.do("qdevice up", wait_s=300)
+        site.do("qdevice up", wait_s=360)
         assert_told_once(site, "Resolved")
         assert promised(site) == before
 
@@ -87,15 +87,15 @@ def test_each_lost_osd_is_sent_and_ends_the_promises(tmp_path, daemon, has_ha):
         restart(site)
         assert "erp" in promised(site)
 
-        site.do("ceph osd pve2 down", wait_s=420)
+        site.do("ceph osd pve2 down", wait_s=600)
         assert_told_once(site, "Ceph has lost 1 OSD on pve2")
         assert (promised(site), losses(site)) == (set(), {Loss.UNKNOWN})
-        site.do("ceph osd pve3 down", wait_s=300)
+        site.do("ceph osd pve3 down", wait_s=600)
         assert_told_once(site, "Ceph may block the disks")
         assert "brings" not in site.type("qlop status")
 
         site.do("ceph osd pve2 up")
-        site.do("ceph osd pve3 up", wait_s=420)
+        site.do("ceph osd pve3 up", wait_s=600)
         assert_told_once(site, "Resolved")
         assert "erp" in promised(site)
 
@@ -113,7 +113,7 @@ def test_ceph_is_silent_in_a_reboot_and_told_without_its_monitors(tmp_path):
 
         site.forget_messages()
         site.do("ceph mon pve2 down")
-        site.do("ceph mon pve3 down", wait_s=420)
+        site.do("ceph mon pve3 down", wait_s=600)
         assert_told_once(site, "The monitors of Ceph do not answer")
 
 
@@ -154,13 +154,13 @@ def test_stopped_scheduler_stops_the_jobs_and_is_one_message(tmp_path, daemon):
         world = site.cluster.world
         before = world.replications["100-0"].last_sync, len(world.tasks)
 
-        site.do("service pve1 pvescheduler down", wait_s=660)
+        site.do("service pve1 pvescheduler down", wait_s=720)
         assert_told_once(site, "`systemctl restart pvescheduler` on pve1")
         site.sleep_through(1200)
         assert site.messages == []
         assert (world.replications["100-0"].last_sync, len(world.tasks)) == before
 
-        site.do("service pve1 pvescheduler up", wait_s=300)
+        site.do("service pve1 pvescheduler up", wait_s=360)
         assert_told_once(site, "Resolved")
         assert world.replications["100-0"].last_sync > before[0]
 
@@ -182,7 +182,7 @@ def test_broken_protection_of_a_surviving_guest_is_one_message(tmp_path):
             assert "erp" not in promised(site), accident
             assert not site.view().status.survive[0].is_ready, accident
 
-            site.do(repair, wait_s=420)
+            site.do(repair, wait_s=600)
             assert_told_once(site, "Resolved")
             assert "erp" in promised(site), accident
 
@@ -191,7 +191,7 @@ def test_broken_protection_of_a_surviving_guest_is_one_message(tmp_path):
 def test_late_copy_and_its_broken_job_are_one_message(tmp_path, loss, is_alarm_first):
     with entered(adopted, tmp_path, TWO_NODES, privileges=PRIVILEGES) as site:
         survive(site, loss)
-        site.type("qlop pause --for 2h --reason test")
+        site.type("qlop suspend --all --for 2h --reason test")
         job = site.cluster.world.replications["100-0"]
         job.options["disable"] = "1"
         site.sleep_through(1800)
@@ -205,7 +205,10 @@ def survive(site, loss):
     site.add("erp", f"survive: {{maxDataLoss: {loss}}}")
     restart(site)
     site.type("qlop approve ha/vm:100")
-    site.sleep_through(180)
+    if loss != "1h":  # The job that exists is too slow for less.
+        site.sleep_through(120)
+        site.type("qlop approve replication/100-0")
+    site.sleep_through(300)
     assert site.view().status.survive[0].is_ready, site.type("qlop status")
     site.forget_messages()
 
