@@ -17,7 +17,7 @@ from qlop.model.messages.finding import Severity
 from qlop.model.status.guest_record import GuestRecords
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import Cause
-from qlop.model.status.problem import Problem, Problems
+from qlop.model.status.problem import Problem, Problems, Proof
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
 from qlop.render.problems import (
     accepted,
@@ -91,7 +91,15 @@ def _with_parts(found: Sequence[Problem]) -> tuple[Problem, ...]:
     """Return the problems. One with a row of its own is part only of a problem that is sent."""
     if not any(one.part_of for one in found):
         return tuple(found)
-    whole = [one for one in found if one.need is not Need.INFO and not one.part_of]
+    present = [problem for problem in found if problem.need is not Need.INFO]
+    names = {name for problem in present for name in problem.names}
+
+    def is_whole(problem: Problem) -> bool:
+        if problem.proof in {Proof.PROTECTION, Proof.SURVIVE}:
+            return names.isdisjoint(problem.part_of)  # These have parts, and may be parts too.
+        return not problem.part_of
+
+    whole = [*filter(is_whole, present)]
     shown = {name for one in whole for name in one.names}
     sent = {name for one in whole if one.needs_person for name in one.names}
 

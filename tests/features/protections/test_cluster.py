@@ -27,7 +27,7 @@ def losses(site):
 
 
 def assert_told_once(site, text):
-    assert len(site.sent) == 1, site.messages
+    assert len(site.sent) == 1, "\n".join(site.messages)
     assert site.titles(text), site.messages
     site.forget_messages()
 
@@ -191,12 +191,10 @@ def test_broken_protection_of_a_surviving_guest_is_one_message(tmp_path):
 def test_late_copy_and_its_broken_job_are_one_message(tmp_path, loss, is_alarm_first):
     with entered(adopted, tmp_path, TWO_NODES, privileges=PRIVILEGES) as site:
         survive(site, loss)
-        site.type("qlop suspend --all --for 2h --reason test")
         job = site.cluster.world.replications["100-0"]
-        job.options["disable"] = "1"
-        site.sleep_through(1800)
+        site.do("replication 100-0 fail", wait_s=1800)
 
-        assert len(site.sent) == 1, site.messages
+        assert len(site.sent) == 1, "\n".join(site.messages)
         assert bool(site.titles("getting too old")) == is_alarm_first
         assert site.sent_at[0].timestamp() - job.last_sync < 60 * int(loss[:-1])
 
