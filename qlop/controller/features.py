@@ -22,6 +22,7 @@ from qlop.features.protections.run.watch import ProtectionWatch
 from qlop.features.restore_tests.plan.restore_proof import failed_restore_tests
 from qlop.features.risks.plan.outside_backups import OutsideBackups
 from qlop.features.risks.plan.report import without_manifests
+from qlop.features.risks.run.backup_caveats import BackupCaveats
 from qlop.features.risks.run.check import RiskCheck
 from qlop.features.risks.run.kept_rehearsal import Rehearse
 from qlop.features.survive.plan.causes import with_causes
@@ -65,6 +66,7 @@ class CycleFeatures:
     failure_check: FailureCheck = field(default_factory=FailureCheck)
     outlook: OutlookCheck = field(default_factory=OutlookCheck)
     failovers: FailoverWatch = field(default_factory=FailoverWatch)
+    caveats: BackupCaveats = field(default_factory=BackupCaveats)
     damage: PastDamage = field(default_factory=PastDamage)
     next_start: NextStartCheck = field(default_factory=NextStartCheck)
     maintenance: MaintenanceFile | None = None
@@ -134,7 +136,8 @@ class CycleFeatures:
         await self.protections.read_once(api, clock, status, source)
         status = self.protections.added_to(status, source)
         status = with_causes(status, source.observed)
-        return replace(status, risks=self.risks.current(source, status, plan))
+        report = self.risks.current(source, status, plan)
+        return replace(status, risks=self.caveats.added_to(report, source, status.protections))
 
     def with_reads(self, wanted: WantedReads, desired: Desired, now: datetime) -> WantedReads:
         """Return ``wanted`` with the data that only the status needs."""

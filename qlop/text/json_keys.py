@@ -171,7 +171,9 @@ JSON_KEYS = {
         time_max data_loss_max""",
     "Retention": "last hourly daily weekly monthly yearly",
     "Risk": "kind message remedy guests commands",
-    "RiskReport": "unread running backed_up from_task_logs has_hidden_disks risks unopened losses",
+    "RiskReport": """unread running backed_up from_task_logs has_hidden_disks risks unopened losses
+        last_run_failed assumed_servers""",
+    "AssumedServer": "storage server guest",
     "Row.names": "names notes",
     "Row.name": "name declared live pending result",
     "Safety": "topic text tone",

@@ -22,7 +22,6 @@ REASONS: Mapping[str, str] = {
     "/nodes/{node}/apt": "packages of the host",
     "/nodes/{node}/capabilities": "only the machine versions are simulated",
     "/nodes/{node}/dns": "the host's own settings",
-    "/nodes/{node}/hosts": "the host's own settings",
     "/nodes/{node}/hardware": "the host's hardware",
     "/nodes/{node}/journal": "the host's journal",
     "/nodes/{node}/syslog": "the host's journal",

@@ -46,6 +46,7 @@ from qlop.pve.calls import (
     read_calls,
 )
 from qlop.pve.calls.protections import cluster, hardware
+from qlop.pve.calls.protections.backups import node_hosts, node_interfaces, oldest_tasks
 from qlop.pve.reads import migration
 from tests.pve.test_calls import ACTIONS
 
@@ -79,6 +80,7 @@ def _node_calls() -> Iterator[PveCall]:
     yield oversight.bulk_tasks(NODE, "startall")
     yield oversight.finished_tasks(NODE)
     yield read_calls.node_machines(NODE)
+    yield from (node_hosts(NODE), node_interfaces(NODE), oldest_tasks(NODE))
     yield from (read_calls.node_zones(NODE), read_calls.zone_vnets(NODE, "dmz"))
     yield read_calls.node_certificates(NODE)
     yield from (read_calls.backup_folder(SNAPSHOT, b"/"), read_calls.download_tasks(NODE))

@@ -5,12 +5,13 @@ from dataclasses import replace
 
 from qlop.model.archives.archives import Archives
 from qlop.model.guest.guest import Power
-from qlop.model.ids import NodeName, VmId
+from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.offline_node import LastCopy, OfflineNode
 from qlop.model.observed.state import BackupSearch, Observed, ObservedBackup
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.data.storage_homes import homes_of, lost_with
 from qlop.rules.dead_node import means
 from qlop.rules.existence import last_seen
 
@@ -40,7 +41,7 @@ def with_answers(source: PlanInput, cycle: Plan | None) -> PlanInput:
 
 def after_failure(source: PlanInput, node: NodeName) -> PlanInput:
     """Return the input in which a node has just failed, while the daemon was looking."""
-    observed = source.observed
+    observed = _without_storages(source.observed, lost_with(homes_of(source), node))
     own = [guest for guest in observed.guests.values() if guest.node == node]
     guests = dict(observed.guests)
     for guest in own:
@@ -61,6 +62,27 @@ def after_failure(source: PlanInput, node: NodeName) -> PlanInput:
         observed = _with_backups(observed, observed.archives, _vmids_of(source, node), node)
     history = replace(source.history, offline_nodes={**source.history.offline_nodes, node: outage})
     return replace(source, observed=observed, history=history)
+
+
+def _without_storages(observed: Observed, lost: set[StorageId]) -> Observed:
+    """Return the observation without the storages whose server has died, and their backups."""
+    if not lost:
+        return observed
+
+    def rest_of(archives: Archives | None) -> Archives | None:
+        if archives is None:
+            return None
+        lists = {name: own for name, own in archives.on_storage.items() if name not in lost}
+        return replace(archives, on_storage=lists)
+
+    return replace(
+        observed,
+        storages={
+            at: store for at, store in observed.storages.items() if store.storage not in lost
+        },
+        archives=rest_of(observed.archives),
+        listed_backups=rest_of(observed.listed_backups),
+    )
 
 
 def _last_copies(observed: Observed, vmids: list[VmId]) -> Iterator[LastCopy]:

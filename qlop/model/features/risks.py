@@ -66,7 +66,19 @@ class Risk:
     steps: tuple[Command, ...] = ()
     """The same commands as values."""
     is_lasting: bool = False
-    """The backups are unknown because a storage is disabled, so no later read will show them."""
+    """The backups are unknown and no later read will show them, as on a disabled storage."""
+    storage: str = ""
+    """The storage whose server causes the risk. It has one problem for all of these guests."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AssumedServer:
+    """A storage for backups that is assumed to outlive each node. qlop can't prove that."""
+
+    storage: StorageId
+    server: str = ""
+    guest: str = ""
+    """The server, if it is a guest with all disks on shared storage."""
 
 
 class Loss(Enum):
@@ -109,7 +121,10 @@ class RiskReport:
     running: Mapping[NodeName, int] = field(default_factory=dict)
     """The number of running guests on each node that is online."""
     backed_up: int = 0
-    """The number of running guests with a recent backup."""
+    """The number of running guests with a recent backup, without ``last_run_failed``."""
+    last_run_failed: tuple[GuestAtRisk, ...] = ()
+    """These running guests have a recent backup, but a later run has failed."""
+    assumed_servers: tuple[AssumedServer, ...] = ()
     from_task_logs: tuple[StorageId, ...] = ()
     """The storages whose backups are known only from the logs of PVE's tasks."""
     has_hidden_disks: bool = False
@@ -139,4 +154,7 @@ class HiddenBackups:
     doubts: Mapping[StorageId, str] = field(default_factory=dict)
     """Why a storage may have newer backups."""
     from_task_logs: tuple[StorageId, ...] = ()
-    """Of these storages, only the backups within ``RECENT`` are known."""
+    """Of these storages, only the backups after ``logs_since`` are known."""
+    logs_since: datetime | None = field(default=None, compare=False)
+    oldest_tasks: Mapping[NodeName, datetime] = field(default_factory=dict)
+    """The start of the oldest task of each node that may have dropped older ones."""

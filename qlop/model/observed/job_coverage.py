@@ -97,6 +97,13 @@ class Jobs:
         found = (_coverage(self._observed, job, node) for job in running)
         return tuple(one for one in found if one is not None)
 
+    def storage_of(self, job: Job, node: NodeName) -> StorageId | None:
+        """Return the storage to which a job tries to write, even if that is missing."""
+        if named := job.found.options.get(backup_job.STORAGE):
+            return StorageId(named)
+        coverage = _coverage(self._observed, job, node)
+        return coverage.storage if coverage is not None else None
+
     def deletes_nothing(self, job: Job, node: NodeName) -> bool:
         """Return whether a job is known to keep all backups of the guests on a node."""
         found = _coverage(self._observed, job, node)

@@ -12,6 +12,7 @@ from qlop.model.archives.archives import (
     Verification,
 )
 from qlop.model.archives.backup_job import DefaultsByPlace
+from qlop.model.archives.storage_servers import StorageServers
 from qlop.model.cluster.cluster_object import ObservedObjects
 from qlop.model.evidence import ReadTimes
 from qlop.model.features.balancer import ObservedBalancer
@@ -388,6 +389,8 @@ class Observed:
     """The guests in the newest of ``listed_backups``, for the status. None if none are opened."""
     disabled_storages: Known[Mapping[StorageId, DisabledStorage]] | Unknown | None = None
     """The storages for backups that ``storages`` lacks. None if no backups were read."""
+    storage_servers: StorageServers = field(default_factory=StorageServers, compare=False)
+    """Only the status uses them."""
 
     @property
     def disabled(self) -> Mapping[StorageId, DisabledStorage]:

@@ -14,6 +14,7 @@ from qlop.features.firewall.run.read_firewall import FirewallReader
 from qlop.features.images.run.read_images import ImageReader
 from qlop.features.objects.run.read_objects import ObjectReader
 from qlop.features.risks.run.read_hidden import HiddenBackupReader
+from qlop.features.risks.run.read_servers import ServerReader
 from qlop.features.software.run.run_records import RunReader
 from qlop.features.survive.run.read_ceph_risks import CephRiskReader
 from qlop.features.survive.run.read_ha_services import HaServiceReader
@@ -86,6 +87,7 @@ class AnswerReader:
         self._disabled = DisabledStorageReader(api)
         self._opener = BackupOpener(api)
         self._hidden = HiddenBackupReader(api)
+        self._servers = ServerReader(api)
         self._reused = ReusedVmidReader(api)
         self._backup_contents = BackupContentReader(api)
         self.guest_files = GuestFileReader(api)
@@ -112,6 +114,7 @@ class AnswerReader:
         """Cancel all reads."""
         await self.firewalls.close()
         await self._archives.close()
+        await self._servers.close()
         await self._opener.close()
         await self._ceph.close()
 
@@ -235,8 +238,15 @@ class AnswerReader:
         await self._reused.read_due(observed, wanted=wanted.questions.reused_vmids)
         is_shown = wanted.questions.reused_vmids or wanted.lists_backups
         await self._opener.read_due(observed, wanted=is_shown, waits=not wanted.lists_backups)
+        servers = await self._servers.current(
+            observed,
+            self._disabled.servers,
+            wanted=wanted.hidden_backups,
+            waits=not wanted.lists_backups,
+        )
         observed = replace(
             observed,
+            storage_servers=servers,
             opened_backups=self._opener.found,
             hidden_backups=self._hidden.found,
             reused_vmids=self._reused.found,

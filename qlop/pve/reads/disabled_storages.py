@@ -6,9 +6,10 @@ from datetime import datetime, timedelta
 from qlop.model.archives.archives import DisabledStorage
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.reading import Known, Unknown
-from qlop.ports import PveApi
+from qlop.ports import Json, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_archives import parse_disabled
+from qlop.pve.parsers.protections.storage_servers import parse_servers
 from qlop.pve.reads import api_reads
 from qlop.pve.reads.assemble import Overview
 
@@ -31,6 +32,13 @@ class DisabledStorageReader:
         self._listed: set[StorageId] = set()
         self._known: Mapping[StorageId, DisabledStorage] = {}
         self.found: Known[Mapping[StorageId, DisabledStorage]] | Unknown | None = None
+        self.servers: Mapping[StorageId, str] = {}
+        """The same answer has the server of each storage."""
+
+    def _parse(self, payload: Json) -> Known[Mapping[StorageId, frozenset[NodeName]]] | Unknown:
+        if isinstance(servers := parse_servers(payload), Known):
+            self.servers = servers.value
+        return parse_disabled(payload)
 
     async def read_due(self, now: datetime, overview: Overview, *, wanted: bool) -> bool:
         """Read them if that is due. Return whether a storage was disabled or enabled since."""
@@ -42,7 +50,8 @@ class DisabledStorageReader:
         is_same = self._read_at is not None and listed == self._listed
         if is_same and self._read_at is not None and abs(now - self._read_at) < period:
             return False
-        answer, self._read_at, self._listed = await read(self._api), now, listed
+        answer = await api_reads.ask(self._api, read_calls.storages(), self._parse, TIMEOUT_S)
+        self._read_at, self._listed = now, listed
         if isinstance(answer, Unknown):
             self.found = self.found if is_same else answer
             return False

@@ -36,6 +36,7 @@ pbs STORAGE key new | lose | back                encrypt with a new key, lose it
                                                  of the newest encrypted backup again
 pbs STORAGE keyfile new | lose | back            the same with the key's file, but not storage.cfg
 vzdump conf NODE [OPTION=VALUE…]                 write /etc/vzdump.conf, the defaults of backups
+vzdump hook NODE PHASE | ok                      the hook fails in job-init, job-start or job-end
 vzdump cron HH:MM OPTION=VALUE…                  add a daily job to vzdump.cron, as before PVE 7.1
 """
 _PBS_USAGE = (
@@ -92,11 +93,17 @@ def backup(cluster: Cluster, words: list[str]) -> str:
 
 
 def vzdump_file(cluster: Cluster, words: list[str]) -> str:
-    """Run ``vzdump conf NODE [OPTION=VALUE…]`` or ``vzdump cron HH:MM OPTION=VALUE…``.
+    """Run ``vzdump conf``, ``vzdump cron`` or ``vzdump hook``.
 
     Raises:
         ScriptError: the command is invalid.
     """
+    if words[0] == "hook":
+        if words[2] not in {"job-init", "job-start", "job-end", "ok"}:
+            raise ScriptError("vzdump hook NODE job-init | job-start | job-end | ok")
+        cluster.world.nodes[words[1]].failing_backup_hook = words[2]
+        result = "works" if words[2] == "ok" else f"fails in {words[2]}"
+        return f"the hook script of backups on {words[1]} {result}"
     options = dict(word.split("=", 1) for word in words[2:])
     if words[0] == "conf":
         cluster.world.nodes[words[1]].vzdump_conf = options

@@ -70,6 +70,7 @@ storage NAME[@NODE] metadata PERCENT             fill the metadata of a thin poo
 storage NAME[@NODE] metadata damage              the thin pool needs `lvconvert --repair`
 storage NAME available SIZE                      Ceph has less space: the total is used plus this
 storage NAME down | up                           an NFS or CIFS storage is inactive; guests run on
+storage NAME server ADDRESS                      its server moves to this address or name
 storage NAME list SECONDS                        its time for each disk image in a list
 storage NAME growth PERCENT                      its history shows this growth each day
 lock VMID NAME | unlock VMID                     add the lock mark of a failed task, or remove it
@@ -213,6 +214,9 @@ def _storage(cluster: Cluster, words: list[str]) -> str:
         raise ScriptError(f"unknown storage '{name}'. Storages: {', '.join(world.storages)}")
     if words[1] in {"down", "up"}:
         return _storage_server(cluster, words[0], words[1])
+    if words[1] == "server":
+        world.storages[name].options = {**world.storages[name].options, "server": words[2]}
+        return f"storage {name} has the server {words[2]}"
     if words[1] == "list":
         world.storages[name].list_s_per_image = float(words[2])
         return f"storage {name} needs {words[2]} s for each disk image in a list"

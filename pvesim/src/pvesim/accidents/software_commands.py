@@ -17,7 +17,7 @@ guest VMID hang-at-boot                          the kernel hangs in the guest's
 guest VMID sleep                                 the VM suspends itself to RAM; a resume wakes it
 guest VMID pause | prelaunch                     QEMU waits in this state without a task, until a resume
 guest VMID monitor busy | free                   QEMU does not tell its state: PVE lists it as running
-guest VMID backup stall | flow                   backups of the guest make no progress, or go on
+guest VMID backup stall | fail | flow            backups of the guest make no progress, fail, or work
 guest VMID halt io-error | internal-error        QEMU halts the VM, and a resume does not help
 guest VMID hang-app [UNIT | http PORT]           a service hangs until it is started again
 guest VMID crash-app [UNIT | http PORT]          a service fails and stops listening
@@ -143,7 +143,7 @@ def _set_load(guest: Guest, resource: str, percent: float) -> str:
 
 
 def _recover(world: World, guest: Guest) -> str:
-    guest.agent_hung = guest.ignores_shutdown = False
+    guest.agent_hung = guest.ignores_shutdown = guest.fails_backups = False
     guest.hangs_at_boot = guest.is_monitor_busy = guest.is_backup_stalled = False
     guest.slow_shutdown_s = 0.0
     if power.root_volume(world, guest) is not None:
@@ -194,7 +194,8 @@ def _set_condition(guest: Guest, verb: str, words: list[str]) -> str:
         guest.is_monitor_busy = {"busy": True, "free": False}[words[0]]
         return f"guest {guest.vmid}: the monitor of QEMU is {words[0]}"
     if verb == "backup":
-        guest.is_backup_stalled = {"stall": True, "flow": False}[words[0]]
+        guest.is_backup_stalled = {"stall": True, "fail": False, "flow": False}[words[0]]
+        guest.fails_backups = words[0] == "fail"
         return f"guest {guest.vmid}: its backups {words[0]}"
     if verb == "agent":
         guest.agent_hung = words[0] == "hang"

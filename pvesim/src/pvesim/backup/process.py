@@ -19,9 +19,11 @@ from pvesim.storage import volumes
 _WAITS = "prelaunch"
 
 
-def describe(task: Task, guest: Guest, mode: str) -> None:
+def describe(task: Task, guest: Guest, mode: str, limit_kib: int) -> None:
     """Log how a guest is backed up, and which of its disks."""
     how = [f"INFO: backup mode: {mode}", "INFO: ionice priority: 7"]
+    if limit_kib:
+        how.insert(1, f"INFO: bandwidth limit: {limit_kib} KiB/s")
     kind = "VM" if guest.kind is Kind.QEMU else "CT"
     what = [f"INFO: {kind} Name: {status.name_of(guest)}"]
     for key, value in guest.config.items():

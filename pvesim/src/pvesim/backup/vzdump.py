@@ -22,6 +22,8 @@ _STOP_WAIT_MINUTES = 10
 
 _POLL_S = 0.25
 _STALLED_S = 5.0
+_LONG_S = 300
+"""A longer backup of a VM logs each percent. PVE does that at most every three seconds."""
 _RESTART_S = 1.5
 """Time from the end of a VM until QEMU starts again to read its disks."""
 
@@ -96,6 +98,41 @@ def _dump_all(call: Call, task: Task, vmids: list[int], skipped: list[int]) -> W
     yield _ACTIVATE_S
     complete = node_defaults.applied(call)
     name = complete.text("storage")
+    _run_hook(call, "job-init")
+    _activate(world, name)
+    yield from _take_turn(complete, task)
+    named = re.split(r"[,;\s]+", call.text("vmid"))
+    hidden = {"node", "vmid", "job-id"}
+    options = {key: value for key, value in call.params.items() if key not in hidden}
+    words = [*named, *(f"--{key} {shlex.quote(value)}" for key, value in options.items())]
+    task.say(f"INFO: starting new backup job: vzdump {' '.join(filter(None, words))}")
+    if skipped:
+        task.say(f"INFO: skip external VMs: {', '.join(map(str, skipped))}")
+    _run_hook(call, "job-start")
+    failed = 0
+    for vmid in [vmid for vmid in vmids if _is_allowed(call, vmid)]:
+        guest = world.guests.get(vmid)
+        if guest is None or guest.node != call.node:
+            task.say(f"ERROR: Backup of VM {vmid} failed - unable to find VM '{vmid}'")
+            failed += 1
+            continue
+        try:
+            yield from _dump(complete, task, guest, name)
+        except (ApiError, TaskError) as error:
+            task.say(f"ERROR: Backup of VM {vmid} failed - {error}")
+            task.say(f"INFO: Failed at {_clock(world)}")
+            failed += 1
+            if task.stopped:
+                task.say("ERROR: Backup job failed - interrupted by signal")
+                raise TaskError("interrupted by signal") from error
+    _run_hook(call, "job-end")
+    if failed:
+        task.say("INFO: Backup job finished with errors")
+        raise TaskError("job errors")
+    task.say("INFO: Backup job finished successfully")
+
+
+def _activate(world: World, name: str) -> None:
     if name not in world.storages:
         missing = f"storage '{name}' does not exist"
         raise TaskError(
@@ -112,31 +149,11 @@ def _dump_all(call: Call, task: Task, vmids: list[int], skipped: list[int]) -> W
     if world.storages[name].server.is_down:
         why = f"error fetching datastores - {volumes.no_connection(world.storages[name])}"
         raise TaskError(f"could not activate storage '{name}': {name}: {why}")
-    yield from _take_turn(complete, task)
-    named = re.split(r"[,;\s]+", call.text("vmid"))
-    hidden = {"node", "vmid", "job-id"}
-    options = {key: value for key, value in call.params.items() if key not in hidden}
-    words = [*named, *(f"--{key} {shlex.quote(value)}" for key, value in options.items())]
-    task.say(f"INFO: starting new backup job: vzdump {' '.join(filter(None, words))}")
-    if skipped:
-        task.say(f"INFO: skip external VMs: {', '.join(map(str, skipped))}")
-    failed = 0
-    for vmid in [vmid for vmid in vmids if _is_allowed(call, vmid)]:
-        guest = world.guests.get(vmid)
-        if guest is None or guest.node != call.node:
-            task.say(f"ERROR: Backup of VM {vmid} failed - unable to find VM '{vmid}'")
-            failed += 1
-            continue
-        try:
-            yield from _dump(complete, task, guest, name)
-        except (ApiError, TaskError) as error:
-            task.say(f"ERROR: Backup of VM {vmid} failed - {error}")
-            task.say(f"INFO: Failed at {_clock(world)}")
-            failed += 1
-    if failed:
-        task.say("INFO: Backup job finished with errors")
-        raise TaskError("job errors")
-    task.say("INFO: Backup job finished successfully")
+
+
+def _run_hook(call: Call, phase: str) -> None:
+    if call.world.nodes[call.node].failing_backup_hook == phase:
+        raise TaskError(f"command '/usr/local/bin/vzdump-hook {phase}' failed: exit code 1")
 
 
 def _clock(world: World) -> str:
@@ -205,7 +222,7 @@ def _dump(call: Call, task: Task, guest: Guest, storage_name: str) -> Worker:
     storage = volumes.on_node(world, storage_name, call.node)
     begun = None
     try:
-        backup_process.describe(task, guest, mode)
+        backup_process.describe(task, guest, mode, call.number("bwlimit"))
         if was_running and mode == "stop":
             yield from _stop_first(call, task, guest)
         if storage.is_pbs:
@@ -218,7 +235,9 @@ def _dump(call: Call, task: Task, guest: Guest, storage_name: str) -> Worker:
         size = archives.payload(world, guest)
         usual_s = world.spec.timing.backup_s_per_gib * size / 1024**3 + 1.0
         with pbs.reading(storage, archives.previous(world, guest, storage)):
-            yield from _copy(guest, bandwidth.at_least_s(usual_s, size, call.number("bwlimit")))
+            yield from _copy(
+                world, task, guest, bandwidth.at_least_s(usual_s, size, call.number("bwlimit"))
+            )
         _write_archive(call, task, guest, storage, at)
     finally:
         if begun is not None and volumes.find(world, begun.volid, "") is begun:
@@ -237,10 +256,24 @@ def _dump(call: Call, task: Task, guest: Guest, storage_name: str) -> Worker:
     task.say(f"INFO: Backup finished at {_clock(world)}")
 
 
-def _copy(guest: Guest, seconds: float) -> Worker:
-    yield seconds
-    while guest.is_backup_stalled:
-        yield _STALLED_S
+def _copy(world: World, task: Task, guest: Guest, seconds: float) -> Worker:
+    """Copy the data. Only a VM logs its progress (``query_backup_status_loop``)."""
+    began = world.now
+    total_mib = archives.payload(world, guest) / 1024**2
+    step = 1 if guest.kind is Kind.QEMU and seconds > _LONG_S else 100
+    for percent in range(step, 101, step):
+        yield seconds * (step / 100)
+        while guest.is_backup_stalled:
+            yield _STALLED_S
+        if guest.fails_backups:
+            raise TaskError("job failed with err -5 - Input/output error")
+        if guest.kind is Kind.QEMU:
+            done = f"{total_mib * percent / 100:.1f} MiB of {total_mib:.1f} MiB"
+            speed = f"{total_mib / seconds:.1f} MiB/s"
+            minutes, rest_s = divmod(int(world.now - began), 60)
+            task.say(
+                f"INFO: {percent:3d}% ({done}) in {minutes}m {rest_s}s, read: {speed}, write: {speed}"
+            )
 
 
 def _connect(task: Task, guest: Guest, storage: Storage, name: str) -> None:

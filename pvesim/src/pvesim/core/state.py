@@ -243,6 +243,7 @@ class Guest:
     is_monitor_busy: bool = False
     """QEMU does not tell its state in time, so PVE lists each process as ``running``."""
     is_backup_stalled: bool = False
+    fails_backups: bool = False
     ignores_shutdown: bool = False
     slow_shutdown_s: float = 0.0
     """How long its system needs to shut down. 0: the usual time."""
@@ -431,6 +432,8 @@ class Node:
     isolated: frozenset[str] = frozenset()
     """The bridges without a connection to other machines."""
     config: dict[str, str] = field(default_factory=dict)
+    failing_backup_hook: str = ""
+    """The phase in which the hook script of backups fails."""
     vzdump_conf: dict[str, str] = field(default_factory=dict)
     """The options in ``/etc/vzdump.conf``."""
     rootfs_bytes: int = 1_000_000_000_000

@@ -1,6 +1,7 @@
 """Answer API calls about a node: list, status, network, notes, start and stop of all guests."""
 
 import hashlib
+from hashlib import sha1
 
 from pvesim.core.call import Call, Handlers, constant
 from pvesim.core.state import Task, Worker
@@ -82,6 +83,13 @@ def _vnets(call: Call) -> list[Json]:
             for privilege in ("SDN.Audit", "SDN.Use")
         )
     ]
+
+
+def hosts(call: Call) -> Json:
+    """Answer ``GET /nodes/{node}/hosts`` with the file that the installer writes."""
+    address = call.world.nodes[call.node].ip
+    data = f"127.0.0.1 localhost.localdomain localhost\n{address} {call.node}\n"
+    return {"data": data, "digest": sha1(data.encode(), usedforsecurity=False).hexdigest()}
 
 
 def network(call: Call) -> Json:
@@ -286,6 +294,7 @@ HANDLERS: Handlers = {
     "GET /nodes": nodes,
     "GET /nodes/{node}/status": node_status,
     "POST /nodes/{node}/status": shutdown.shut_down,
+    "GET /nodes/{node}/hosts": hosts,
     "GET /nodes/{node}/network": network,
     "POST /nodes/{node}/network": add_bridge,
     "PUT /nodes/{node}/network": apply_network,

@@ -34,8 +34,10 @@ from qlop.model.verdict import STOPS_ROUTINE_CARE, Converged, Hold, held_in
 from qlop.rules.adoption import lost_mark
 from qlop.rules.builder import schedule_times
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.rules.creation import root_restore
 from qlop.rules.data.judged_backup import Judged
+from qlop.rules.data.storage_homes import Homes, homes_of
 from qlop.rules.lost_answers import SKEW
 from qlop.rules.removal.backup_check import is_in_backups
 from qlop.text.duration import age_text
@@ -158,7 +160,10 @@ def _status(
         holdings=kept,
         is_lost_with_node=guest is not None
         and holdings.are_lost_with_node(
-            source.observed, guest, [(one.storage, one.node) for one in kept.newest]
+            source.observed,
+            _homes(builder),
+            guest,
+            [(one.storage, one.node) for one in kept.newest],
         )
         and not found.doubt,
         is_expected=state is BackupState.UNKNOWN and _is_off_between_runs(source, policy),
@@ -173,6 +178,11 @@ def _status(
         missing_keys=tuple(keys),
         jobs=_saving(jobs, guest) if policy is None else None,
     )
+
+
+@once_per_plan
+def _homes(facts: PlanFacts) -> Homes:
+    return homes_of(facts.source)
 
 
 def _saving(jobs: Jobs | None, guest: ObservedGuest | None) -> tuple[str, ...] | None:

@@ -10,6 +10,7 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.rules.data.judged_backup import DAMAGED, Judged
+from qlop.rules.data.storage_homes import Homes
 from qlop.rules.ownership.catalogue import NOT_READ
 from qlop.rules.removal.backup_check import is_in_backups
 
@@ -70,11 +71,16 @@ def summed_up(observed: Observed, backups: Sequence[Judged[Archive]]) -> Holding
 
 
 def are_lost_with_node(
-    observed: Observed, guest: ObservedGuest, places: Collection[tuple[StorageId, NodeName]]
+    observed: Observed,
+    homes: Homes,
+    guest: ObservedGuest,
+    places: Collection[tuple[StorageId, NodeName]],
 ) -> bool:
     """Return whether only the node of a guest has one of its disks, and all these places."""
 
     def is_local(name: StorageId, node: NodeName) -> bool:
+        if name in homes:
+            return guest.node in homes[name].nodes
         store = observed.storages.get((name, node))
         return node == guest.node and store is not None and not store.shared
 

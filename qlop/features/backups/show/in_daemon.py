@@ -5,6 +5,7 @@ from typing import Final
 
 from qlop.features.backups.show import backups
 from qlop.model.features.backups import BackupState, BackupStatus, MissingKey
+from qlop.model.protections.backup_causes import backup_causes
 from qlop.model.status.problem import Delay, Problem, Problems, Proof, hold_name
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
@@ -42,6 +43,10 @@ def problems(status: Status) -> Problems:
             delay=Delay.NONE,
             proof=Proof.BACKUP,
         )
+    causes = backup_causes(status.protections)
+    failed_runs = {
+        guest.name: causes.get(guest.vmid, ()) for guest in status.subjects if guest.vmid
+    }
     for found in status.backups:
         if found.state in backups.HARMLESS:
             continue
@@ -55,12 +60,14 @@ def problems(status: Status) -> Problems:
             since=since_in(status, found),
             topic=Topic.BACKUPS,
             proof=Proof.BACKUP,
-            part_of=_causes(found),
+            part_of=_causes(found, failed_runs.get(found.guest, ())),
         )
 
 
-def _causes(found: BackupStatus) -> tuple[str, ...]:
+def _causes(found: BackupStatus, failed_runs: tuple[str, ...]) -> tuple[str, ...]:
     """Return the problems that are sent once for all their guests: a key, a job or a storage."""
+    if found.state in {BackupState.LATE, BackupState.MISSING}:
+        return failed_runs
     if found.state is BackupState.AT_RISK:
         return (*map(_key_of, found.missing_keys), hold_name(Hold.BACKUPS_AT_RISK))
     return (f"storage/{found.storage}",) if found.state is BackupState.UNKNOWN else ()

@@ -12,6 +12,8 @@ from qlop.features.protections.plan.checks import (
     thin_metadata,
     zfs_data,
 )
+from qlop.features.protections.plan.checks.backup_progress import BackupProgress
+from qlop.features.protections.plan.checks.backup_runs import BackupRuns
 from qlop.features.protections.plan.checks.twins import TwinCheck
 from qlop.features.protections.plan.look import Check
 
@@ -24,6 +26,7 @@ def new_checks(*, reads_smart: bool) -> list[Check]:
     checks.append(TwinCheck())
 
     # Backups
+    checks += [BackupRuns(), BackupProgress()]
 
     # The cluster
     checks += [qdevice.QDeviceCheck(), ceph.check, services.check]

@@ -22,6 +22,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.model.units import counted
+from qlop.rules.data.storage_homes import Home, lost_with
 from qlop.rules.removal.backup_check import is_in_backups
 from qlop.text.duration import age_text
 
@@ -71,6 +72,8 @@ class DataCheck:
         self._duties, self.storages = Duties(source, memory), Storages(source, facts, memory)
         self._unjudged: dict[VmId, list[RiskKind]] = {}
         self._cases: dict[VmId, _Case] = {}
+        guests = self._observed.guests.values()
+        self._partly_read = {guest.node for guest in guests if not isinstance(guest.config, Known)}
 
     def add(self, guest: ObservedGuest) -> bool:
         """Add the risks of a running guest, and return whether it has a recent backup."""
@@ -97,6 +100,8 @@ class DataCheck:
         case, kind = self._case(guest), RiskKind.STOPPED_WITHOUT_BACKUP
         self._duties.note_stopped(guest)
         self._add_damage(case)
+        if case.places & lost_with(self.storages.homes, guest.node):
+            self._add_places(case)  # Otherwise a reboot of the node would resolve that problem.
         if not case.newest and self._doubt(case, _NEVER):
             self._leave(case, kind)
         elif not case.newest:
@@ -168,6 +173,11 @@ class DataCheck:
             return self._duties.is_new(case.guest)
         return all(self._duties.awaits_run(case.guest, one) for one in case.duties)
 
+    def _is_forgotten(self, guest: ObservedGuest, duty: Duty) -> bool:
+        if duty.storage is None or duty.last_run is None:
+            return False
+        return self.storages.has_dropped_log(guest, duty.storage, duty.last_run)
+
     def _add_missing(self, case: _Case) -> None:
         guest, kind = case.guest, RiskKind.NO_RECENT_BACKUP
         if case.state in _BAD:
@@ -176,6 +186,13 @@ class DataCheck:
             self._found.add(guest, kind, "No recent backup", remedy, is_expected=is_first)
         elif doubt := self._doubt(case, case.since):
             self._add_unknown(case, doubt, case.since, self._used(case))
+            self._leave(case, kind, RiskKind.DISK_LEFT_OUT)
+        elif case.duties and all(self._is_forgotten(guest, duty) for duty in case.duties):
+            message = "Backups unknown, PVE no longer has the task of the last run"
+            remedy = "Look at them on the backup server. qlop sees the next run of the job."
+            self._found.add(
+                guest, RiskKind.BACKUP_UNKNOWN, message, remedy, is_expected=True, is_lasting=True
+            )
             self._leave(case, kind, RiskKind.DISK_LEFT_OUT)
         else:
             logged, at = (
@@ -253,7 +270,7 @@ class DataCheck:
         """Add a job without a recent backup. A guest without any has its own risk already."""
         guest, kind = case.guest, RiskKind.JOB_WITHOUT_BACKUP
         doubt = self.storages.doubt(guest, case.kept, {storage}, duty.since) if is_saved else ""
-        if doubt or not is_saved:
+        if doubt or not is_saved or self._is_forgotten(guest, duty):
             self._leave(case, kind)
             if doubt and (
                 storage in self._observed.disabled or not self.storages.is_hidden(guest, storage)
@@ -290,12 +307,12 @@ class DataCheck:
             is_expected=is_expected,
         )
 
-    def _add_new_job(self, case: _Case, kind: RiskKind, message: str) -> None:
-        guest, is_shared, steps = case.guest, kind is RiskKind.SAME_NODE, None
-        storage = self.storages.target(guest, case.places, is_shared=is_shared)
+    def _add_new_job(self, case: _Case, kind: RiskKind, message: str, cause: str = "") -> None:
+        guest, is_elsewhere, steps = case.guest, kind is RiskKind.SAME_NODE, None
+        storage = self.storages.target(guest, case.places, is_elsewhere=is_elsewhere)
         is_expected = kind is RiskKind.NO_JOB and self._duties.is_new(guest)
         if storage is None:
-            remedy = self._without_storage(case, _NO_SHARED if is_shared else _NO_STORAGE)
+            remedy = self._without_storage(case, _NO_SHARED if is_elsewhere else _NO_STORAGE)
         elif own := [one for one in case.duties if one.storage == storage]:
             remedy, steps = f"Make a backup on {storage}:", partial(commands.backup_now, storage)
             is_expected = all(self._duties.awaits_run(guest, one) for one in own)
@@ -308,7 +325,9 @@ class DataCheck:
         else:
             remedy = f"Add them to a job on {storage}, or create a job with this command. {commands.KEEPS}"
             steps = partial(commands.new_job, storage)
-        self._found.add(guest, kind, message, remedy, commands=steps, is_expected=is_expected)
+        self._found.add(
+            guest, kind, message, remedy, commands=steps, is_expected=is_expected, storage=cause
+        )
 
     def _without_storage(self, case: _Case, remedy: str) -> str:
         """Return the remedy for a guest whose node lists no storage for its backups."""
@@ -358,22 +377,33 @@ class DataCheck:
         places = recent or {*filter(None, case.places)} or {*case.newest}
         nodes = {one.storage: one.node for one in case.kept.newest if one.storage in recent}
         saved = {one.storage for one in _disks(guest) if is_in_backups(guest.kind, one)}
+        homes = self.storages.homes
+        cause = ""
         if len(places) == 1 and places <= saved and case.state is BackupState.UNDECLARED:
             kind = RiskKind.BESIDE_BACKUP
             message = f"Disks and backups are both on storage {min(places)}"
         elif are_lost_with_node(
-            self._observed, guest, [(one, nodes.get(one, guest.node)) for one in places]
+            self._observed, homes, guest, [(one, nodes.get(one, guest.node)) for one in places]
         ):
             kind, message = RiskKind.SAME_NODE, "Disks and backups are all on one node"
+            if served := sorted(places & homes.keys()):
+                cause = served[0]
+                message += f", because {_server_text(served[0], homes[served[0]])}"
         else:
-            if not recent:
+            # A guest that could not be read may be the server of the storage.
+            if not recent or (guest.node in self._partly_read and places <= homes.keys()):
                 self._leave(case, *_OF_PLACES)
             return
         others = self._used(case).union(one.storage for one, _ in case.kept.unproven) - places
         if self.storages.doubt(guest, case.kept, others, oldest):
             self._leave(case, *_OF_PLACES)
         else:
-            self._add_new_job(case, kind, message)
+            self._add_new_job(case, kind, message, cause)
+
+
+def _server_text(storage: StorageId, home: Home) -> str:
+    machine = f"its guest {home.guest}" if home.guest else "that node"
+    return f"the server of storage {storage} ({home.server}) is {machine}"
 
 
 def _disks(guest: ObservedGuest) -> list[Disk]:

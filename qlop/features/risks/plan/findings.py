@@ -32,9 +32,12 @@ class Findings:
         detail: str = "",
         is_expected: bool = False,
         is_lasting: bool = False,
+        storage: str = "",
     ) -> None:
         """Add a risk of a guest. Risks with the same remedy must have the same ``commands``."""
-        risk = Risk(kind=kind, message=message, remedy=remedy, is_lasting=is_lasting)
+        risk = Risk(
+            kind=kind, message=message, remedy=remedy, is_lasting=is_lasting, storage=storage
+        )
         self._guests.setdefault(risk, []).append((guest, detail, is_expected))
         if commands is not None:
             self._commands[risk] = commands

@@ -8,7 +8,7 @@ from qlop.features.risks.plan.memory import Memory
 from qlop.model.archives.archives import OF_THE_SYSTEM, disabled_text
 from qlop.model.evidence import Facts, Word, first_doubt
 from qlop.model.features.backups import BackupState, BackupStatus, Holdings, missing_keys_text
-from qlop.model.features.risks import RECENT, HiddenBackups
+from qlop.model.features.risks import HiddenBackups
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName, NodeName, StorageId
 from qlop.model.observed.node import ObservedStorage
@@ -16,6 +16,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.rules.data.judged_backup import OTHER_MAC, by_hardware
+from qlop.rules.data.storage_homes import homes_of, lost_with
 from qlop.rules.ownership.catalogue import NOT_READ
 
 _DOUBTS = {NOT_READ: "has not been opened yet", OTHER_MAC: "has another MAC address"}
@@ -42,7 +43,8 @@ class Storages:
             reused.reason if isinstance(reused, Unknown) else ""
         )
         self.unopened: set[StorageId] = set()
-        self.is_reading = observed.listed_backups is None
+        self.is_reading = observed.listed_backups is None or observed.storage_servers.is_reading
+        self.homes = homes_of(source)
         made_from = (observed.guests, observed.listed_backups, observed.opened_backups, reused)
         hour = source.cluster_now.hour  # A date stops being in the future.
         if memory.holdings_from != (*made_from, hour):
@@ -98,6 +100,11 @@ class Storages:
         """Return whether backups of a guest are known only from the logs of tasks."""
         return any(self.is_hidden(guest, name) for name in self._hidden.from_task_logs)
 
+    def has_dropped_log(self, guest: ObservedGuest, storage: StorageId, run: datetime) -> bool:
+        """Return whether only a log could show the backup of a run, and PVE no longer has it."""
+        is_logged = storage in self._hidden.from_task_logs and self.is_hidden(guest, storage)
+        return is_logged and run < self._hidden.oldest_tasks.get(guest.node, run)
+
     def doubt(
         self, guest: ObservedGuest, kept: Holdings, names: set[StorageId | None], since: datetime
     ) -> str:
@@ -129,23 +136,32 @@ class Storages:
             return ""
         if name in hidden.doubts or name not in hidden.newest:
             return hidden.doubts.get(name, f"storage {name} has not been read yet")
-        if name in hidden.from_task_logs and since < self._source.cluster_now - RECENT:
+        if name in hidden.from_task_logs and hidden.logs_since and since < hidden.logs_since:
             return f"the API token may not list older backups on {name}"
         return ""
 
     def target(
-        self, guest: ObservedGuest, of_jobs: Iterable[StorageId | None], *, is_shared: bool = False
+        self,
+        guest: ObservedGuest,
+        of_jobs: Iterable[StorageId | None],
+        *,
+        is_elsewhere: bool = False,
     ) -> StorageId | None:
-        """Return the best storage for backups of a guest: that of its job, else a shared one.
+        """Return the best storage for backups of a guest: that of its job, else one elsewhere.
 
         Backups could fill the root file system of a node, so qlop does not suggest it.
         """
         disks = guest.config.value.attached.values() if isinstance(guest.config, Known) else ()
         used, own = {one.storage for one in disks if not one.is_cdrom}, {*of_jobs}
-        ranked = [
-            (one.storage in own, one.shared, one.plugin == "pbs", one.free_bytes, one.storage)
-            for one in self._on_node.get(guest.node, ())
-            if one.storage not in used and (one.shared or not is_shared)
-            if one.storage in own or one.storage != OF_THE_SYSTEM
-        ]
+        lost = lost_with(self.homes, guest.node)
+        ranked = []
+        for store in self._on_node.get(guest.node, ()):
+            name = store.storage
+            outlives = store.shared and name not in lost
+            if name in used or (is_elsewhere and not outlives):
+                continue
+            if name in own or name != OF_THE_SYSTEM:
+                ranked.append(
+                    (name in own, outlives, store.plugin == "pbs", store.free_bytes, name)
+                )
         return max(ranked)[-1] if ranked else None

@@ -55,6 +55,7 @@ def _inputs_of(source: PlanInput, cycle: Plan | None) -> tuple[object, ...]:
         observed.opened_backups,
         observed.hidden_backups,
         observed.disabled_storages,
+        observed.storage_servers,
         observed.reused_vmids,
         observed.replication,
         observed.offers,

@@ -4,7 +4,14 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from qlop.features.risks.show import node_loss
-from qlop.model.features.risks import GuestAtRisk, GuestLoss, Risk, RiskKind, RiskReport
+from qlop.model.features.risks import (
+    AssumedServer,
+    GuestAtRisk,
+    GuestLoss,
+    Risk,
+    RiskKind,
+    RiskReport,
+)
 from qlop.model.messages.text import first_names, names_text, sentence
 from qlop.model.units import counted
 from qlop.text.line import Line, Span, Tone, line
@@ -68,6 +75,11 @@ def _backup_lines(report: RiskReport) -> Iterator[Line]:
     text = f"  Recent backups: {report.backed_up} of {counted(running, 'running guest')}."
     tone = Tone.GOOD if report.backed_up == running and not report.unopened else Tone.STRONG
     yield line(Span(text, tone) if running else "  No guest is running.")
+    if report.last_run_failed:
+        names = _names(report.last_run_failed, is_whole=False)
+        yield line(
+            Span("    Not counted, because their last backup has failed: ", Tone.BAD), names
+        )
     if report.unopened:
         text = "    Not checked: their owner and their state. The token may not open them."
         yield line(Span(text, Tone.DIM))
@@ -77,6 +89,17 @@ def _backup_lines(report: RiskReport) -> Iterator[Line]:
             " Task logs show that they were made, but not that they still exist."
         )
         yield line(Span(text, Tone.DIM))
+    for assumed in report.assumed_servers if running else ():
+        yield line(Span(f"    Assumed: {_assumption(assumed)}.", Tone.DIM))
+
+
+def _assumption(assumed: AssumedServer) -> str:
+    server = f"the server of storage {assumed.storage}"
+    if assumed.server:
+        server += f" ({assumed.server})"
+    if assumed.guest:
+        return f"{server} can start on another node. It is the guest {assumed.guest}"
+    return f"{server} is outside this cluster"
 
 
 def _node_lines(report: RiskReport, *, is_whole: bool) -> Iterator[Line]:

@@ -1,0 +1,149 @@
+"""Read the addresses by which a node or a guest is recognised as the server of a storage."""
+
+import asyncio
+import re
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+from functools import partial
+from typing import TypeVar
+
+from qlop.model.addresses.guest_addresses import observed_addresses
+from qlop.model.archives.storage_servers import StorageServers, address_in
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.observed.lasting import is_lasting
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.reading import Known, Unknown
+from qlop.ports import Json, PveApi, PveCall
+from qlop.pve.calls import read_calls
+from qlop.pve.calls.protections import backups as calls
+from qlop.pve.parsers.parse_agent import parse_addresses
+from qlop.pve.parsers.protections import storage_servers as parsers
+from qlop.pve.reads.api_reads import ask
+
+T = TypeVar("T")
+
+PERIOD = timedelta(hours=12)
+RETRY = timedelta(minutes=15)
+"""The pause after a missing answer. It doubles each time, because an agent may never answer."""
+TIMEOUT_S = 5.0
+GUESTS_MAX = 30
+
+_LIKELY = re.compile("pbs|backup|nas|nfs|smb|samba|omv|vault|storage", re.IGNORECASE)
+
+
+class ServerReader:
+    """Reads beside the cycles. After a failed read, the earlier addresses stay."""
+
+    def __init__(self, api: PveApi) -> None:
+        self._api = api
+        self._servers: Mapping[StorageId, str] = {}
+        self._reading: asyncio.Task[None] | None = None
+        self._read_at: datetime | None = None
+        self._has_read = False
+        self._has_gap = False
+        self._retry = RETRY
+        self._main: dict[NodeName, str] = {}
+        self._interfaces: dict[NodeName, frozenset[str]] = {}
+        self._hosts: dict[NodeName, tuple[tuple[str, str], ...]] = {}
+        self._guests: dict[VmId, frozenset[str]] = {}
+
+    async def close(self) -> None:
+        """Cancel the current read."""
+        if self._reading is not None:
+            self._reading.cancel()
+            await asyncio.gather(self._reading, return_exceptions=True)
+            self._reading = None
+
+    async def current(
+        self, observed: Observed, servers: Mapping[StorageId, str], *, wanted: bool, waits: bool
+    ) -> StorageServers:
+        """Return what is known. A command ``waits``, so it asks only the likely guests."""
+        if not (wanted and servers):
+            return StorageServers(by_storage=servers)
+        if observed.complete and self._reading is None and self._is_due(observed, servers):
+            self._servers = servers
+            self._read_at = observed.taken_at
+            guests = _to_ask(observed, only_likely=waits)
+            self._reading = asyncio.create_task(self._read(observed, guests), name="read servers")
+            if waits:
+                await asyncio.wait({self._reading}, timeout=TIMEOUT_S)
+        if self._reading is not None and self._reading.done():
+            finished, self._reading = self._reading, None
+            finished.result()
+        if observed.complete:
+            for vmid in self._guests.keys() - observed.guests.keys():
+                del self._guests[vmid]  # The next guest with this VMID is another machine.
+        return self._known(servers)
+
+    def _is_due(self, observed: Observed, servers: Mapping[StorageId, str]) -> bool:
+        if self._read_at is None or servers != self._servers:
+            return True
+        return abs(observed.taken_at - self._read_at) >= (self._retry if self._has_gap else PERIOD)
+
+    def _known(self, servers: Mapping[StorageId, str]) -> StorageServers:
+        of_nodes = dict(self._interfaces)
+        for node, address in self._main.items():
+            of_nodes[node] = of_nodes.get(node, frozenset()) | {address}
+        of_names: dict[str, frozenset[str]] = {}
+        for pairs in self._hosts.values():
+            for name, address in pairs:
+                of_names[name] = of_names.get(name, frozenset()) | {address}
+        return StorageServers(
+            by_storage=servers,
+            of_nodes=of_nodes,
+            of_guests=dict(self._guests),
+            of_names=of_names,
+            is_reading=not self._has_read,
+        )
+
+    async def _read(self, observed: Observed, guests: Sequence[ObservedGuest]) -> None:
+        self._retry = min(2 * self._retry, PERIOD) if self._has_gap else RETRY
+        online = sorted(filter(observed.is_online, observed.nodes))
+        self._has_gap = len(online) < len(observed.nodes)
+        # PVE lists a bridge only for a token that may see it, so the main address is read too.
+        if main := await self._ask(read_calls.cluster_status(), parsers.parse_main_addresses):
+            self._main.update(main)
+        has_name = not all(map(address_in, self._servers.values()))
+        for node in online:
+            if own := await self._ask(calls.node_interfaces(node), parsers.parse_interfaces):
+                self._interfaces[node] = own
+            if has_name and (
+                hosts := await self._ask(calls.node_hosts(node), parsers.parse_hosts)
+            ):
+                self._hosts[node] = hosts
+        for guest in guests:
+            call = read_calls.guest_interfaces(guest.kind, guest.node, guest.vmid)
+            if reported := await self._ask(call, partial(parse_addresses, guest.kind)):
+                self._guests[guest.vmid] = frozenset(reported)
+        self._has_read = True
+
+    async def _ask(self, call: PveCall, parse: Callable[[Json], Known[T] | Unknown]) -> T | None:
+        answer = await ask(self._api, replace(call, asks_outside=True), parse, TIMEOUT_S)
+        if isinstance(answer, Known):
+            return answer.value
+        self._has_gap = True
+        return None
+
+
+def _to_ask(observed: Observed, *, only_likely: bool) -> list[ObservedGuest]:
+    """Return the guests whose address is in no configuration, the likely servers first."""
+    guests = [guest for guest in observed.guests.values() if _can_tell_more(observed, guest)]
+    likely = [guest for guest in guests if _LIKELY.search(guest.name)]
+    others = [guest for guest in guests if not (only_likely or _LIKELY.search(guest.name))]
+    return [*likely, *others][:GUESTS_MAX]
+
+
+def _can_tell_more(observed: Observed, guest: ObservedGuest) -> bool:
+    if guest.power is not Power.RUNNING or not isinstance(guest.config, Known):
+        return False
+    if not is_lasting(guest) or any(address_in(claim[0]) for claim in observed_addresses(guest)):
+        return False
+    if guest.kind is GuestKind.CONTAINER:
+        return True
+    rights = observed.own_rights
+    if rights is None or not guest.config.value.runs_with_agent:
+        return False
+    privileges = ("VM.GuestAgent.Audit", "VM.GuestAgent.Unrestricted", "VM.Monitor")
+    return not all(rights.lacks(privilege, f"/vms/{guest.vmid}") for privilege in privileges)

@@ -1,0 +1,29 @@
+"""Describe the servers behind the storages, and the addresses by which they are recognised."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from ipaddress import ip_address
+
+from qlop.model.ids import NodeName, StorageId, VmId
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StorageServers:
+    """``by_storage`` has the option ``server`` of each storage that has one."""
+
+    by_storage: Mapping[StorageId, str] = field(default_factory=dict)
+    of_nodes: Mapping[NodeName, frozenset[str]] = field(default_factory=dict)
+    of_guests: Mapping[VmId, frozenset[str]] = field(default_factory=dict)
+    """The addresses that guests have reported. Only some guests are asked."""
+    of_names: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    """The addresses in ``/etc/hosts`` of the nodes."""
+    is_reading: bool = False
+    """The first answers are missing."""
+
+
+def address_in(text: str) -> str:
+    """Return an IP address in its usual spelling, empty for a name."""
+    try:
+        return str(ip_address(text.strip("[]")))
+    except ValueError:
+        return ""

@@ -1,0 +1,14 @@
+"""Say which problem has already told why a guest lacks its backup."""
+
+from qlop.model.features.protections import Protection, ProtectionReport
+from qlop.model.ids import VmId
+
+
+def backup_causes(report: ProtectionReport) -> dict[VmId, tuple[str, ...]]:
+    """Return the keys of each guest's failed or stalled backups, and those of their own causes."""
+    causes: dict[VmId, tuple[str, ...]] = {}
+    for key, breakage in report.broken.items():
+        if breakage.protection in {Protection.BACKUP_RUNS, Protection.BACKUP_PROGRESS}:
+            for vmid in breakage.fault.guests:
+                causes[vmid] = (*causes.get(vmid, ()), key, *breakage.fault.part_of)
+    return causes
