@@ -124,7 +124,8 @@ class CycleFeatures:
         status = self.protections.added_to(status, source)
         status = with_causes(status, source.observed)
         status = self.next_start.added_to(status, source)
-        status = replace(status, risks=self.risks.current(source, status, plan))
+        report = self.risks.current(source, status, plan)
+        status = replace(status, risks=self.caveats.added_to(report, source, status.protections))
         return self.protections.with_failovers(status, source)
 
     async def with_all_protections(self, status: Status, api: PveApi, clock: Clock) -> Status:

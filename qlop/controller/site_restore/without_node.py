@@ -48,7 +48,8 @@ def after_failure(source: PlanInput, node: NodeName) -> PlanInput:
         guests[guest.vmid] = replace(guest, power=Power.UNKNOWN, lock="", config=_OFFLINE)
     storages = dict(observed.storages)
     for place, storage in observed.storages.items():
-        if storage.node == node:
+        # After the loss of the only node, a new one would find the shared storages.
+        if storage.node == node and not (storage.shared and len(observed.nodes) == 1):
             storages[place] = replace(storage, active=False)
     nodes = {**observed.nodes, node: replace(observed.nodes[node], online=False)}
     outage = OfflineNode(

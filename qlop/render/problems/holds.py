@@ -8,6 +8,7 @@ from qlop.model.features.protections import Protection
 from qlop.model.guest.purpose import Purpose, copy_in
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import title_of
+from qlop.model.protections.backup_causes import backup_causes
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.outage import Cause
 from qlop.model.status.problem import DOWN, Problem, Problems, Proof
@@ -67,6 +68,8 @@ def _hold(status: Status, hold: OneHold, *, is_down: bool) -> Problem:
         part_of += (Cause.NODE_OFFLINE.value,)
         if held.reason in {Hold.NO_NODE, Hold.OBSERVATION_INCOMPLETE}:  # It lacks the third vote.
             part_of += (Protection.QDEVICE.value,)
+    if isinstance(subject, SubjectStatus) and subject.vmid and _is_about_backup(held):
+        part_of += backup_causes(status.protections).get(subject.vmid, ())
     # A backup or a dead node may hide the hold that an earlier release has sent.
     may_have_been_sent = need is Need.PERSON and held.reason not in _ONE_ROW
     return Problem(
@@ -86,6 +89,13 @@ def _hold(status: Status, hold: OneHold, *, is_down: bool) -> Problem:
         has_own_row=not (is_down or held.repeats_request or held.reason in _ONE_ROW),
         hold=held.reason,
     )
+
+
+def _is_about_backup(held: Held) -> bool:
+    """Return whether a running backup locks a guest, or qlop's repetition of a run has failed."""
+    if held.reason is Hold.LOCKED:
+        return held.has_task and "(backup)" in held.message
+    return held.reason is Hold.BACKOFF and held.message.startswith("The backup failed")
 
 
 def _deletion(subject: SubjectStatus | ObjectStatus, held: Held, now: datetime) -> Problem:

@@ -57,6 +57,7 @@ def test_backup_server_protects_the_guests_of_other_nodes(daemon, tmp_path):
 
 def test_unknown_server_is_assumed_and_a_node_is_told_until_the_server_moves(tmp_path):
     with entered(watched, tmp_path, plan_of()) as site:
+        assert set(losses(site).values()) == {"since-backup"}
         assumed = status(site)["risks"]["assumed_servers"]
         assert [(row["storage"], row["server"]) for row in assumed] == [("nas", "192.0.2.9")]
         assert "nas (192.0.2.9) is outside" in site.type("qlop status --all")
@@ -147,14 +148,15 @@ def test_deleted_guest_ends_its_failed_backup_silently(tmp_path):
 
 
 def test_failed_second_attempt_of_qlop_is_no_second_problem(tmp_path):
-    with entered(adopted, tmp_path, plan_of(backup_jobs={})) as site:
+    with entered(adopted, tmp_path, plan_of(backup_jobs={}), privileges=["BACKUP_JOBS"]) as site:
+        site.may_fail = {"back-up"}
         for name in ("erp", "wiki"):
             site.add(name, 'backup: {schedule: "00:30", storage: nas}')
         skip(site, 10)
         site.sleep_through(300)
         site.do("guest 100 backup fail")
         skip(site, 3 * DAY_S)
-        site.sleep_through(HOUR_S)
+        site.sleep_through(900)
         assert [alarm["key"] for alarm in alarms(site)] == ["protection/backup-failed/nas/"]
 
 

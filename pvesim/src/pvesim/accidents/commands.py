@@ -209,7 +209,7 @@ def _quorum(cluster: Cluster, words: list[str]) -> str:
 
 def _storage(cluster: Cluster, words: list[str]) -> str:
     world = cluster.world
-    name, _, node = words[0].partition("@")
+    name = words[0].partition("@")[0]
     if name not in world.storages:
         raise ScriptError(f"unknown storage '{name}'. Storages: {', '.join(world.storages)}")
     if words[1] in {"down", "up"}:
@@ -230,6 +230,11 @@ def _storage(cluster: Cluster, words: list[str]) -> str:
         storage, percent = world.storages[name], float(words[2].rstrip("%"))
         storage.daily_growth_bytes = int(storage.total_bytes * percent / 100)
         return f"storage {name} has grown by {percent:g} % each day"
+    return _fill(world, words)
+
+
+def _fill(world: World, words: list[str]) -> str:
+    name, _, node = words[0].partition("@")
     if words[1] not in {"fill", "metadata"}:
         raise ScriptError("storage NAME[@NODE] fill PERCENT")
     nodes = [_node_of(world, node)] if node else list(world.nodes)

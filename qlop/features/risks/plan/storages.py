@@ -32,7 +32,7 @@ class Storages:
         stores = [one for one in observed.storages.values() if "backup" in one.content]
         self._on_node: dict[NodeName, list[ObservedStorage]] = {}
         for one in stores:
-            if one.active and observed.is_online(one.node):
+            if one.active and (observed.is_online(one.node) or len(observed.nodes) == 1):
                 self._on_node.setdefault(one.node, []).append(one)
         self._active = {one.storage for own in self._on_node.values() for one in own}
         self.names = self._active | {one.storage for one in stores if one.shared}
