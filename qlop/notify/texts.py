@@ -20,8 +20,8 @@ NAMES_MAX: Final = 12
 def told(problem: Problem) -> Told:
     """Return a problem as it is sent. A message that only repeats the title is left out."""
     message = (problem.finding and problem.finding.detail) or problem.message
-    if problem.proof is Proof.PROTECTION:
-        message = message.removeprefix(problem.title).strip()
+    if problem.below_title is not None:
+        message = problem.below_title
     whole = sentence(message).lower()
     is_repeated = problem.title.lower() in {whole, f"{problem.subject.lower()}: {whole}"}
     lines = (
@@ -46,9 +46,10 @@ def told(problem: Problem) -> Told:
 def summary(risks: Sequence[Problem]) -> Told:
     """Return the risks that qlop has found at its first start, with a line for each kind."""
     kinds: dict[str, list[str]] = {}
+    broken: list[str] = []
     for one in risks:
         if one.proof is Proof.PROTECTION:  # Its message names its subject.
-            kinds[f"{one.message} {one.remedy}"] = []
+            broken += (one.message, f"  {one.remedy}")
             continue
         remedy = one.remedy if one.finding or one.topic is Topic.OUTAGES else ""
         kinds.setdefault(f"{sentence(one.message)} {remedy}".strip(), []).extend(one.subjects)
@@ -56,7 +57,8 @@ def summary(risks: Sequence[Problem]) -> Told:
         f"{first_names(names, NAMES_MAX)}: {message}" if names else message
         for message, names in kinds.items()
     ]
-    more = f"Not listed: {len(lines) - KINDS_MAX} more." if len(lines) > KINDS_MAX else ""
+    unlisted = len(lines[KINDS_MAX:]) + len(broken[2 * KINDS_MAX :]) // 2
+    more = f"Not listed: {unlisted} more." if unlisted else ""
     advice = (
         "qlop sends these only once. `qlop status --all` says what to do, and how to accept a"
         " risk that is intended."
@@ -65,7 +67,7 @@ def summary(risks: Sequence[Problem]) -> Told:
         key="first-risks",
         topic=min((one.topic for one in risks), key=[*Topic].index),
         title=f"qlop has found {counted(len(risks), 'risk')}.",
-        details=printable((*lines[:KINDS_MAX], more, advice)),
+        details=printable((*broken[: 2 * KINDS_MAX], *lines[:KINDS_MAX], more, advice)),
     )
 
 

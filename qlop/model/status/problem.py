@@ -129,6 +129,8 @@ class Problem:
     """A sentence that names the subject. Each problem that needs a person has one."""
     message: str = ""
     """The text beside the subjects in the status, and below the title in a notification."""
+    below_title: str | None = None
+    """The text for a notification, if ``message`` begins with the title."""
     remedy: str = ""
     lasting_remedy: str = ""
     """The remedy for a notification, if ``remedy`` could mean another change when that is read."""
@@ -194,7 +196,8 @@ class Problem:
     @property
     def risk_cause(self) -> str:
         """Return the cause to which an acceptance is limited. That of an outage is its stop."""
-        return "" if self.key.startswith(DOWN) else self.cause
+        is_stop = self.key.startswith(DOWN) and self.proof is not Proof.PROTECTION
+        return "" if is_stop else self.cause
 
     @property
     def needs_person(self) -> bool:

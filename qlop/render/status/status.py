@@ -16,6 +16,7 @@ from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.orders.orders import Accept
 from qlop.model.status.down import outages
 from qlop.model.status.needs import Need
+from qlop.model.status.problem import Proof
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.times.local_time import local_text
 from qlop.model.units import counted
@@ -154,6 +155,10 @@ def briefing_document(
     document = status_document(status)
     if status.only_watches:
         document["down"] = json_value([*situation.outages.values()])
+    else:
+        broken = (problem for problem in situation.problems if problem.proof is Proof.PROTECTION)
+        if more := [problem.outage for problem in broken if problem.fails_probe]:
+            document["down"] = json_value([*outages(status), *more])
     document["all_guests"] = [*map(record_document, situation.records)]
     return {**document, "problems": problems, "briefing": json_value(briefing)}
 

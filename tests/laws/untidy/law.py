@@ -96,7 +96,7 @@ class _Incident:
         _wait_until(site, lambda: self._back() >= self._promises.keys())
         site.wait(2 * WRITE_S)
         for name, promise in self._promises.items():
-            self._check_promise(name, promise)
+            check_promise(site, name, promise)
         at_once = self._back()
         if flags := person.proposed_flags(shown, [*self._hit, *self._hit_vmids]):
             person.run(site, f"{person.RESTORE} {flags}")
@@ -116,21 +116,23 @@ class _Incident:
     def _back(self) -> set[str]:
         return {name for name in self._hit if self._site.witness.working(name)}
 
-    def _check_promise(self, name: str, promise: dict) -> None:
-        site = self._site
-        if not site.witness.working(name):
-            site.report(f"promise: {name} does not work")
-        for (owner, slot), data_at in site.witness.went_back.items():
-            if owner == name and not _allows(promise, slot, data_at):
-                lost = f"{site.witness.died_at - data_at:.0f} s" if data_at else "all"
-                site.report(f"promise: {slot} of {name} has lost {lost}, which was not said")
+
+def check_promise(site: UntidySite, name: str, promise: dict) -> None:
+    """Report a guest that does not work, or that has lost more than qlop said."""
+    if not site.witness.working(name):
+        site.report(f"promise: {name} does not work")
+    for (owner, slot), data_at in site.witness.went_back.items():
+        if owner == name and not _allows(promise, slot, data_at):
+            lost = f"{site.witness.died_at - data_at:.0f} s" if data_at else "all"
+            site.report(f"promise: {slot} of {name} has lost {lost}, which was not said")
 
 
 def _allows(promise: dict, slot: str, data_at: float) -> bool:
     if slot in promise["detail"].partition("all of")[2]:
         return True
     if promise["since"] is None:
-        return False
+        is_promised = promise["is_restorable"] or promise["is_recovered_by_ha"]
+        return not is_promised and promise["loses"] in {"unknown", "everything"}
     return data_at >= datetime.fromisoformat(promise["since"]).timestamp() - WRITE_S - LOOK_S
 
 

@@ -46,6 +46,7 @@ def _broken(key: str, breakage: Breakage) -> Problem:
         node=fault.node,
         title=fault.title,
         message=f"{fault.title} {fault.message}".strip(),
+        below_title=fault.message,
         remedy=fault.remedy,
         details=fault.details,
         since=breakage.since,

@@ -40,6 +40,7 @@ def problems(status: Status, records: GuestRecords) -> Problems:
             need=Need.PERSON if needs_person else Need.INFO,
             title=title,
             message=f"{title} {data_text(start, status)}",
+            below_title=data_text(start, status),
             remedy=_remedy(start, status),
             topic=Topic.OUTAGES,
             delay=Delay.NONE,  # A node that has only crashed is back in minutes.

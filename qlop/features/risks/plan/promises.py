@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
+from datetime import datetime
 
 from qlop.features.survive.plan.weak_spots import WeakSpot, WeakSpots, storages_of
 from qlop.model.features.risks import GuestLoss, Loss
@@ -55,7 +56,21 @@ def losses(
             is_running=is_running,
             age=source.cluster_now - since if since else None,
         )
+        loss = _with_leftover(loss, spots.oldest_leftover(guest), source)
         yield _with_weak_spots(loss, guest, row, observed, spots)
+
+
+def _with_leftover(loss: GuestLoss, copied_at: datetime | None, source: PlanInput) -> GuestLoss:
+    """Return the loss if PVE HA starts the replica of a deleted job. It looks at no job."""
+    if copied_at is None or loss.since is None or loss.since <= copied_at:
+        return loss
+    return replace(
+        loss,
+        loses=Loss.SINCE_REPLICA,
+        since=copied_at,
+        age=source.cluster_now - copied_at,
+        detail=", ".join(filter(None, ("if its deleted job has left that copy", loss.detail))),
+    )
 
 
 def _with_weak_spots(

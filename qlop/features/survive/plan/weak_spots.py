@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
+from datetime import datetime
 
 from qlop.model.features.protections import Fault, Protection, key_of
 from qlop.model.ids import NodeName, StorageId
@@ -12,6 +13,7 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.protections.services import HA_AGENT, HA_MANAGER, service_subject
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.status import Status
+from qlop.rules.changes import power, replication_targets
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,6 +59,20 @@ class WeakSpots:
         """Return whether other nodes could go on without these."""
         others = [name for name in self._observed.nodes if name not in absent]
         return bool(others) and self._votes.are_enough(others, self._observed.nodes)
+
+    def oldest_leftover(self, guest: ObservedGuest) -> datetime | None:
+        """Return the time of the oldest replica without a job that PVE HA may start."""
+        known = self._report.replicated.get(guest.vmid)
+        if known is None or not power.is_ha_managed(guest):
+            return None
+        copies = known.last.copies or {}
+        jobs = replication_targets.jobs_of(guest, self._observed)
+        times = []
+        for node in copies.keys() & power.ha_targets(guest, self._observed):
+            # A new job has not replaced that copy before its first success.
+            if node not in jobs or jobs[node].is_being_removed or not jobs[node].synced_at:
+                times.append(copies[node])
+        return min(times, default=None)
 
     def of_quorum(self, node: NodeName) -> WeakSpot | None:
         """Return the QDevice, if the other nodes need its vote, and may not get it."""

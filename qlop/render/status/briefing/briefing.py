@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 
 from qlop.features.oversight.show.in_daemon import unseen_text
 from qlop.model.messages.text import first_names
-from qlop.model.status.outage import CLUSTER, Cause
+from qlop.model.status.outage import CLUSTER
 from qlop.model.status.problem import Doubt
 from qlop.model.units import counted
 from qlop.render.status.briefing.done import done_rows
@@ -91,12 +91,7 @@ def _headline(situation: Situation, doubt: str) -> tuple[str, Tone]:
     if (cluster := situation.outages.get(CLUSTER)) is not None:
         return f"{doubt}\n{cluster.message}".strip(), Tone.BAD
     if situation.outages:
-        nouns = {
-            Cause.NODE_OFFLINE: "node",
-            Cause.NODE_SERVICE: "PVE service",
-            Cause.ROUTE_DOWN: "route",
-        }
-        down = Counter(nouns.get(one.cause, "guest") for one in situation.outages.values())
+        down = Counter(outage.cause.noun for outage in situation.outages.values())
         parts = ", ".join(counted(number, noun) for noun, number in down.items())
         return f"{doubt}\nDOWN: {parts}.".strip(), Tone.BAD
     if doubt:
