@@ -178,6 +178,36 @@ def test_stalled_backup_is_sent_once_and_its_remedy_ends_it(daemon, tmp_path):
         assert "Resolved" in site.titles("no progress")[-1]
 
 
+def test_vm_that_hangs_in_its_backup_is_one_problem(tmp_path):
+    with entered(watched, tmp_path, plan_of()) as site:
+        site.do("guest 100 backup stall")
+        site.as_root(RUN_NOW, wait_s=60)
+        site.do("guest 100 hang", 45 * 60)
+        assert len(site.sent) == len(alarms(site)) == 1
+        assert "backup-stalled" in [problem["code"] for problem in status(site)["problems"]]
+
+
+def test_run_that_got_no_lock_is_sent_for_the_guests_without_a_newer_backup(tmp_path):
+    with entered(watched, tmp_path, plan_of()) as site:
+        site.do("guest 100 backup stall")
+        site.as_root(RUN_NOW.replace("--all 1", "--vmid 100"))
+        skip(site, DAY_S + 4 * HOUR_S)
+        site.do("guest 100 backup flow", 300)
+        (alarm,) = alarms(site)
+        assert re.findall(r"\d{3}", alarm["title"]) == ["101"]
+        assert "vzdump.lock' - got timeout" in alarm["message"]
+
+
+def test_run_during_an_outage_of_its_storage_is_sent_after_the_storage_is_back(tmp_path):
+    with entered(watched, tmp_path, plan_of(backups="pbs")) as site:
+        site.do("pbs pbs down")
+        skip(site, DAY_S)
+        site.sleep_through(180)
+        assert [alarm["key"] for alarm in alarms(site)] == ["storage/pbs"]
+        site.do("pbs pbs up", 720)
+        assert len(site.titles("could not activate storage 'pbs'")) == 1
+
+
 def test_slow_backups_and_one_that_waits_are_silent(tmp_path):
     with entered(watched, tmp_path, plan_of(2, wiki={"node": "pve2"})) as site:
         for node in ("pve1", "pve1", "pve2"):

@@ -405,7 +405,7 @@ def test_running_backups_can_be_stopped_by_a_call(lab: Lab) -> None:
 
     answer = lab.must("POST", "/nodes/pve1/vzdump", stop=1)
 
-    assert (answer, lab.exit_of(upid)) == ("OK", "job errors")
+    assert (answer, lab.exit_of(upid)) == ("OK", "interrupted by signal")
     assert "lock" not in lab.get(f"{VM}/config")
 
 

@@ -122,7 +122,7 @@ def _dump_all(call: Call, task: Task, vmids: list[int], skipped: list[int]) -> W
             task.say(f"ERROR: Backup of VM {vmid} failed - {error}")
             task.say(f"INFO: Failed at {_clock(world)}")
             failed += 1
-            if task.stopped:
+            if task.stopped and guest.kind is Kind.QEMU:  # For a container, only its tar fails.
                 task.say("ERROR: Backup job failed - interrupted by signal")
                 raise TaskError("interrupted by signal") from error
     _run_hook(call, "job-end")

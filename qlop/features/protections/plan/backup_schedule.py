@@ -68,7 +68,8 @@ class BackupSchedule:
             shares = [share for share in shares if task.vmid in share.vmids]
         if log.options is None:
             return _by_time(task, shares)
-        if not log.is_scheduled and (task.vmid is not None or "interrupt" in task.exit_status):
+        was_stopped = any("interrupt" in text for text in (task.exit_status, *log.errors.values()))
+        if not log.is_scheduled and (task.vmid is not None or was_stopped):
             return []
         return [share for share in shares if _has_command(share.job, log)]
 

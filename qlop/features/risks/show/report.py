@@ -45,6 +45,7 @@ def report_lines(report: RiskReport, *, is_whole: bool) -> list[Line]:
         *_risk_lines([one for one in risks if one.kind not in _OF_FAILURES], is_whole=is_whole),
         *_node_lines(report, is_whole=is_whole),
         *_loss_lines(report.losses, is_whole=is_whole),
+        *_assumption_lines(report),
         *_risk_lines([one for one in risks if one.kind in _OF_FAILURES], is_whole=is_whole),
     ]
 
@@ -89,7 +90,12 @@ def _backup_lines(report: RiskReport) -> Iterator[Line]:
             " Task logs show that they were made, but not that they still exist."
         )
         yield line(Span(text, Tone.DIM))
-    for assumed in report.assumed_servers if running else ():
+
+
+def _assumption_lines(report: RiskReport) -> Iterator[Line]:
+    if not (report.backed_up or report.last_run_failed):
+        return
+    for assumed in report.assumed_servers:
         yield line(Span(f"    Assumed: {_assumption(assumed)}.", Tone.DIM))
 
 
