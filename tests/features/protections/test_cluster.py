@@ -165,6 +165,15 @@ def test_stopped_scheduler_stops_the_jobs_and_is_one_message(tmp_path, daemon):
         assert world.replications["100-0"].last_sync > before[0]
 
 
+@BOTH
+def test_dead_pvestatd_of_the_only_node_is_one_message(tmp_path, daemon):
+    with entered(daemon, tmp_path, plan_of()) as site:
+        site.do("service pve1 pvestatd down", wait_s=960)
+
+        assert not site.titles("local-lvm")
+        assert_told_once(site, "`systemctl restart pvestatd` on pve1")
+
+
 def test_broken_protection_of_a_surviving_guest_is_one_message(tmp_path):
     accidents = [
         ("qdevice down", "qdevice up", "The QDevice does not vote"),
@@ -174,7 +183,7 @@ def test_broken_protection_of_a_surviving_guest_is_one_message(tmp_path):
         ("zpool pve2 tank FAULTED", "zpool pve2 tank ONLINE", "tank on pve2 is FAULTED"),
     ]
     with entered(adopted, tmp_path, TWO_NODES, privileges=PRIVILEGES) as site:
-        survive(site, "1h")
+        survive(site, 60)
         for accident, repair, text in accidents:
             site.do(accident, wait_s=720)
             assert not site.titles("would not survive"), accident
@@ -187,23 +196,23 @@ def test_broken_protection_of_a_surviving_guest_is_one_message(tmp_path):
             assert "erp" in promised(site), accident
 
 
-@pytest.mark.parametrize(("loss", "is_alarm_first"), [("5m", True), ("30m", False)])
-def test_late_copy_and_its_broken_job_are_one_message(tmp_path, loss, is_alarm_first):
+@pytest.mark.parametrize(("minutes", "is_alarm_first"), [(5, True), (60, False)])
+def test_late_copy_and_its_broken_job_are_one_message(tmp_path, minutes, is_alarm_first):
     with entered(adopted, tmp_path, TWO_NODES, privileges=PRIVILEGES) as site:
-        survive(site, loss)
+        survive(site, minutes)
         job = site.cluster.world.replications["100-0"]
-        site.do("replication 100-0 fail", wait_s=1800)
+        site.do("replication 100-0 fail", wait_s=60 * max(20, minutes))
 
         assert len(site.sent) == 1, "\n".join(site.messages)
         assert bool(site.titles("getting too old")) == is_alarm_first
-        assert site.sent_at[0].timestamp() - job.last_sync < 60 * int(loss[:-1])
+        assert site.sent_at[0].timestamp() - job.last_sync < 60 * minutes
 
 
-def survive(site, loss):
-    site.add("erp", f"survive: {{maxDataLoss: {loss}}}")
+def survive(site, minutes):
+    site.add("erp", f"survive: {{maxDataLoss: {minutes}m}}")
     restart(site)
     site.type("qlop approve ha/vm:100")
-    if loss != "1h":  # The job that exists is too slow for less.
+    if minutes < 60:  # The job that exists is too slow for less.
         site.sleep_through(120)
         site.type("qlop approve replication/100-0")
     site.sleep_through(300)
