@@ -178,6 +178,8 @@ class Held:
     """The subject is as people want it: a retired guest, or a route to guests that they stopped."""
     has_task: bool = field(default=False, compare=False)
     """The hold ends with a task that runs or is planned, such as a backup. That may take hours."""
+    repeats_backup: bool = field(default=False, compare=False, repr=False)
+    """It is the pause after a backup that has failed."""
     waits_for: tuple[str, ...] = field(default=(), compare=False)
     """The subjects that are the cause of the hold, as far as they are known."""
     with_restart: tuple[str, ...] = field(default=(), repr=False)

@@ -1,7 +1,7 @@
 """Remember the replicas of guests, and their starts from one. All times are those of the cluster."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from qlop.model.ids import NodeName, VmId
@@ -34,11 +34,21 @@ class Replicated:
     hardware_id: str
     last: LastSeen
     backup: LastBackup | None = None
+    jobs: tuple[str, ...] = ()
+    volumes: Mapping[str, datetime | None] = field(default_factory=dict)
+    """When qlop first saw each disk in the jobs. None: together with the guest."""
+
+    def lacking_on(self, node: NodeName) -> list[str]:
+        """Return the disks that were added after the last replication to a node."""
+        copied_at = (self.last.copies or {}).get(node)
+        if copied_at is None:
+            return []
+        return [volume for volume, at in self.volumes.items() if at and at > copied_at]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReplicaStart:
-    """A guest has lost ``old_node``, and runs from its replica on ``node`` since ``at``."""
+    """A guest has lost ``old_node``, and has its replica on ``node`` since ``at``."""
 
     vmid: VmId
     old_node: NodeName
@@ -52,10 +62,18 @@ class ReplicaStart:
     """The newest one from before the failure."""
     volumes: tuple[str, ...]
     by_ha: bool
-    job: str = ""
-    """The job that now copies to the old node."""
-    is_job_enabled: bool = True
-    has_old_disks: bool = True
+    has_run: bool = False
+    """PVE HA also moves a guest that is off, and its jobs then turn round all the same."""
+    newer_copies: Mapping[NodeName, datetime] = field(default_factory=dict)
+    """The replicas on other nodes that were newer than this one."""
+    better_on: frozenset[NodeName] = frozenset()
+    """The nodes that still have the old disks, or a newer replica."""
+    harmful_jobs: tuple[str, ...] = ()
+    """The jobs that will overwrite that data."""
+    disabled_jobs: tuple[str, ...] = ()
+    """The jobs that would do so."""
+    removed_jobs: tuple[str, ...] = ()
+    """The deleted jobs that will delete that data, also if they are disabled."""
     has_order: bool = False
     """``qlop restore --node`` has taken care of the old disks."""
 

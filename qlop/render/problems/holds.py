@@ -6,9 +6,10 @@ from typing import Final
 
 from qlop.model.features.protections import Protection
 from qlop.model.guest.purpose import Purpose, copy_in
+from qlop.model.ids import VmId
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import title_of
-from qlop.model.protections.backup_causes import backup_causes
+from qlop.model.status.backup_causes import backup_causes
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.outage import Cause
 from qlop.model.status.problem import DOWN, Problem, Problems, Proof
@@ -68,7 +69,11 @@ def _hold(status: Status, hold: OneHold, *, is_down: bool) -> Problem:
         part_of += (Cause.NODE_OFFLINE.value,)
         if held.reason in {Hold.NO_NODE, Hold.OBSERVATION_INCOMPLETE}:  # It lacks the third vote.
             part_of += (Protection.QDEVICE.value,)
-    if isinstance(subject, SubjectStatus) and subject.vmid and _is_about_backup(held):
+    if (
+        isinstance(subject, SubjectStatus)
+        and subject.vmid
+        and _is_about_backup(held, status, subject.vmid)
+    ):
         part_of += backup_causes(status.protections).get(subject.vmid, ())
     # A backup or a dead node may hide the hold that an earlier release has sent.
     may_have_been_sent = need is Need.PERSON and held.reason not in _ONE_ROW
@@ -91,11 +96,11 @@ def _hold(status: Status, hold: OneHold, *, is_down: bool) -> Problem:
     )
 
 
-def _is_about_backup(held: Held) -> bool:
+def _is_about_backup(held: Held, status: Status, vmid: VmId) -> bool:
     """Return whether a running backup locks a guest, or qlop's repetition of a run has failed."""
     if held.reason is Hold.LOCKED:
-        return held.has_task and "(backup)" in held.message
-    return held.reason is Hold.BACKOFF and held.message.startswith("The backup failed")
+        return held.has_task and vmid in status.guests and status.guests[vmid].lock == "backup"
+    return held.repeats_backup
 
 
 def _deletion(subject: SubjectStatus | ObjectStatus, held: Held, now: datetime) -> Problem:

@@ -53,7 +53,7 @@ def test_calm_days_send_nothing(tmp_path):
 def test_reads_that_hang_delay_no_cycle_and_are_told_once(tmp_path):
     with entered(watched, tmp_path, protected_site()) as site:
         for route in ("disks/lvmthin", "disks/zfs/{name}", "services"):
-            site.do(f"fault slow route=/nodes/{{node}}/{route} times=all seconds=600")
+            site.do(f"fault slow route=*/{route} times=all seconds=600")
         cycles = set()
         for _ in range(540):
             site.sleep_through(5)

@@ -71,7 +71,7 @@ def test_remedy_after_a_failover_keeps_the_old_disks_although_qlop_died_too(tmp_
         site.sleep_through(400)
         assert job.last_sync
         assert alarms(site) == []
-        assert len(site.told("runs from its replica")) == 1
+        assert len(site.told("its replica, and lacks")) == 1
 
 
 def test_disabled_job_without_pve_ha_is_told_once_and_its_remedy_ends_it(tmp_path):
@@ -136,3 +136,63 @@ def test_first_look_without_a_daemon_names_a_broken_job(tmp_path):
         site.as_root("pvesr disable 100-0")
 
         assert "The replication of erp (100) is disabled." in site.type("qlop status", fails=True)
+
+
+def test_stopped_guest_that_ha_moves_is_told_and_a_forced_deletion_keeps_the_warning(tmp_path):
+    with entered(watched, tmp_path, replicated()) as site:
+        site.as_root("ha-manager set vm:100 --state stopped", wait_s=90)
+
+        site.do("node pve2 down", wait_s=360)
+
+        assert (site.guest("erp").node, site.guest("erp").is_running) == ("pve1", False)
+        assert site.told("pvesr disable 100-0")
+        site.as_root("pvesr delete 100-0 --force", wait_s=420)
+        assert ("tank:vm-100-disk-0", "pve2") in site.cluster.world.volumes
+        assert "have the missing data" in of_code(site, "replica-started")[0]["remedy"]
+        assert not of_code(site, "replication")
+
+
+def test_first_message_of_the_outage_saves_the_newer_replica_on_a_third_node(tmp_path):
+    erp = {"node": "pve2", "replicated_to": ["pve1", "pve3"], "ha": True}
+    with entered(watched, tmp_path, plan_of(nodes=3, disks="tank", erp=erp)) as site:
+        site.do("replication 100-0 fail")
+        skip(site, 3 * HOUR)
+        site.sleep_through(330)
+        assert site.told("keep HA off pve1")
+        volumes = site.cluster.world.volumes
+        newest = volumes["tank:vm-100-disk-0", "pve3"].syncs
+
+        site.do("node pve2 down", wait_s=150)
+        assert site.told("Its replication was broken"), site.messages
+        run_pvesr(site, site.told("Its replication was broken")[0], "pve1")
+        site.sleep_through(600)
+
+        assert site.guest("erp").node == "pve1"
+        assert volumes["tank:vm-100-disk-0", "pve3"].syncs == newest
+        assert site.told("on pve3 is newer")
+        assert not of_code(site, "replication")
+
+
+def test_replica_that_lacks_a_new_disk_gets_no_promise_until_its_next_run(tmp_path):
+    with entered(watched, tmp_path, replicated()) as site:
+        site.as_root("pvesh set /cluster/replication/100-0 --schedule 01:00")
+        site.in_gui("erp", "PUT", "/config", scsi1="tank:50")
+        site.sleep_through(150)
+        said = status(site)["risks"]["losses"][0]
+        assert not said["is_recovered_by_ha"]
+
+        run_pvesr(site, said["obstacle"], "pve2")
+        site.sleep_through(300)
+
+        assert ("tank:vm-100-disk-1", "pve1") in site.cluster.world.volumes
+        assert status(site)["risks"]["losses"][0]["is_recovered_by_ha"]
+
+
+def test_disks_on_the_nfs_server_of_a_node_get_no_promise(tmp_path):
+    plan = plan_of(nodes=3, disks="ceph", erp={"ha": True}, wiki={"ha": True, "node": "pve2"})
+    plan["storages"][1] |= {"type": "nfs", "options": {"server": "pve1", "export": "/disks"}}
+    with entered(watched, tmp_path, plan) as site:
+        shown = " ".join(site.type("qlop status --all").split())
+
+        assert "restarts all of its guests" not in shown
+        assert "fails with pve1, and stops its guests on all nodes" in shown

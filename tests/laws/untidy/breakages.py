@@ -61,7 +61,7 @@ BREAKAGES = {
     "agent of HA stops": _service("pve2", "pve-ha-lrm"),
     "manager of HA hangs": Breakage("service-stopped", "crm hang", "pve-ha-crm", "crm up"),
     "QDevice dies": Breakage("qdevice", "qdevice down", "corosync-qnetd", "qdevice up"),
-    "OSD dies": Breakage("ceph", "ceph osd pve1 down", "ceph health", "ceph osd pve1 up"),
+    "OSD dies": Breakage("ceph", "ceph osd pve1 down", "start each OSD", "ceph osd pve1 up"),
     "backup fails": Breakage(
         "backup-failed",
         f"guest {CORE} backup fail; {_RUN_JOB}",
@@ -69,7 +69,10 @@ BREAKAGES = {
         f"guest {CORE} backup flow; {_RUN_JOB}",
     ),
     "backup stalls": Breakage(
-        "backup-stalled", f"guest {CORE} backup stall; {_RUN_JOB}", "", f"guest {CORE} backup flow"
+        "backup-stalled",
+        f"guest {CORE} backup stall; {_RUN_JOB}",
+        "pvesh delete",
+        f"guest {CORE} backup flow",
     ),
     "metadata fills": Breakage("thin-metadata", "storage local-lvm@pve1 metadata 92%", "lvextend"),
     "replica is damaged": Breakage(
@@ -78,12 +81,17 @@ BREAKAGES = {
     "disk fails": Breakage(
         "disk-health", "disk pve2 sda health FAILED", "eplace", "disk pve2 sda replace"
     ),
-    "root fills": Breakage("root-space", "node pve2 root fill 92%", "", "node pve2 root fill 50%"),
+    "root fills": Breakage(
+        "root-space", "node pve2 root fill 92%", "du ", "node pve2 root fill 50%"
+    ),
     "memory fills": Breakage(
-        "node-memory", "node pve2 memory fill 97%", "", "node pve2 memory fill 0%"
+        "node-memory", "node pve2 memory fill 97%", "top ", "node pve2 memory fill 0%"
     ),
     "storage grows": Breakage(
-        "fills-up", "storage nas fill 85%; storage nas growth 8%", "", "storage nas growth 0%"
+        "fills-up",
+        "storage nas fill 85%; storage nas growth 8%",
+        "Stop the growth",
+        "storage nas growth 0%",
     ),
 }
 

@@ -30,6 +30,7 @@ def play(root: Path, layout: Layout, breakage: Breakage) -> law.Result:
             _tell_and_mend(site, breakage)
             _do(site, breakage.breaks)
             site.skip(NEGLECT_S)
+            site.skip(16 * 60)  # Over a day, users write too seldom for the age of a replica.
             site.start_daemon()
             site.wait(120)
             result.counts["started by PVE HA"] = _lose_node(site)
@@ -41,7 +42,11 @@ def play(root: Path, layout: Layout, breakage: Breakage) -> law.Result:
 def _do(site: UntidySite, commands: str) -> None:
     for line in filter(None, commands.split(";")):
         site.note(f"pvesim do {line}")
-        site.do(line)
+        if line.split()[0] == "root":
+            _, node, script = line.split(maxsplit=2)
+            site.as_root(script, node, wait_s=0)
+        else:
+            site.do(line)
 
 
 def _alarms(site: UntidySite) -> dict[str, dict]:
@@ -102,6 +107,6 @@ def _lose_node(site: UntidySite) -> int:
         if loss["is_recovered_by_ha"] or name in started:
             law.check_promise(site, name, loss)
     for name in {owner for owner, _ in site.witness.went_back}:
-        if not any(name in message for message in site.told("runs from its replica")):
+        if not any(name in message for message in site.told("its replica, and lacks")):
             site.report(f"told: nobody knows that {name} has lost data")
     return len(started)

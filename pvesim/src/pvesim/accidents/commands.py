@@ -228,6 +228,7 @@ def _storage(cluster: Cluster, words: list[str]) -> str:
         return f"storage {name} has {words[2]} available"
     if words[1] == "growth":
         storage, percent = world.storages[name], float(words[2].rstrip("%"))
+        storage.has_long_history = True
         storage.daily_growth_bytes = int(storage.total_bytes * percent / 100)
         return f"storage {name} has grown by {percent:g} % each day"
     return _fill(world, words)

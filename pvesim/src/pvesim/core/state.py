@@ -338,6 +338,8 @@ class Storage:
     """All other options of the entry: path, thin pool, server."""
     fill_bytes: dict[str, int] = field(default_factory=dict)
     """Space used by data from outside the cluster, by node (empty name on a shared storage)."""
+    has_long_history: bool = False
+    """Its statistics begin before the simulation, also after its growth has stopped."""
     daily_growth_bytes: int = 0
     """The growth that the history of the storage shows."""
     own_bytes: dict[str, int] = field(default_factory=dict)

@@ -115,7 +115,8 @@ def storage(call: Call) -> Json:
         since = int(growth * (call.world.now - time) / 86_400)
         return {"total": entry.total_bytes, "used": max(0, used - since)}
 
-    return _series(call, float("-inf") if growth else call.world.started_at, point)
+    is_old = growth or entry.has_long_history
+    return _series(call, float("-inf") if is_old else call.world.started_at, point)
 
 
 HANDLERS: Handlers = {

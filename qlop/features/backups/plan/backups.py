@@ -33,7 +33,7 @@ from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
 from qlop.model.times.local_time import local_text
-from qlop.model.verdict import Hold
+from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import schedule_times
 from qlop.rules.builder.capacity import storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -233,11 +233,13 @@ def attempt(builder: PlanBuilder, backup: ProposedAction) -> Proposal:
         remedy = refusals.remedy(
             failure.message, backup.action.storage, "Look at the task in PVE."
         )
-        return Proposal.hold(
-            Hold.BACKOFF,
+        held = Held(
+            reason=Hold.BACKOFF,
+            repeats_backup=True,
             message=f"The backup failed {failure.count} times. Last error: {failure.message}",
             remedy=f"{remedy} The next attempt is at the next scheduled time.",
         )
+        return Proposal(held=held)
     return Proposal(steps=(backup,))
 
 

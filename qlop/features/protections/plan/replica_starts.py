@@ -4,13 +4,15 @@ Only the node of a guest knows the time of its replicas, so qlop must remember i
 """
 
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Final
 
+from qlop.features.drain.plan.ha_recovery import local_disks
 from qlop.features.survive.plan import failovers
 from qlop.model.features.protections import ProtectionReport
 from qlop.model.guest.guest import Power
-from qlop.model.ids import VmId
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.replication import LAG_MIN
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.protections.replicas import LastBackup, LastSeen, ReplicaStart, Replicated
@@ -38,7 +40,7 @@ def followed(before: ProtectionReport, source: PlanInput, status: Status) -> Pro
         backup = _newest_backup(records, vmid)
         if known is not None and failovers.has_failed_over(guest, known.last, source):
             is_stolen = _was_stolen(guest, known.last, source)
-            if is_stolen is None or not _runs(guest):
+            if is_stolen is None or not _is_at_replica(guest, known.last):
                 replicated[vmid] = known
                 continue
             if is_stolen:
@@ -51,7 +53,9 @@ def followed(before: ProtectionReport, source: PlanInput, status: Status) -> Pro
         if vmid not in observed.guests:
             continue
         renewed = _with_old_disks(start, observed.guests[vmid], source)
-        if renewed.has_old_disks or source.cluster_now - start.at < NEWS_FOR:
+        if renewed.node == start.old_node and not renewed.has_run:
+            continue  # It is back on its own disks, and has lost nothing.
+        if renewed.better_on or source.cluster_now - start.at < NEWS_FOR:
             current[vmid] = renewed
     return replace(before, replicated=replicated, replica_starts=current)
 
@@ -62,8 +66,10 @@ def _of_same_guest(known: Replicated | None, guest: ObservedGuest) -> Replicated
     return known if known.hardware_id == guest.config.value.hardware_id else None
 
 
-def _runs(guest: ObservedGuest) -> bool:
-    return guest.power is Power.RUNNING and isinstance(guest.config, Known)
+def _is_at_replica(guest: ObservedGuest, last: LastSeen) -> bool:
+    """Return whether a moved guest has disks on its node. Without any, it has another problem."""
+    has_disks = guest.power is Power.RUNNING or guest.node in (last.copies or {})
+    return has_disks and isinstance(guest.config, Known)
 
 
 def _newest_backup(records: GuestRecords, vmid: VmId) -> LastBackup | None:
@@ -77,10 +83,13 @@ def _newest_backup(records: GuestRecords, vmid: VmId) -> LastBackup | None:
 def _remembered(
     guest: ObservedGuest, known: Replicated | None, backup: LastBackup | None, source: PlanInput
 ) -> Replicated | None:
+    if not isinstance(guest.config, Known) and known is None:
+        return None
     last = failovers.seen_now(guest, known.last if known else None, source)
-    if last is None and known is not None and known.last.node == guest.node:
+    if last is None and guest.power is not Power.UNKNOWN:
         # A stopped guest keeps its replicas, also while its node shuts down.
-        last = replace(known.last, at=source.cluster_now, offline_at=None)
+        kept = known.last.copies if known and known.last.node == guest.node else {}
+        last = LastSeen(node=guest.node, at=source.cluster_now, copies=kept)
     if last is None or last.copies is None:
         return None
     jobs = replication_targets.jobs_of(guest, source.observed)
@@ -92,8 +101,20 @@ def _remembered(
             copies[node] = job.synced_at
     last = replace(last, copies=copies)
     if known is None:
-        return Replicated(hardware_id=config_of(guest).hardware_id, last=last, backup=backup)
-    return replace(known, last=last, backup=backup or known.backup)
+        volumes = dict.fromkeys(_copied_volumes(guest, source))
+        known = Replicated(hardware_id=config_of(guest).hardware_id, last=last, volumes=volumes)
+    if isinstance(guest.config, Known):
+        now = source.cluster_now
+        volumes = {name: known.volumes.get(name, now) for name in _copied_volumes(guest, source)}
+        known = replace(known, volumes=volumes)
+    ids = tuple(sorted(job.id for job in jobs.values()))
+    return replace(known, last=last, backup=backup or known.backup, jobs=ids)
+
+
+def _copied_volumes(guest: ObservedGuest, source: PlanInput) -> list[str]:
+    disks = local_disks(guest, source.observed)
+    in_jobs = replication_targets.is_in_jobs
+    return [disk.volume for disk in disks if in_jobs(disk, guest, source.observed)]
 
 
 def _was_stolen(guest: ObservedGuest, last: LastSeen, source: PlanInput) -> bool | None:
@@ -119,6 +140,7 @@ def _start(
     backup = known.backup
     if newest is not None and newest.taken_at <= (last.offline_at or last.at):
         backup = newest
+    newer = _newer_copies(last, guest.node)
     return ReplicaStart(
         vmid=guest.vmid,
         old_node=last.node,
@@ -129,7 +151,16 @@ def _start(
         backup=backup,
         volumes=tuple(source.observed.local_among(config_of(guest).disk_volumes)),
         by_ha=power.is_ha_managed(guest),
+        newer_copies=newer,
+        better_on=frozenset({last.node, *newer}),
     )
+
+
+def _newer_copies(last: LastSeen, node: NodeName) -> dict[NodeName, datetime]:
+    copies = last.copies or {}
+    if node not in copies:
+        return {}
+    return {other: at for other, at in copies.items() if at - copies[node] > LAG_MIN}
 
 
 def _with_old_disks(start: ReplicaStart, guest: ObservedGuest, source: PlanInput) -> ReplicaStart:
@@ -137,21 +168,36 @@ def _with_old_disks(start: ReplicaStart, guest: ObservedGuest, source: PlanInput
     observed = source.observed
     if guest.vmid in source.orders.relocations:
         start = replace(start, has_order=True)
-    if guest.node == start.old_node or start.old_node not in observed.nodes:
-        return replace(start, has_old_disks=False)
+    has_run = start.has_run or (guest.power is Power.RUNNING and guest.node != start.old_node)
+    better_on = (start.better_on & observed.nodes.keys()) - {guest.node}
+    start = replace(start, node=guest.node, has_run=has_run, better_on=frozenset(better_on))
     if not isinstance(observed.replication, Known):
         return start
-    jobs = replication_targets.jobs_of(guest, observed)
-    job = jobs.get(start.old_node)
-    if job is None and start.job:
-        return replace(start, has_old_disks=False)  # A person has deleted it.
-    if job is None:
-        return start
-    # A state that was read before the failure belongs to the other direction.
-    has_copied = job.synced_at is not None and job.source != start.old_node
+
+    # A node without a job keeps its disks: `pvesr delete --force` removes only the job.
+    overwritten, harmful, disabled = set(), [], []
+    for node, job in sorted(replication_targets.jobs_of(guest, observed).items()):
+        if node not in start.better_on:
+            continue
+        # A state that was read before the failure is that of the old node.
+        has_copied = job.synced_at is not None and job.source != start.old_node
+        if has_copied or (job.removes_copy and observed.is_online(node)):
+            overwritten.add(node)
+        elif job.is_enabled:
+            harmful.append(job.id)
+        elif not job.is_being_removed:
+            disabled.append(job.id)
     return replace(
         start,
-        job=job.id,
-        is_job_enabled=job.is_enabled or job.removes_copy,
-        has_old_disks=start.has_old_disks and not has_copied,
+        better_on=start.better_on - overwritten,
+        harmful_jobs=tuple(harmful),
+        disabled_jobs=tuple(disabled),
+        removed_jobs=_removed_jobs(start, guest, source),
+    )
+
+
+def _removed_jobs(start: ReplicaStart, guest: ObservedGuest, source: PlanInput) -> tuple[str, ...]:
+    jobs = replication_targets.jobs_of(guest, source.observed)
+    return tuple(
+        job.id for node, job in jobs.items() if job.removes_copy and node in start.better_on
     )

@@ -1,12 +1,13 @@
 """Say from when the data of a guest is after a failover, and how to save what it lacks."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.model.features.protections import Protection
-from qlop.model.messages.remedy import Remedy, command
+from qlop.model.messages.remedy import Remedy, chained, command
+from qlop.model.messages.text import first_names
 from qlop.model.orders.orders import Accept
 from qlop.model.protections.replicas import ReplicaStart
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
@@ -30,7 +31,8 @@ def problems(status: Status, records: GuestRecords) -> Problems:
         if guest is None or (start.has_order and not start.by_ha):
             continue
         needs_person = _needs_person(start, guest, status)
-        title = f"{guest.name} runs from its replica, and lacks {_lost_text(start)}."
+        verb = "runs from" if start.has_run else "was moved to"
+        title = f"{guest.name} {verb} its replica, and lacks {_lost_text(start)}."
         yield Problem(
             key=f"{NOTE}{REPLICA_STARTED}/{_identity(start)}",
             code=REPLICA_STARTED,
@@ -61,7 +63,7 @@ def _needs_person(start: ReplicaStart, guest: GuestRecord, status: Status) -> bo
             return True  # It stays accepted. As news, it would be sent a second time.
     if start.has_order or _is_agreed(start, guest, status):
         return False
-    return start.has_old_disks or _backup_lead(start) > _MUCH_NEWER
+    return bool(start.better_on) or _backup_lead(start) > _MUCH_NEWER
 
 
 def _is_agreed(start: ReplicaStart, guest: GuestRecord, status: Status) -> bool:
@@ -96,6 +98,9 @@ def data_text(start: ReplicaStart, status: Status) -> str:
         copied = (
             f"The last replication that qlop saw was at {_time_text(start.copied_at, status)}."
         )
+    for node, at in start.newer_copies.items():
+        fate = "is newer" if node in start.better_on else "was newer, and is overwritten"
+        copied += f" The replica of {_time_text(at, status)} on {node} {fate}."
     if start.backup is None:
         return f"{copied} qlop knows of no backup."
     where = f" on {start.backup.storage}" if start.backup.storage else ""
@@ -109,25 +114,30 @@ def data_text(start: ReplicaStart, status: Status) -> str:
 
 def _remedy(start: ReplicaStart, status: Status) -> str:
     node = start.old_node
-    if not start.has_old_disks:
+    if not start.better_on:
         return f"The old disks on {node} are overwritten or gone. Tell the users. See {_RESCUE}."
-    has_data = f"The old disks on {node} have the missing data."
+    has_data = f"The old disks on {' and '.join(sorted(start.better_on))} have the missing data."
     if start.has_order:
-        return Remedy(has_data, " When it is back, run ", command("qlop", "failback", node), ".")
-    rescue = f"copy {', '.join(start.volumes)} on {node} with `zfs send`: see {_RESCUE}."
-    if not start.job:
-        return f"{has_data} To save them, {rescue}"
-    if not start.is_job_enabled:
-        enable = command("pvesr", "enable", start.job)
         return Remedy(
-            f"{has_data} To save them, {rescue} Then run ", enable, ", which overwrites them."
+            has_data, f" When {node} is back, run ", command("qlop", "failback", node), "."
         )
-    is_back = any(seen.name == node and seen.online for seen in status.nodes)
-    when = "at once" if is_back else f"before {node} boots"
+    rescue = f"copy {first_names(start.volumes, 3)} there with `zfs send`: see {_RESCUE}."
+    steps = [command("pvesr", "disable", job) for job in start.harmful_jobs]
+    steps += [command("pvesr", "delete", job, "--force") for job in start.removed_jobs]
+    if steps:
+        is_online = any(seen.online and seen.name in start.better_on for seen in status.nodes)
+        when = "at once" if is_online else f"before {node} boots"
+        return Remedy(
+            f"{has_data} Replication will overwrite them. To save them, run ",
+            chained(steps),
+            f" on {start.node} {when}, and keep the guest from moving back. Then {rescue}",
+        )
+    afterwards: str = "add a replication job"
+    if start.disabled_jobs:
+        enable = [command("pvesr", "enable", job) for job in start.disabled_jobs]
+        afterwards = Remedy("run ", chained(enable))
     return Remedy(
-        f"{has_data} Replication will overwrite them. To save them, run ",
-        command("pvesr", "disable", start.job),
-        f" on {start.node} {when}, and keep the guest from moving back. Then {rescue}",
+        f"{has_data} To save them, {rescue} Then ", afterwards, ", which overwrites them."
     )
 
 
@@ -135,18 +145,27 @@ def with_old_replicas(
     outages: Iterable[Problem], status: Status, records: GuestRecords
 ) -> Problems:
     """Yield the outages. None says "No action needed" if PVE HA is about to start an old replica."""
-    names = set()
+    remedies = {}
     for fault in status.protections.faults_of(Protection.REPLICATION):
         for vmid in status.seen.ha_recovers.intersection(fault.guests):
             if guest := records.with_vmid(vmid):
-                names.add(guest.name)
-    remedy = (
-        "Its replication was broken, so PVE HA may start it from an old replica in a few minutes."
-        " Do not boot the node yet: replication would then overwrite the newest data."
-    )
+                known = status.protections.replicated.get(vmid)
+                remedies[guest.name] = _before_failover(known.jobs if known else ())
     for problem in outages:
         outage = problem.outage
-        if outage and outage.cause is Cause.ON_OFFLINE_NODE and problem.subject in names:
+        if outage and outage.cause is Cause.ON_OFFLINE_NODE and problem.subject in remedies:
+            remedy = remedies[problem.subject]
             yield replace(problem, remedy=remedy, outage=replace(outage, remedy=remedy))
         else:
             yield problem
+
+
+def _before_failover(jobs: Sequence[str]) -> str:
+    warning = "Its replication was broken, so PVE HA may start an old replica in a few minutes."
+    if not jobs:
+        return warning
+    return Remedy(
+        f"{warning} Replication would then overwrite all newer data. To prevent that, run ",
+        chained([command("pvesr", "disable", job) for job in jobs]),
+        " on another node now.",
+    )

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from qlop.features.drain.plan.ha_recovery import local_disks
 from qlop.features.risks.plan.findings import Findings
 from qlop.features.survive.plan import outlook
-from qlop.features.survive.plan.weak_spots import WeakSpots
+from qlop.features.survive.plan.weak_spots import WeakSpots, of_server
 from qlop.model.evidence import Fact, Facts, Word, first_doubt
 from qlop.model.features.drain import NodeFailure, UnplacedGuest
 from qlop.model.features.risks import RiskKind
@@ -16,6 +16,7 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.rules.changes import power, replication_targets
+from qlop.rules.data.storage_homes import homes_of
 
 _DOCTOR = "Run `qlop doctor`."
 
@@ -54,6 +55,7 @@ def add_failures(
     spots: WeakSpots,
 ) -> None:
     """Add the guests that no other node would run after the failure of their own."""
+    homes = homes_of(source) if any(map(power.is_ha_managed, guests)) else {}
     recoveries = {vmid: one for node in failures for vmid, one in node.recoveries.items()}
     unplaced = {one.vmid: one for node in failures for one in node.unplaced}
     without_rule = {one.vmid: one for node in failures for one in node.without_ha_rule}
@@ -61,7 +63,9 @@ def add_failures(
         if not power.is_ha_managed(guest) or len(source.observed.nodes) < 2:
             _add_without_ha(found, guest, source.observed, unplaced.get(guest.vmid), spots)
             continue
-        spot = spots.of_failover(guest, power.ha_targets(guest, source.observed))
+        targets = power.ha_targets(guest, source.observed)
+        spot = spots.of_failover(guest, targets) or of_server(guest, homes)
+        spot = spot or spots.of_new_disks(guest, targets)
         if spot is not None and spot.is_certain:
             found.add(guest, RiskKind.STAYS_DOWN, spot.reason.rstrip("."), spot.remedy)
             continue

@@ -100,7 +100,8 @@ def _of_data(
         return None
     if row.copy.way is Way.REPLICA:
         nodes = [*targets, NodeName(row.copy.place)]
-        return spots.of_storages(guest.node, storages_of(guest), nodes)
+        damaged = spots.of_storages(guest.node, storages_of(guest), nodes)
+        return damaged or spots.of_new_disks(guest, nodes)
     shared = storages_of(guest) if row.copy.way is Way.SHARED else [StorageId(row.copy.place)]
     return spots.of_storages(guest.node, shared, targets or [guest.node])
 

@@ -41,11 +41,11 @@ def report_lines(report: RiskReport, *, is_whole: bool) -> list[Line]:
         one for one in report.risks if is_whole or one.kind is not RiskKind.STOPPED_WITHOUT_BACKUP
     ]
     return [
-        *_backup_lines(report),
+        *_backup_lines(report, is_whole=is_whole),
         *_risk_lines([one for one in risks if one.kind not in _OF_FAILURES], is_whole=is_whole),
         *_node_lines(report, is_whole=is_whole),
         *_loss_lines(report.losses, is_whole=is_whole),
-        *_assumption_lines(report),
+        *(_assumption_lines(report) if is_whole else ()),
         *_risk_lines([one for one in risks if one.kind in _OF_FAILURES], is_whole=is_whole),
     ]
 
@@ -71,10 +71,13 @@ def _loss_lines(losses: Sequence[GuestLoss], *, is_whole: bool) -> Iterator[Line
         yield line(Span(f"    {_names(guests, is_whole=True)}: ", Tone.WARN), obstacle)
 
 
-def _backup_lines(report: RiskReport) -> Iterator[Line]:
+def _backup_lines(report: RiskReport, *, is_whole: bool) -> Iterator[Line]:
     running = sum(report.running.values())
     text = f"  Recent backups: {report.backed_up} of {counted(running, 'running guest')}."
     tone = Tone.GOOD if report.backed_up == running and not report.unopened else Tone.STRONG
+    if report.backed_up and report.assumed_servers and not is_whole:
+        storages = names_text([assumed.storage for assumed in report.assumed_servers])
+        text += f" Assumed to outlive a node: {storages}."
     yield line(Span(text, tone) if running else "  No guest is running.")
     if report.last_run_failed:
         names = _names(report.last_run_failed, is_whole=False)

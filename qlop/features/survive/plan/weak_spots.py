@@ -14,6 +14,7 @@ from qlop.model.protections.services import HA_AGENT, HA_MANAGER, service_subjec
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.status import Status
 from qlop.rules.changes import power, replication_targets
+from qlop.rules.data.storage_homes import Homes
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -66,13 +67,23 @@ class WeakSpots:
         if known is None or not power.is_ha_managed(guest):
             return None
         copies = known.last.copies or {}
+        nodes = copies.keys() & power.ha_targets(guest, self._observed)
+        # A new job has not replaced that copy before its first success.
+        nodes -= set(replication_targets.nodes_with_copy(guest, self._observed))
+        return min((copies[node] for node in nodes), default=None)
+
+    def of_new_disks(self, guest: ObservedGuest, targets: Collection[NodeName]) -> WeakSpot | None:
+        """Return a disk that a replica lacks. The time of a job is about the disks of that run."""
+        known = self._report.replicated.get(guest.vmid)
         jobs = replication_targets.jobs_of(guest, self._observed)
-        times = []
-        for node in copies.keys() & power.ha_targets(guest, self._observed):
-            # A new job has not replaced that copy before its first success.
-            if node not in jobs or jobs[node].is_being_removed or not jobs[node].synced_at:
-                times.append(copies[node])
-        return min(times, default=None)
+        for node in sorted(jobs.keys() & targets):
+            if known is not None and (volumes := known.lacking_on(node)):
+                return WeakSpot(
+                    reason=f"The replica on {node} is older than the disk {volumes[0]}.",
+                    remedy=f"Run `pvesr schedule-now {jobs[node].id}` on {guest.node}.",
+                    is_certain=False,
+                )
+        return None
 
     def of_quorum(self, node: NodeName) -> WeakSpot | None:
         """Return the QDevice, if the other nodes need its vote, and may not get it."""
@@ -142,6 +153,20 @@ class WeakSpots:
             return None
         reason, remedy = risks.value[node]
         return WeakSpot(reason=reason, remedy=remedy, told_by=told_by)
+
+
+def of_server(guest: ObservedGuest, homes: Homes) -> WeakSpot | None:
+    """Return a shared storage of a guest whose server depends on one node."""
+    for name in storages_of(guest):
+        nodes = homes[name].nodes if name in homes else frozenset()
+        if nodes:
+            return WeakSpot(
+                reason=f"Storage {name} fails with {', '.join(sorted(nodes))}, and stops its guests"
+                " on all nodes.",
+                remedy="Move their disks to a storage outside the cluster, or replicate them.",
+                is_certain=guest.node in nodes,
+            )
+    return None
 
 
 def storages_of(guest: ObservedGuest) -> list[StorageId]:

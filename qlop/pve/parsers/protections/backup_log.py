@@ -19,7 +19,9 @@ _OPTION = re.compile(r" --([\w-]+) ('[^']*'|\S+)")
 _STARTED = re.compile(r"INFO: Starting Backup of VM (\d+) \((\w+)\)")
 _ON_SERVER = re.compile(r"INFO: creating Proxmox Backup Server archive '(?:vm|ct)/(\d+)/(\S+Z)'")
 _FAILED = re.compile(r"ERROR: Backup of VM (\d+) failed - (.*)")
-_TOOL_ERROR = re.compile(r"(?:INFO: )?(Error: .*|.*(?:No space left|quota exceeded).*)")
+_TOOL_ERROR = re.compile(
+    r"(?:INFO: )?(Error: .*|(?:tar|rsync): .*(?:denied|failed|Input/output).*|.*(?:No space left|quota exceeded).*)"
+)
 _LONG_COMMAND = re.compile(r"command '.{80,}' failed")
 _PROCESSED = re.compile(r"INFO: processed (.+) in .+, uploaded (.+)")
 _LIMIT = re.compile(r"INFO: bandwidth limit: (\d+) K")

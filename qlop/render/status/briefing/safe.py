@@ -103,6 +103,8 @@ def _backups(report: RiskReport, accepted: int = 0) -> Safety:
     if without:
         after = f" Not read: {len(unread)}." if unread else ""
         text, tone = _fitting(f"{text} No recent one:", without, after), Tone.BAD
+    elif report.last_run_failed:
+        text, tone = _fitting(f"{text} The last one has failed:", report.last_run_failed), Tone.BAD
     elif unread:
         text, tone = _fitting(f"{text} Not read:", unread), Tone.WARN
     elif not (running or unchecked):

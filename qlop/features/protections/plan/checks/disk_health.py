@@ -35,7 +35,7 @@ def _sight(node: NodeName, disks: Sequence[PhysicalDisk]) -> Sight:
     working: set[str] = set()
     undecided: set[str] = set()
     for disk in disks:
-        life = disk.life_left_percent
+        life = None if _counts_wear_upwards(disk) else disk.life_left_percent
         if disk.is_failing:
             faults.append(_failing(disk, node))
         elif life is not None and life <= _WORN_PERCENT:
@@ -52,6 +52,12 @@ def _sight(node: NodeName, disks: Sequence[PhysicalDisk]) -> Sight:
         undecided=frozenset(undecided),
         unread=_unseen(node, disks),
     )
+
+
+def _counts_wear_upwards(disk: PhysicalDisk) -> bool:
+    """Return whether PVE may take the used life for the rest. A new disk then looks worn out."""
+    model = disk.model.upper().replace(" ", "_")
+    return disk.path.startswith("/dev/sd") and model.startswith(("WDC_", "WD_", "SANDISK"))
 
 
 def _unseen(node: NodeName, disks: Sequence[PhysicalDisk]) -> str:

@@ -1,6 +1,7 @@
 """Find nodes that are out of memory. PVE counts ZFS's cache as used, although it shrinks."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import timedelta
 from typing import Final
 
@@ -17,7 +18,9 @@ from qlop.pve.parsers.protections.hardware import parse_memory_sample, parse_sha
 EVERY: Final = timedelta(minutes=15)
 """A node is asked only while its memory looks full. With ZFS, that can be always."""
 IN_DOUBT_EVERY: Final = timedelta(minutes=4)
-PATIENCE: Final = timedelta(minutes=10)
+PATIENCE: Final = timedelta(minutes=8)
+_NEXT_SAMPLE: Final = timedelta(minutes=1)
+_JUMP_SHARE: Final = 0.03
 
 _SHORT_SHARE: Final = 0.95
 _FREED_SHARE: Final = 0.90
@@ -63,6 +66,8 @@ def _needed_share(
         return answer
     sample = answer.value
     if sample is not None:
+        if load.memory_used_bytes - sample.used_bytes > _JUMP_SHARE * load.memory_bytes:
+            look.answers.to(replace(read, every=_NEXT_SAMPLE))  # It is from before the rise.
         return Known(_with_smallest_cache(sample.used_bytes - sample.cache_bytes, load))
 
     # PVE 8 does not tell the size of the cache, so only the guests can prove a shortage.

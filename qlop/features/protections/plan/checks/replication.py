@@ -60,7 +60,9 @@ def check(look: Look) -> Iterator[Sight]:
 
 def _sight(look: Look, judged: Sequence[Judged]) -> Sight:
     causes: dict[tuple[State, str], list[Judged]] = {}
-    working, undecided, unread = set(), set(), ""
+    working: set[str] = set()
+    undecided: set[str] = set()
+    unread = ""
     for result in judged:
         if result.state is State.WORKS:
             working.update((result.job.id, str(result.job.vmid)))
@@ -132,6 +134,8 @@ def _state(
 ) -> State:
     if job.is_being_removed or _guards_old_disks(look, node, job):
         return State.INTENDED
+    if not look.source.observed.is_online(node):
+        return State.UNDECIDED  # People disable its jobs now, to save its data.
     if not job.is_enabled:
         return State.DISABLED
     if _stays_away(look, job.target):
@@ -141,6 +145,12 @@ def _state(
         return State.UNDECIDED
     if not job.has_state:
         return State.UNREAD
+    return _state_of_runs(look, node, job, running, at)
+
+
+def _state_of_runs(
+    look: Look, node: NodeName, job: ReplicationJob, running: ReplicationJob | None, at: datetime
+) -> State:
     ready_at = max(_ready_at(look, node), _ready_at(look, job.target))
     if job.failures >= FAILURES_MIN and job.tried_at is not None and job.tried_at > ready_at:
         return State.FAILS
@@ -165,8 +175,10 @@ def _is_late(
     if running is None:
         return at - job.due_at > LATE_AFTER
     # A new job, and one after "Schedule now", is due since 1970.
-    is_regular = job.synced_at is not None and job.tried_at is not None
-    return is_regular and at - job.due_at > LATE_BEHIND_RUN
+    if job.synced_at is None or job.tried_at is None:
+        return False
+    # Nightly jobs are all due together, and each has the changes of a day.
+    return at - job.due_at > max(LATE_BEHIND_RUN, (job.due_at - job.tried_at) / 4)
 
 
 def _ready_at(look: Look, node: NodeName) -> datetime:
@@ -181,8 +193,8 @@ def _guards_old_disks(look: Look, node: NodeName, job: ReplicationJob) -> bool:
     if order is not None and (job.id in order.jobs or job.target == order.node):
         return True
     start = look.before.replica_starts.get(job.vmid)
-    if start is not None and start.has_old_disks and job.id == start.job:
-        return not (job.is_enabled and look.can_ask(start.old_node))
+    if start is not None and job.id in {*start.harmful_jobs, *start.disabled_jobs}:
+        return not (job.is_enabled and look.can_ask(job.target))
     known = look.before.replicated.get(job.vmid)
     return known is not None and known.last.node != node and known.last.offline_at is not None
 
@@ -206,6 +218,9 @@ def _deleted_jobs(look: Look, jobs: ReplicationJobs) -> Iterator[Judged]:
         guest = look.source.observed.guests.get(vmid)
         if vmid in jobs or guest is None or not power.is_ha_managed(guest):
             continue
+        start = look.before.replica_starts.get(vmid)
+        if start is not None and start.better_on:
+            continue  # A new job would overwrite that data. The other problem says so.
         oldest = min((known.last.copies or {}).values(), default=None)
         gone = ReplicationJob(
             id=str(vmid), vmid=vmid, target=guest.node, schedule="", synced_at=oldest

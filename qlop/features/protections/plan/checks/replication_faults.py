@@ -20,7 +20,7 @@ from qlop.rules.changes import power
 PATIENCE: Final = timedelta(minutes=5)
 """People pause or replace a job for a moment, and a new job waits for the scheduler."""
 _SAME_ROUND: Final = timedelta(minutes=2)
-_ERROR_MAX: Final = 220
+_ERROR_MAX: Final = 200
 
 
 class State(Enum):
@@ -127,7 +127,16 @@ def _danger(look: Look, results: Sequence[Judged]) -> str:
     guests = look.source.observed.guests
     if not any(power.is_ha_managed(guests[result.job.vmid]) for result in results):
         return age
-    return f"{age} If a node dies, PVE HA starts a replica of any age, and never a backup."
+    danger = f"{age} If a node dies, PVE HA starts a replica of any age, and never a backup."
+    broken = {result.job.id for result in results}
+    for result in results:
+        known = look.before.replicated.get(result.job.vmid)
+        if known is not None and not broken.issuperset(known.jobs):
+            return (
+                f"{danger} That would overwrite a newer replica too, so keep HA off"
+                f" {result.job.target} with a strict rule."
+            )
+    return danger
 
 
 def _remedy(results: Sequence[Judged]) -> str:

@@ -104,7 +104,9 @@ def _fault(name: str, node: NodeName, errors: PoolErrors) -> Fault:
         f" Guests and backups fail when they read this data.{devices}",
         remedy=Remedy(
             f"On {node}, `zpool status -v {name}` lists the damaged files, disks and snapshots."
-            " Restore them from a backup, and only then delete the damaged ones. Run ",
+            " Delete a damaged snapshot, and replicate a damaged replica anew. For a disk in use,"
+            " take the lost files from a backup: a restore over the guest loses its newer data."
+            " Then run ",
             scrub,
             " twice, and then ",
             clear,
