@@ -73,6 +73,8 @@ class Sight:
     """Everything keeps its last result, for example because the node is offline."""
     unread: str = ""
     """Why a read has failed. Empty if another problem explains that."""
+    memo: int | None = None
+    """What the check must still know after a restart of qlop."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,7 +90,8 @@ class Breakage:
     all_parts: frozenset[str]
     """The parts that it has had at any time."""
     spreads: tuple[datetime, ...] = ()
-    """When it has reached other parts, long after it was told."""
+    """When it was told again, because it has reached other parts."""
+    has_untold_parts: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -115,6 +118,7 @@ class ProtectionReport:
     replicated: Mapping[VmId, Replicated] = field(default_factory=dict)
     replica_starts: Mapping[VmId, ReplicaStart] = field(default_factory=dict)
     """Each stays for a day, and for as long as its old disks."""
+    memos: Mapping[Protection, int] = field(default_factory=dict)
     is_reading: bool = False
     """A first answer is missing, so more faults may appear in a moment."""
 

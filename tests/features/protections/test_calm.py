@@ -1,6 +1,7 @@
 """Protections that work send nothing, and a read that hangs delays nothing."""
 
 import os
+from datetime import timedelta
 from itertools import pairwise
 
 import pytest
@@ -32,10 +33,15 @@ def weekly_chores(site):
     site.do("node pve3 reboot", wait_s=HOUR)
 
 
-def test_calm_days_send_nothing(tmp_path):
+@pytest.mark.timeout(DAYS * 300)
+def test_calm_days_send_nothing(tmp_path, monkeypatch):
     """With ``QLOP_TEST_DAYS=30``, this is the calm month. Rare cycles make that affordable."""
+    monkeypatch.setattr("qlop.secrets.rotation.READ_EVERY_S", HOUR)
+    monkeypatch.setattr("qlop.controller.order_watch.POLL", timedelta(hours=1))
+    for module in ("observer.usage_reader", "features.oversight.run.site_watch"):
+        monkeypatch.setattr(f"qlop.{module}.IDLE_PAUSE", timedelta(seconds=30))
     with entered(watched, tmp_path, protected_site(), settings="interval: 2m") as site:
-        site.sleep_through(900)
+        site.as_root("pvesh create /nodes/pve1/vzdump --all 1 --storage pbs", wait_s=1800)
         site.forget_messages()
         site.do("node pve1 arc fill 96%")
         for day in range(DAYS):

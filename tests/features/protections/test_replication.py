@@ -196,3 +196,42 @@ def test_disks_on_the_nfs_server_of_a_node_get_no_promise(tmp_path):
 
         assert "restarts all of its guests" not in shown
         assert "fails with pve1, and stops its guests on all nodes" in shown
+
+
+def test_forgotten_job_is_sent_and_its_old_disks_count_at_the_second_failure(tmp_path):
+    with entered(watched, tmp_path, replicated()) as site:
+        site.do("node pve2 down", wait_s=360)
+        site.as_root("pvesr disable 100-0")
+        site.type("qlop accept erp replica-started -r known")
+        site.do("node pve2 up")
+        skip(site, 30 * HOUR)
+        site.sleep_through(540)
+        assert site.told("The replication of erp (100) is disabled")
+        said = status(site)["risks"]["losses"][0]
+
+        site.do("node pve1 down", wait_s=300)
+
+        truth = site.cluster.world.truth.failovers[-1]
+        assert truth.lost_s > 29 * HOUR
+        since = datetime.fromisoformat(said["since"]).timestamp()
+        assert since <= truth.written_until - truth.lost_s + 15
+
+
+def test_guest_that_joins_an_open_problem_is_sent(tmp_path):
+    with entered(watched, tmp_path, replicated()) as site:
+        site.do("replication 101-0 fail", wait_s=23 * 60)
+        site.do("replication 100-0 fail")
+        skip(site, HOUR)
+        site.sleep_through(200)
+
+        assert len(site.told("The replication of erp (100), wiki (101) fails")) == 1
+
+
+def test_qdevice_that_stays_off_after_a_restart_of_qlop_is_sent(tmp_path):
+    with entered(watched, tmp_path, replicated()) as site:
+        site.stop_daemon()
+        site.do("qdevice stop")
+        site.start_daemon()
+        site.sleep_through(400)
+
+        assert site.told("The QDevice does not vote")

@@ -83,8 +83,8 @@ def _guest_point(world: World, guest: Guest, time: float) -> Row:
 
 def node(call: Call) -> Json:
     """Answer ``GET /nodes/{node}/rrddata``."""
-    host = call.world.nodes[call.node]
-    cpu, used = resources.node_load(call.world, call.node)
+    host = call.world.nodes[call.params["node"]]  # Each node has the statistics of all.
+    cpu, used = resources.node_load(call.world, host.name)
     point: Row = {
         "loadavg": round(cpu * host.cores, 2),
         "maxcpu": host.cores,
@@ -100,7 +100,7 @@ def node(call: Call) -> Json:
         "netout": 0,
     }
     if host.release >= (9,):
-        _, needed = resources.load_without_cache(call.world, call.node)
+        _, needed = resources.load_without_cache(call.world, host.name)
         point |= {"memavailable": host.memory_bytes - used, "arcsize": used - needed}
         point |= {f"pressure{name}": 0 for name in _PRESSURES}
     return _series(call, host.boot_at, lambda _: point)

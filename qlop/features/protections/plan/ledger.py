@@ -22,8 +22,9 @@ from qlop.model.status.problem import DOWN
 
 BLIND_AFTER: Final = timedelta(minutes=25)
 """A read has failed three times by then."""
-SPREADS_AFTER: Final = timedelta(days=1)
-"""Each daily job has met the cause by then. A part that fails later is told again."""
+GATHERS_FOR: Final = timedelta(minutes=30)
+"""Parts that fail within this time belong to the first message. Later ones are told."""
+SPREADS_EVERY: Final = timedelta(hours=2)
 MENDED_KEPT: Final = timedelta(days=3)
 
 
@@ -58,6 +59,7 @@ def updated(before: ProtectionReport, sights: Sequence[Sight], now: datetime) ->
         before,
         breakages=breakages,
         mended=mended,
+        memos={sight.protection: sight.memo for sight in sights if sight.memo is not None},
         blind_spots=tuple(_blind_spots(before.blind_spots, sights, now)),
         working=frozenset(sight.protection for sight in sights if sight.working) - doubtful,
     )
@@ -89,9 +91,14 @@ def _continued(known: Breakage | None, sight: Sight, fault: Fault, now: datetime
             is_confirmed=not fault.patience,
             all_parts=fault.parts,
         )
+    # The open problem of a test guest must not hide that an important one has joined it.
+    is_untold = known.has_untold_parts
+    if fault.parts - known.all_parts and now - known.since > GATHERS_FOR:
+        is_untold = True
     spreads = known.spreads
-    if fault.parts - known.all_parts and now - max((known.since, *spreads)) > SPREADS_AFTER:
+    if is_untold and (not spreads or now - spreads[-1] >= SPREADS_EVERY):
         spreads = (*spreads, now)
+        is_untold = False
     return replace(
         known,
         seen_on=sight.node,
@@ -99,6 +106,7 @@ def _continued(known: Breakage | None, sight: Sight, fault: Fault, now: datetime
         is_confirmed=known.is_confirmed or now - known.since >= fault.patience,
         all_parts=known.all_parts | fault.parts,
         spreads=spreads,
+        has_untold_parts=is_untold,
     )
 
 

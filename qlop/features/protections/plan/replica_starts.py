@@ -45,6 +45,9 @@ def followed(before: ProtectionReport, source: PlanInput, status: Status) -> Pro
                 continue
             if is_stolen:
                 starts[vmid] = _start(guest, known, backup, source)
+                # PVE HA may start the old disks after the next failure, like any replica.
+                copies = {**(known.last.copies or {}), known.last.node: known.last.at}
+                known = replace(known, last=replace(known.last, copies=copies))
         if remembered := _remembered(guest, known, backup, source):
             replicated[vmid] = remembered
 
@@ -88,12 +91,14 @@ def _remembered(
     last = failovers.seen_now(guest, known.last if known else None, source)
     if last is None and guest.power is not Power.UNKNOWN:
         # A stopped guest keeps its replicas, also while its node shuts down.
-        kept = known.last.copies if known and known.last.node == guest.node else {}
-        last = LastSeen(node=guest.node, at=source.cluster_now, copies=kept)
+        last = LastSeen(node=guest.node, at=source.cluster_now, copies={})
     if last is None or last.copies is None:
         return None
     jobs = replication_targets.jobs_of(guest, source.observed)
-    copies = dict(last.copies)
+    # The new node of a guest does not know the age of the replicas on third nodes.
+    earlier = known.last.copies if known is not None else None
+    copies = {**(earlier or {}), **last.copies}
+    copies.pop(guest.node, None)
     for node, job in jobs.items():
         if job.removes_copy and not job.failures:
             copies.pop(node, None)

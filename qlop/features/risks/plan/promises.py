@@ -61,7 +61,7 @@ def losses(
 
 
 def _with_leftover(loss: GuestLoss, copied_at: datetime | None, source: PlanInput) -> GuestLoss:
-    """Return the loss if PVE HA starts the replica of a deleted job. It looks at no job."""
+    """Return the loss if PVE HA starts a replica that no job knows. HA looks at no job."""
     if copied_at is None or loss.since is None or loss.since <= copied_at:
         return loss
     return replace(
@@ -69,7 +69,7 @@ def _with_leftover(loss: GuestLoss, copied_at: datetime | None, source: PlanInpu
         loses=Loss.SINCE_REPLICA,
         since=copied_at,
         age=source.cluster_now - copied_at,
-        detail=", ".join(filter(None, ("if its deleted job has left that copy", loss.detail))),
+        detail=", ".join(filter(None, ("if PVE HA takes that old copy", loss.detail))),
     )
 
 
@@ -80,7 +80,7 @@ def _with_weak_spots(
     of_ha = power.ha_targets(guest, observed) if power.is_ha_managed(guest) else ()
     targets = (*of_ha, row.node) if row.node else of_ha
     of_data = _of_data(guest, row, targets, spots)
-    if of_data is not None:
+    if of_data is not None or spots.may_start_undated_copy(guest):
         loss = replace(loss, loses=Loss.UNKNOWN, since=None, age=None, detail="")
     spot = spots.of_quorum(guest.node) or of_data
     if spot is None and row.way is Way.HA:

@@ -72,6 +72,19 @@ class WeakSpots:
         nodes -= set(replication_targets.nodes_with_copy(guest, self._observed))
         return min((copies[node] for node in nodes), default=None)
 
+    def may_start_undated_copy(self, guest: ObservedGuest) -> bool:
+        """Return whether PVE HA may find old disks. After a failover, their job has no time."""
+        if not power.is_ha_managed(guest):
+            return False
+        known = self._report.replicated.get(guest.vmid)
+        dated = (known.last.copies if known is not None else None) or {}
+        jobs = replication_targets.jobs_of(guest, self._observed)
+        for node in jobs.keys() & power.ha_targets(guest, self._observed):
+            job = jobs[node]
+            if job.synced_at is None and not job.awaits_first_copy and node not in dated:
+                return True
+        return False
+
     def of_new_disks(self, guest: ObservedGuest, targets: Collection[NodeName]) -> WeakSpot | None:
         """Return a disk that a replica lacks. The time of a job is about the disks of that run."""
         known = self._report.replicated.get(guest.vmid)

@@ -17,7 +17,7 @@ SUBJECT: Final = "ceph"
 PATIENCE: Final = timedelta(minutes=2)
 WARNING_PATIENCE: Final = timedelta(minutes=10)
 _ERROR, _BLOCKED, _SILENT = 1000, 2000, 3000
-"""The levels. Below them, each lost daemon and a lack of space count as one."""
+"""The levels. Below them, each lost daemon, each other warning and a lack of space count as one."""
 _SEE: Final = "Run `ceph health detail` on a node."
 
 
@@ -91,6 +91,8 @@ def _counts(seen: CephCheck, health: CephHealth, *, awaits_node: bool) -> bool:
         return False
     if seen.is_error or seen.concern in {Concern.BLOCKED_DISKS, Concern.SPACE}:
         return True
+    if seen.concern is Concern.HOUSEKEEPING and seen.code != "MON_CLOCK_SKEW":
+        return False  # Working clusters have these for weeks, such as after a crash of a daemon.
     if seen.concern is Concern.COPIES and (health.down_osds or health.is_recovering):
         return False
     return not awaits_node
@@ -98,13 +100,14 @@ def _counts(seen: CephCheck, health: CephHealth, *, awaits_node: bool) -> bool:
 
 def _fault(lost: Sequence[tuple[str, str]], failed: Sequence[CephCheck]) -> Fault:
     concerns = {seen.concern for seen in failed}
+    others = [seen for seen in failed if seen.concern is Concern.OTHER]
     fault = Fault(
         subject=SUBJECT,
         cause="+".join(sorted([kind for kind, _ in lost] + [seen.code for seen in failed])),
         title="Ceph has a warning.",
         message=" ".join(f"{seen.code}: {seen.summary}." for seen in failed),
         remedy=_remedy(lost, concerns),
-        level=len(lost) + len(concerns & {Concern.SPACE, Concern.COPIES}),
+        level=len(lost) + len(others) + len(concerns & {Concern.SPACE, Concern.COPIES}),
         patience=PATIENCE,
     )
     loss = f"Ceph has lost {_daemons_text(lost)}." if lost else ""

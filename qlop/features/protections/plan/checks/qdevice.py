@@ -27,7 +27,6 @@ SELDOM: Final = timedelta(minutes=10)
 PATIENCE: Final = timedelta(minutes=2)
 _REMOVAL: Final = timedelta(seconds=30)
 """``pvecm qdevice remove`` changes the configuration first, and stops the daemons after that."""
-_STOPPED: Final = "stopped-in-version-"
 _DEAD_DAEMON: Final = "The service corosync-qdevice does not run on the node that qlop asks."
 _START: Final = "Run `systemctl restart corosync-qdevice` on each node, and check `pvecm status`."
 
@@ -42,6 +41,12 @@ class QDeviceCheck:
 
     def __call__(self, look: Look) -> Iterator[Sight]:
         """Yield the sight of the QDevice, if the cluster has or may have one."""
+        # After a power cut, qlop starts too, and must know that there was a QDevice.
+        self._version = look.before.memos.get(Protection.QDEVICE)
+        for sight in self._sights(look):
+            yield replace(sight, memo=self._version)
+
+    def _sights(self, look: Look) -> Iterator[Sight]:
         if len(look.source.observed.nodes) < 2:
             return
         answer, read_at = self._state(look)
@@ -83,9 +88,6 @@ class QDeviceCheck:
             self._version = version.value
 
     def _without_answer(self, look: Look) -> Iterator[Sight]:
-        for fault in look.before.faults_of(Protection.QDEVICE):
-            if fault.cause.startswith(_STOPPED):  # Otherwise a restart of qlop would forget it.
-                self._version = int(fault.cause.removeprefix(_STOPPED))
         if self._version is None:
             return
         every = pace(look, Protection.QDEVICE, None, EVERY)
@@ -93,7 +95,7 @@ class QDeviceCheck:
         if not isinstance(version, Known):
             yield hidden(Protection.QDEVICE, None, version)
         elif version.value == self._version:
-            yield self._broken(look, f"{_STOPPED}{self._version}", _DEAD_DAEMON, _START)
+            yield self._broken(look, "stopped", _DEAD_DAEMON, _START)
         else:
             self._version = self._votes = None
 

@@ -20,7 +20,7 @@ from qlop.model.reading import Known, Unknown
 from qlop.model.status.node_outage import node_subject
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_replication import parse_replication
-from qlop.rules.changes import power
+from qlop.rules.changes import power, replication_targets
 
 FAILURES_MIN: Final = 2
 """The reboot of a target fails one run, and PVE tries again after five minutes."""
@@ -29,6 +29,8 @@ LATE_BEHIND_RUN: Final = timedelta(hours=1)
 """A node runs one job at a time, so a large change delays the others."""
 RUN_MAX: Final = timedelta(hours=12)
 """Even a first copy of large disks has ended by then."""
+RESCUE_TAKES: Final = timedelta(hours=4)
+"""So long after the return of a node, a job may stay disabled for the sake of its old disks."""
 CONFIRMED_EVERY: Final = timedelta(minutes=2)
 TOO_OLD: Final = timedelta(minutes=20)
 
@@ -194,7 +196,10 @@ def _guards_old_disks(look: Look, node: NodeName, job: ReplicationJob) -> bool:
         return True
     start = look.before.replica_starts.get(job.vmid)
     if start is not None and job.id in {*start.harmful_jobs, *start.disabled_jobs}:
-        return not (job.is_enabled and look.can_ask(job.target))
+        if not look.can_ask(job.target):
+            return True
+        is_forgotten = look.source.cluster_now - _ready_at(look, job.target) > RESCUE_TAKES
+        return not (job.is_enabled or is_forgotten)
     known = look.before.replicated.get(job.vmid)
     return known is not None and known.last.node != node and known.last.offline_at is not None
 
@@ -213,15 +218,23 @@ def _stays_away(look: Look, node: NodeName) -> bool:
 
 
 def _deleted_jobs(look: Look, jobs: ReplicationJobs) -> Iterator[Judged]:
-    """Yield the guests of PVE HA that have lost their last job. HA would start what it has left."""
+    """Yield the guests of PVE HA that have lost a job to a node that HA may choose.
+
+    HA would start what that job has left.
+    """
     for vmid, known in look.before.replicated.items():
         guest = look.source.observed.guests.get(vmid)
-        if vmid in jobs or guest is None or not power.is_ha_managed(guest):
+        if guest is None or not power.is_ha_managed(guest):
             continue
         start = look.before.replica_starts.get(vmid)
         if start is not None and start.better_on:
             continue  # A new job would overwrite that data. The other problem says so.
-        oldest = min((known.last.copies or {}).values(), default=None)
+        observed, copies = look.source.observed, known.last.copies or {}
+        left = copies.keys() & power.ha_targets(guest, observed)
+        left -= replication_targets.jobs_of(guest, observed).keys()
+        if vmid in jobs and not left:
+            continue
+        oldest = min((copies[node] for node in left), default=None)
         gone = ReplicationJob(
             id=str(vmid), vmid=vmid, target=guest.node, schedule="", synced_at=oldest
         )

@@ -172,4 +172,7 @@ def _remedy(results: Sequence[Judged]) -> str:
                 f"Bring {job.target} back. Or add jobs for another node, and run ", delete, "."
             )
         case _:
-            return "Add a job under Datacenter > Replication, or remove the guest from PVE HA."
+            return (
+                "Add a job for each node that PVE HA may choose, under Datacenter > Replication."
+                " Or keep HA off the other nodes with a strict rule."
+            )

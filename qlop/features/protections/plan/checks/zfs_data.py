@@ -98,7 +98,7 @@ def _fault(name: str, node: NodeName, errors: PoolErrors) -> Fault:
         return fault
     return replace(
         fault,
-        cause="data",
+        cause=f"data-{len(str(errors.data_errors))}",  # Ten times as many need a new acceptance.
         title=f"ZFS pool {name} on {node} has damaged data.",
         message=f"Errors that ZFS can't repair: {errors.data_errors}."
         f" Guests and backups fail when they read this data.{devices}",
