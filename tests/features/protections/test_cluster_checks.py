@@ -74,9 +74,14 @@ def test_lost_daemon_of_ceph_is_named(status, offline, lost):
     assert fault.title == f"Ceph has lost {lost}."
 
 
+@pytest.mark.parametrize("code", ["RECENT_CRASH", "BLUESTORE_SLOW_OP_ALERT"])
+def test_hint_of_a_working_ceph_is_no_fault(code):
+    assert ceph_sight(failing(code)).working
+
+
 def test_worse_state_of_ceph_has_a_higher_level_and_another_cause():
     states = [
-        failing("RECENT_CRASH"),
+        failing("SLOW_OPS"),
         REAL["healthy"] | ONE_DOWN,
         failing("OSD_NEARFULL") | ONE_DOWN,
         failing("PG_DAMAGED", "HEALTH_ERR"),

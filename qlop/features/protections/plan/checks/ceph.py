@@ -16,8 +16,8 @@ from qlop.model.units import counted
 SUBJECT: Final = "ceph"
 PATIENCE: Final = timedelta(minutes=2)
 WARNING_PATIENCE: Final = timedelta(minutes=10)
-_ERROR, _BLOCKED, _SILENT = 1000, 2000, 3000
-"""The levels. Below them, each lost daemon, each other warning and a lack of space count as one."""
+_LOSS, _ERROR, _BLOCKED, _SILENT = 10, 1000, 2000, 3000
+"""The levels. Each lost daemon and a lack of space is a loss. Another warning adds one."""
 _SEE: Final = "Run `ceph health detail` on a node."
 
 
@@ -107,7 +107,7 @@ def _fault(lost: Sequence[tuple[str, str]], failed: Sequence[CephCheck]) -> Faul
         title="Ceph has a warning.",
         message=" ".join(f"{seen.code}: {seen.summary}." for seen in failed),
         remedy=_remedy(lost, concerns),
-        level=len(lost) + len(others) + len(concerns & {Concern.SPACE, Concern.COPIES}),
+        level=_LOSS * (len(lost) + len(concerns & {Concern.SPACE, Concern.COPIES})) + len(others),
         patience=PATIENCE,
     )
     loss = f"Ceph has lost {_daemons_text(lost)}." if lost else ""
