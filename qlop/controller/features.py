@@ -42,6 +42,7 @@ from qlop.model.subject import service_of_access
 from qlop.ports import Clock, PveApi
 from qlop.pve.reads.limits import WantedReads
 from qlop.rules import lost_answers
+from qlop.rules.data.storage_homes import Homes, homes_of
 
 BACKUPS_JUDGED_EVERY = timedelta(minutes=1)
 """How often the age of the backups is compared with the manifests."""
@@ -84,6 +85,7 @@ class CycleFeatures:
     """A preview shows no backups. With actions, it shows ``predicted_failures``, not the present ones."""
     lists_backups: bool = False
     """The daemon reads the backups also if no manifest declares any."""
+    _homes: tuple[object, Homes] | None = None
     _last_risks: tuple[PlanInput, Plan | None] | None = None
     _backups: tuple[Plan, tuple[object, ...], datetime, tuple[BackupStatus, ...]] | None = None
 
@@ -122,11 +124,19 @@ class CycleFeatures:
         if self.risks is None or self.protections is None:
             return status
         status = self.protections.added_to(status, source)
-        status = with_causes(status, source.observed)
+        status = self._with_causes(status, source)
         status = self.next_start.added_to(status, source)
         report = self.risks.current(source, status, plan)
         status = replace(status, risks=self.caveats.added_to(report, source, status.protections))
         return self.protections.with_failovers(status, source)
+
+    def _with_causes(self, status: Status, source: PlanInput) -> Status:
+        if not status.survive:
+            return status
+        inputs = source.observed.storage_servers, source.observed.guests, source.desired.revision
+        if self._homes is None or self._homes[0] != inputs:
+            self._homes = inputs, homes_of(source)
+        return with_causes(status, source.observed, self._homes[1])
 
     async def with_all_protections(self, status: Status, api: PveApi, clock: Clock) -> Status:
         """Return the last status after the reads that a daemon sends beside its cycles."""
@@ -136,7 +146,7 @@ class CycleFeatures:
         source = self.damage.added_to(source)
         await self.protections.read_once(api, clock, status, source)
         status = self.protections.added_to(status, source)
-        status = with_causes(status, source.observed)
+        status = self._with_causes(status, source)
         report = self.risks.current(source, status, plan)
         return replace(status, risks=self.caveats.added_to(report, source, status.protections))
 

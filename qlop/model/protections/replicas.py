@@ -34,6 +34,7 @@ class Replicated:
     hardware_id: str
     last: LastSeen
     backup: LastBackup | None = None
+    off_since: datetime | None = None
     jobs: tuple[str, ...] = ()
     volumes: Mapping[str, datetime | None] = field(default_factory=dict)
     """When qlop first saw each disk in the jobs. None: together with the guest."""
@@ -62,8 +63,12 @@ class ReplicaStart:
     """The newest one from before the failure."""
     volumes: tuple[str, ...]
     by_ha: bool
+    lacks: tuple[str, ...] = ()
+    """The disks that were added after that replication."""
     has_run: bool = False
     """PVE HA also moves a guest that is off, and its jobs then turn round all the same."""
+    was_migrated: bool = False
+    """A migration home overwrites the old disks. Only a move of the configuration keeps them."""
     newer_copies: Mapping[NodeName, datetime] = field(default_factory=dict)
     """The replicas on other nodes that were newer than this one."""
     better_on: frozenset[NodeName] = frozenset()

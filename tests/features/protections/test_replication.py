@@ -151,19 +151,34 @@ def test_stopped_guest_that_ha_moves_is_told_and_a_forced_deletion_keeps_the_war
         assert "have the missing data" in of_code(site, "replica-started")[0]["remedy"]
         assert not of_code(site, "replication")
 
+        site.do("node pve2 up")
+        skip(site, 5 * HOUR)
+        site.sleep_through(480)
+        [message] = site.told("was deleted, but PVE HA needs it")
+        assert "copy it first" in message
+
+
+def test_guest_that_has_long_been_off_has_lost_nothing(tmp_path):
+    with entered(watched, tmp_path, replicated()) as site:
+        site.as_root("ha-manager set vm:100 --state stopped", wait_s=900)
+
+        site.do("node pve2 down", wait_s=360)
+
+        assert site.cluster.world.truth.failovers[0].lost_s == 0
+        assert not site.told("its replica")
+
 
 def test_first_message_of_the_outage_saves_the_newer_replica_on_a_third_node(tmp_path):
     erp = {"node": "pve2", "replicated_to": ["pve1", "pve3"], "ha": True}
     with entered(watched, tmp_path, plan_of(nodes=3, disks="tank", erp=erp)) as site:
         site.do("replication 100-0 fail")
-        skip(site, 3 * HOUR)
+        skip(site, 6 * HOUR)
         site.sleep_through(330)
         assert site.told("keep HA off pve1")
         volumes = site.cluster.world.volumes
         newest = volumes["tank:vm-100-disk-0", "pve3"].syncs
 
         site.do("node pve2 down", wait_s=150)
-        assert site.told("Its replication was broken"), site.messages
         run_pvesr(site, site.told("Its replication was broken")[0], "pve1")
         site.sleep_through(600)
 

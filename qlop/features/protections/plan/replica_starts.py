@@ -15,6 +15,7 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.replication import LAG_MIN
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.relocation import MIGRATIONS
 from qlop.model.protections.replicas import LastBackup, LastSeen, ReplicaStart, Replicated
 from qlop.model.reading import Known
 from qlop.model.status.guest_record import GuestRecords
@@ -40,27 +41,42 @@ def followed(before: ProtectionReport, source: PlanInput, status: Status) -> Pro
         backup = _newest_backup(records, vmid)
         if known is not None and failovers.has_failed_over(guest, known.last, source):
             is_stolen = _was_stolen(guest, known.last, source)
-            if is_stolen is None or not _is_at_replica(guest, known.last):
+            if is_stolen is None or not _is_at_replica(guest, known.last, source):
                 replicated[vmid] = known
                 continue
-            if is_stolen:
+            if is_stolen and not _is_complete(known, guest.node):
                 starts[vmid] = _start(guest, known, backup, source)
+            if is_stolen:
                 # PVE HA may start the old disks after the next failure, like any replica.
                 copies = {**(known.last.copies or {}), known.last.node: known.last.at}
                 known = replace(known, last=replace(known.last, copies=copies))
         if remembered := _remembered(guest, known, backup, source):
             replicated[vmid] = remembered
+    return replace(before, replicated=replicated, replica_starts=_renewed(starts, source))
 
+
+def _renewed(starts: dict[VmId, ReplicaStart], source: PlanInput) -> dict[VmId, ReplicaStart]:
+    observed = source.observed
     current = {}
     for vmid, start in starts.items():
         if vmid not in observed.guests:
             continue
         renewed = _with_old_disks(start, observed.guests[vmid], source)
-        if renewed.node == start.old_node and not renewed.has_run:
+        if renewed.node == start.old_node and not (renewed.has_run or renewed.was_migrated):
             continue  # It is back on its own disks, and has lost nothing.
         if renewed.better_on or source.cluster_now - start.at < NEWS_FOR:
             current[vmid] = renewed
-    return replace(before, replicated=replicated, replica_starts=current)
+    return current
+
+
+def _is_complete(known: Replicated, node: NodeName) -> bool:
+    """Return whether a replica was made after its guest had stopped, so that it lacks nothing."""
+    copied_at = (known.last.copies or {}).get(node)
+    if known.last.offline_at is None or known.last.offline_at - known.last.at > TASKS_LAST:
+        return False  # It may have run while qlop was off.
+    if known.off_since is None or copied_at is None or known.lacking_on(node):
+        return False
+    return known.off_since <= copied_at
 
 
 def _of_same_guest(known: Replicated | None, guest: ObservedGuest) -> Replicated | None:
@@ -69,9 +85,10 @@ def _of_same_guest(known: Replicated | None, guest: ObservedGuest) -> Replicated
     return known if known.hardware_id == guest.config.value.hardware_id else None
 
 
-def _is_at_replica(guest: ObservedGuest, last: LastSeen) -> bool:
+def _is_at_replica(guest: ObservedGuest, last: LastSeen, source: PlanInput) -> bool:
     """Return whether a moved guest has disks on its node. Without any, it has another problem."""
-    has_disks = guest.power is Power.RUNNING or guest.node in (last.copies or {})
+    has_job = last.node in replication_targets.jobs_of(guest, source.observed)
+    has_disks = guest.power is Power.RUNNING or (has_job and guest.node in (last.copies or {}))
     return has_disks and isinstance(guest.config, Known)
 
 
@@ -88,6 +105,8 @@ def _remembered(
 ) -> Replicated | None:
     if not isinstance(guest.config, Known) and known is None:
         return None
+    if isinstance(guest.config, Known) and not local_disks(guest, source.observed):
+        return None
     last = failovers.seen_now(guest, known.last if known else None, source)
     if last is None and guest.power is not Power.UNKNOWN:
         # A stopped guest keeps its replicas, also while its node shuts down.
@@ -100,20 +119,29 @@ def _remembered(
     copies = {**(earlier or {}), **last.copies}
     copies.pop(guest.node, None)
     for node, job in jobs.items():
-        if job.removes_copy and not job.failures:
-            copies.pop(node, None)
-        elif job.synced_at is not None:
+        if job.synced_at is not None:
             copies[node] = job.synced_at
     last = replace(last, copies=copies)
     if known is None:
         volumes = dict.fromkeys(_copied_volumes(guest, source))
         known = Replicated(hardware_id=config_of(guest).hardware_id, last=last, volumes=volumes)
-    if isinstance(guest.config, Known):
-        now = source.cluster_now
-        volumes = {name: known.volumes.get(name, now) for name in _copied_volumes(guest, source)}
-        known = replace(known, volumes=volumes)
+    known = _with_disks_and_power(known, guest, source)
     ids = tuple(sorted(job.id for job in jobs.values()))
     return replace(known, last=last, backup=backup or known.backup, jobs=ids)
+
+
+def _with_disks_and_power(
+    known: Replicated, guest: ObservedGuest, source: PlanInput
+) -> Replicated:
+    if not isinstance(guest.config, Known) or not source.observed.is_online(guest.node):
+        return known
+    now = source.cluster_now
+    volumes = {name: known.volumes.get(name, now) for name in _copied_volumes(guest, source)}
+    off_since = None
+    if guest.power is Power.STOPPED:
+        is_watched = now - known.last.at < TASKS_LAST  # It may have run while qlop was off.
+        off_since = known.off_since if known.off_since and is_watched else now
+    return replace(known, volumes=volumes, off_since=off_since)
 
 
 def _copied_volumes(guest: ObservedGuest, source: PlanInput) -> list[str]:
@@ -156,6 +184,7 @@ def _start(
         backup=backup,
         volumes=tuple(source.observed.local_among(config_of(guest).disk_volumes)),
         by_ha=power.is_ha_managed(guest),
+        lacks=tuple(known.lacking_on(guest.node)),
         newer_copies=newer,
         better_on=frozenset({last.node, *newer}),
     )
@@ -174,6 +203,9 @@ def _with_old_disks(start: ReplicaStart, guest: ObservedGuest, source: PlanInput
     if guest.vmid in source.orders.relocations:
         start = replace(start, has_order=True)
     has_run = start.has_run or (guest.power is Power.RUNNING and guest.node != start.old_node)
+    for task in observed.tasks:
+        if task.vmid == guest.vmid and task.verb in MIGRATIONS and task.started_at >= start.at:
+            start = replace(start, was_migrated=True)
     better_on = (start.better_on & observed.nodes.keys()) - {guest.node}
     start = replace(start, node=guest.node, has_run=has_run, better_on=frozenset(better_on))
     if not isinstance(observed.replication, Known):

@@ -61,7 +61,7 @@ def _needs_person(start: ReplicaStart, guest: GuestRecord, status: Status) -> bo
     for order in status.orders:
         if isinstance(order, Accept) and order.cause == _identity(start):
             return True  # It stays accepted. As news, it would be sent a second time.
-    if start.has_order or _is_agreed(start, guest, status):
+    if start.has_order or (_is_agreed(start, guest, status) and not start.lacks):
         return False
     return bool(start.better_on) or _backup_lead(start) > _MUCH_NEWER
 
@@ -83,7 +83,8 @@ def _backup_lead(start: ReplicaStart) -> timedelta:
 def _lost_text(start: ReplicaStart) -> str:
     if start.lost is None:
         return "an unknown amount of data"
-    return f"up to {age_text(start.lost)} of data"
+    whole_disks = f", and perhaps all of {first_names(start.lacks, 2)}" if start.lacks else ""
+    return f"up to {age_text(start.lost)} of data{whole_disks}"
 
 
 def _time_text(at: datetime, status: Status) -> str:
@@ -137,7 +138,9 @@ def _remedy(start: ReplicaStart, status: Status) -> str:
         enable = [command("pvesr", "enable", job) for job in start.disabled_jobs]
         afterwards = Remedy("run ", chained(enable))
     return Remedy(
-        f"{has_data} To save them, {rescue} Then ", afterwards, ", which overwrites them."
+        f"{has_data} Do not migrate the guest there yet. To save them, {rescue} Then ",
+        afterwards,
+        ", which overwrites them.",
     )
 
 
@@ -145,12 +148,14 @@ def with_old_replicas(
     outages: Iterable[Problem], status: Status, records: GuestRecords
 ) -> Problems:
     """Yield the outages. None says "No action needed" if PVE HA is about to start an old replica."""
+    report = status.protections
+    broken = {vmid for fault in report.faults_of(Protection.REPLICATION) for vmid in fault.guests}
     remedies = {}
-    for fault in status.protections.faults_of(Protection.REPLICATION):
-        for vmid in status.seen.ha_recovers.intersection(fault.guests):
-            if guest := records.with_vmid(vmid):
-                known = status.protections.replicated.get(vmid)
-                remedies[guest.name] = _before_failover(known.jobs if known else ())
+    for vmid in status.seen.ha_recovers & report.replicated.keys():
+        known, guest = report.replicated[vmid], records.with_vmid(vmid)
+        lacks_disks = any(map(known.lacking_on, known.last.copies or {}))
+        if guest is not None and (vmid in broken or lacks_disks):
+            remedies[guest.name] = _before_failover(known.jobs)
     for problem in outages:
         outage = problem.outage
         if outage and outage.cause is Cause.ON_OFFLINE_NODE and problem.subject in remedies:
@@ -161,7 +166,7 @@ def with_old_replicas(
 
 
 def _before_failover(jobs: Sequence[str]) -> str:
-    warning = "Its replication was broken, so PVE HA may start an old replica in a few minutes."
+    warning = "Its replication was broken or behind, so PVE HA may start an old replica in a few minutes."
     if not jobs:
         return warning
     return Remedy(

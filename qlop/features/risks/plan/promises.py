@@ -69,7 +69,7 @@ def _with_leftover(loss: GuestLoss, copied_at: datetime | None, source: PlanInpu
         loses=Loss.SINCE_REPLICA,
         since=copied_at,
         age=source.cluster_now - copied_at,
-        detail=", ".join(filter(None, ("if PVE HA takes that old copy", loss.detail))),
+        detail=", ".join(filter(None, ("if that old copy still exists", loss.detail))),
     )
 
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from qlop.features.survive.plan import outlook
-from qlop.features.survive.plan.weak_spots import WeakSpots, storages_of
+from qlop.features.survive.plan.weak_spots import WeakSpots, of_server, storages_of
 from qlop.model.features.protections import Breakage, Protection
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import VmId
@@ -17,11 +17,13 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.protections.services import SCHEDULER, service_subject
 from qlop.model.status import waits
 from qlop.model.status.status import Status
+from qlop.rules.data.storage_homes import Homes
 
 
-def with_causes(status: Status, observed: Observed) -> Status:
+def with_causes(status: Status, observed: Observed, homes: Homes) -> Status:
     """Return a status in which each cause has one problem, and no promise ignores it."""
-    if not status.survive or not (status.protections.breakages or status.seen.pools):
+    has_own_server = any(home.nodes for home in homes.values())
+    if not (status.protections.breakages or status.seen.pools or has_own_server):
         return status
     spots = WeakSpots(observed, status)
     vmids = {subject.name: subject.vmid for subject in status.subjects if not subject.orphan}
@@ -30,7 +32,7 @@ def with_causes(status: Status, observed: Observed) -> Status:
     for result in status.survive:
         vmid = vmids.get(result.guest)
         if vmid is not None and vmid in observed.guests:
-            results[result.guest] = _with_weak_spot(result, observed.guests[vmid], spots)
+            results[result.guest] = _with_weak_spot(result, observed.guests[vmid], spots, homes)
             if result.state is SurviveState.LATE or result.has_broken_job:
                 late[vmid] = result
 
@@ -48,13 +50,14 @@ def with_causes(status: Status, observed: Observed) -> Status:
 
 
 def _with_weak_spot(
-    result: SurviveStatus, guest: ObservedGuest, spots: WeakSpots
+    result: SurviveStatus, guest: ObservedGuest, spots: WeakSpots, homes: Homes
 ) -> SurviveStatus:
     if result.has_ha:
         spot = spots.of_failover(guest, result.targets)
     else:
         spot = spots.of_quorum(guest.node)
         spot = spot or spots.of_storages(guest.node, storages_of(guest), result.targets)
+    spot = spot or of_server(guest, homes)
     result = outlook.with_weak_spot(result, spot)
     if spot is None or not spot.told_by or result.state is SurviveState.LATE:
         return result

@@ -16,6 +16,7 @@ from qlop.model.features.protections import Protection, Sight
 from qlop.model.ids import NodeName
 from qlop.model.observed.replication import ReplicationJob, ReplicationJobs
 from qlop.model.orders.orders import Accept
+from qlop.model.protections.replicas import ReplicaStart
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.node_outage import node_subject
 from qlop.pve.calls import read_calls
@@ -31,6 +32,8 @@ RUN_MAX: Final = timedelta(hours=12)
 """Even a first copy of large disks has ended by then."""
 RESCUE_TAKES: Final = timedelta(hours=4)
 """So long after the return of a node, a job may stay disabled for the sake of its old disks."""
+REPAIR_TAKES: Final = timedelta(days=3)
+"""The same for a newer replica on a third node, while the old node is dead."""
 CONFIRMED_EVERY: Final = timedelta(minutes=2)
 TOO_OLD: Final = timedelta(minutes=20)
 
@@ -198,10 +201,19 @@ def _guards_old_disks(look: Look, node: NodeName, job: ReplicationJob) -> bool:
     if start is not None and job.id in {*start.harmful_jobs, *start.disabled_jobs}:
         if not look.can_ask(job.target):
             return True
-        is_forgotten = look.source.cluster_now - _ready_at(look, job.target) > RESCUE_TAKES
-        return not (job.is_enabled or is_forgotten)
+        return not job.is_enabled and _may_be_rescuing(look, start)
     known = look.before.replicated.get(job.vmid)
     return known is not None and known.last.node != node and known.last.offline_at is not None
+
+
+def _may_be_rescuing(look: Look, start: ReplicaStart) -> bool:
+    """Return whether people still have time to copy the data that a failover has left behind."""
+    now = look.source.cluster_now
+    if not start.better_on:
+        return False
+    if not look.can_ask(start.old_node):
+        return now - start.at < REPAIR_TAKES
+    return now - max(start.at, _ready_at(look, start.old_node)) < RESCUE_TAKES
 
 
 def _stays_away(look: Look, node: NodeName) -> bool:
@@ -227,7 +239,7 @@ def _deleted_jobs(look: Look, jobs: ReplicationJobs) -> Iterator[Judged]:
         if guest is None or not power.is_ha_managed(guest):
             continue
         start = look.before.replica_starts.get(vmid)
-        if start is not None and start.better_on:
+        if start is not None and _may_be_rescuing(look, start):
             continue  # A new job would overwrite that data. The other problem says so.
         observed, copies = look.source.observed, known.last.copies or {}
         left = copies.keys() & power.ha_targets(guest, observed)
@@ -236,6 +248,10 @@ def _deleted_jobs(look: Look, jobs: ReplicationJobs) -> Iterator[Judged]:
             continue
         oldest = min((copies[node] for node in left), default=None)
         gone = ReplicationJob(
-            id=str(vmid), vmid=vmid, target=guest.node, schedule="", synced_at=oldest
+            id=str(vmid),
+            vmid=vmid,
+            target=min(left, default=guest.node),
+            schedule="",
+            synced_at=oldest,
         )
         yield Judged(job=gone, node=guest.node, state=State.DELETED)

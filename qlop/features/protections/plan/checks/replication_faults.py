@@ -81,6 +81,16 @@ def fault_of(look: Look, results: Sequence[Judged], cause: str) -> Fault:
         other_names=(*typed, *(result.job.id for result in results)),
         patience=PATIENCE,
     )
+    start = look.before.replica_starts.get(first.job.vmid)
+    if start is not None and start.better_on and first.state in {State.DISABLED, State.DELETED}:
+        nodes = " and ".join(sorted(start.better_on))
+        message = f"The disks on {nodes} still have data that the guest has lost in its failover."
+        first_step = (
+            "If you need that data, copy it first: see docs/protections.md#after-a-failover. "
+        )
+        return replace(fault, message=message, remedy=Remedy(first_step, fault.remedy))
+    if first.state is State.DELETED:
+        return replace(fault, message=_without_job(look, first.job))
     if first.state is State.FAILS:
         message = f"PVE says: {_error_text(first.job.error)} {fault.message}"
         return replace(
@@ -96,6 +106,17 @@ def fault_of(look: Look, results: Sequence[Judged], cause: str) -> Fault:
     if first.state is State.NO_TARGET:
         return replace(fault, subject=f"replication@{first.job.target}")
     return fault
+
+
+def _without_job(look: Look, job: ReplicationJob) -> str:
+    """Return both results. A token that only reads can't see whether PVE has deleted the copy."""
+    if job.synced_at is None:
+        return "If its node dies, PVE HA has no replica to start."
+    at = utc_text(job.synced_at - look.source.cluster_ahead)
+    return (
+        f"PVE HA may choose {job.target}. The guest then fails to start, or it starts with the data"
+        f" of {at} if the job has left its replica."
+    )
 
 
 def _stopped_ssh(results: Sequence[Judged]) -> tuple[str, ...]:
