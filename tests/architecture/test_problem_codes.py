@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from qlop.features.gateways.show.gateways import FAILING, UNWANTED_PEER
-from qlop.model.features.protections import Protection
+from qlop.model.features.protections.report import Protection
 from qlop.model.features.risks import RiskKind
 from qlop.model.status.fleet_report import COMMIT_WAITING, REPORTS_FAILED
 from qlop.model.status.needs import Need, need_of

@@ -50,7 +50,7 @@ FOREIGN = {
     "pve/parsers/parse_agent.py": 2,
     "pve/parsers/parse_node.py": 3,
     "pve/parsers/parse_site.py": 1,
-    "pve/parsers/protections/cluster.py": 1,
+    "pve/parsers/parse_protections/cluster.py": 1,
     "pve/reads/encryption_keys.py": 1,
     "pve/reads/failed_reads.py": 1,
     "pve/reads/vnets.py": 2,

@@ -17,12 +17,13 @@ MODULES = sorted(
     if path.stem != "__init__"
 )
 FILES = """
-    model/features/NAME model/history/folds/NAME manifest/schema/features/NAME manifest/features/NAME
-    pve/calls/NAME pve/parsers/parse_NAME safety/features/NAME cli/doctor/NAME
+    model/history/folds/NAME manifest/schema/features/NAME manifest/features/NAME
+    safety/features/NAME cli/doctor/NAME
 """
 FILES_OR_FOLDERS = """
     features/NAME/plan features/NAME/run features/NAME/show manifest/generated/NAME
-    cli/commands/features/NAME cli/recovery/NAME
+    cli/commands/features/NAME cli/recovery/NAME model/features/NAME pve/calls/NAME
+    pve/parsers/parse_NAME
 """
 OF_THE_CORE = {
     # Backups prove that a guest existed, and bring it back, whoever has made them.

@@ -17,11 +17,12 @@ from qlop.journal import order_json, record_json
 from qlop.manifest.schema.documents import KINDS
 from qlop.model.archives.archives import Archive
 from qlop.model.features.dumps import DumpTask, StoredDump
+from qlop.model.features.protections.replicas import LastSeen
+from qlop.model.features.protections.report import ProtectionReport
 from qlop.model.history.incident import Incident
 from qlop.model.history.records import JournalRecord
 from qlop.model.messages.finding import Finding
 from qlop.model.orders.orders import Order
-from qlop.model.protections.replicas import LastSeen
 from qlop.model.status.fleet_report import ClusterReport
 from qlop.model.status.service_uptime import ServiceUptime
 from qlop.moving_in.server_record import ServerRecord
@@ -34,7 +35,7 @@ FILES = {
     "damaged-backup": Archive, "dump": StoredDump, "dump-task": DumpTask, "failover": LastSeen,
     "fleet-report": ClusterReport, "maintenance": Progress, "outbox": Outbox, "oversight": Memory,
     "server-copy": ServerRecord, "uptime": ServiceUptime, "vm-copy": VmRecord, "warning": Finding,
-    "incident": Incident, "nodes": NodeMemory,
+    "incident": Incident, "nodes": NodeMemory, "protections": ProtectionReport,
 }  # fmt: skip
 
 

@@ -12,7 +12,7 @@ from qlop.features.protections.plan import ledger
 from qlop.model.features.backups import BackupState, MissingKey
 from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.features.firewall import AccessProbed
-from qlop.model.features.protections import Fault, Protection, ProtectionReport, Sight
+from qlop.model.features.protections.report import Fault, Protection, ProtectionReport, Sight
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import NodeName, ObjectId, StorageId
 from qlop.model.status.needs import Need, need_of

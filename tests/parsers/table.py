@@ -49,8 +49,8 @@ from qlop.pve.parsers import (
     upid,
     vmlist,
 )
-from qlop.pve.parsers.protections import hardware
-from qlop.pve.parsers.protections.thin_metadata import parse_metadata
+from qlop.pve.parsers.parse_protections import hardware
+from qlop.pve.parsers.parse_protections.thin_metadata import parse_metadata
 from qlop.pve.reads import migration
 from qlop.rules.builder import missing_privilege
 from qlop.secrets import secret_file

@@ -13,7 +13,7 @@ from qlop.model.features.dumps import DumpStatus
 from qlop.model.features.firewall import AccessStatus
 from qlop.model.features.gateways import GatewayStatus
 from qlop.model.features.oversight import NOTHING_SEEN, WatchReport
-from qlop.model.features.protections import ProtectionReport
+from qlop.model.features.protections.report import ProtectionReport
 from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.features.risks import RiskReport
 from qlop.model.features.survive import SurviveStatus

@@ -9,7 +9,7 @@ from qlop.model.reading import Known, Unknown
 from qlop.ports import Json, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_archives import parse_disabled
-from qlop.pve.parsers.protections.storage_servers import parse_servers
+from qlop.pve.parsers.parse_protections.storage_servers import parse_servers
 from qlop.pve.reads import api_reads
 from qlop.pve.reads.assemble import Overview
 

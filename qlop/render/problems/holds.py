@@ -4,12 +4,12 @@ from collections.abc import Collection, Iterable, Mapping
 from datetime import datetime
 from typing import Final
 
-from qlop.model.features.protections import Protection
+from qlop.model.features.protections.backup_causes import backup_causes
+from qlop.model.features.protections.report import Protection
 from qlop.model.guest.purpose import Purpose, copy_in
 from qlop.model.ids import VmId
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import title_of
-from qlop.model.status.backup_causes import backup_causes
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.outage import Cause
 from qlop.model.status.problem import DOWN, Problem, Problems, Proof

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from qlop.features.protections.plan import ledger
 from qlop.features.protections.plan.look import Look
 from qlop.model.features.oversight import WatchReport
-from qlop.model.features.protections import ProtectionReport
+from qlop.model.features.protections.report import ProtectionReport
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.state import Observed
 from qlop.model.observed.usage import Usage

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from qlop.features.protections.plan.checks.backup_progress import longest_silence
-from qlop.pve.parsers.protections.backup_log import parse_backup_log
+from qlop.pve.parsers.parse_protections.backup_log import parse_backup_log
 from tests import builders
 
 VM = "INFO: Starting Backup of VM 100 (qemu)"

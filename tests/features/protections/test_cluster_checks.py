@@ -9,11 +9,11 @@ import pytest
 from qlop.features.protections.plan.checks import ceph, services
 from qlop.features.protections.plan.look import Look
 from qlop.features.risks.plan.report import without_manifests
-from qlop.model.features.protections import ProtectionReport
+from qlop.model.features.protections.report import ProtectionReport
 from qlop.model.observed.ha_services import HaServices
 from qlop.model.reading import Known
+from qlop.pve.parsers.parse_protections.ceph import health_of
 from qlop.pve.parsers.parse_resources import parse_zfs_pools
-from qlop.pve.parsers.protections.ceph import health_of
 from tests import builders as b
 from tests.features.drain.run.test_ceph import MAPS, REAL
 

@@ -74,6 +74,7 @@ def disk(**fields):
     ("answer", "causes", "is_unseen"),
     [
         (disk(wearout=11.5), [], False),
+        (disk(wearout=1, model="WDC_WDS200T2B0A"), [], False),
         (disk(health="OK"), [], False),
         (disk(wearout=10), ["worn"], False),
         (disk(wearout=0), ["worn-out"], False),

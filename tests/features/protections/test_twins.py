@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from qlop.model.features.protections import Protection
+from qlop.model.features.protections.report import Protection
 from qlop.render.page.guests import Filter
 from qlop.render.page.overview import overview
 from qlop.render.status.situation import situation_of

@@ -5,7 +5,7 @@ from typing import Final
 
 from qlop.features.backups.show import backups
 from qlop.model.features.backups import BackupState, BackupStatus, MissingKey
-from qlop.model.status.backup_causes import backup_causes
+from qlop.model.features.protections.backup_causes import backup_causes
 from qlop.model.status.problem import Delay, Problem, Problems, Proof, hold_name
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic

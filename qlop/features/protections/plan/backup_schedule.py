@@ -10,13 +10,13 @@ from datetime import datetime
 from functools import lru_cache
 
 from qlop.model.archives import backup_job
+from qlop.model.features.protections.backup_log import BackupLog
 from qlop.model.features.risks import RECENT
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.job_coverage import Job, Jobs
 from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.state import ObservedTask
 from qlop.model.plan.plan import PlanInput
-from qlop.model.protections.backup_log import BackupLog
 from qlop.model.times.calendar_event import parse_event
 
 SCHEDULER = "root@pam"

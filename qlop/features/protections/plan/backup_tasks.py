@@ -5,15 +5,15 @@ from datetime import timedelta
 from typing import Final
 
 from qlop.features.protections.plan.look import Look, Read
+from qlop.model.features.protections.backup_log import BackupLog
 from qlop.model.ids import NodeName, Upid, VmId
 from qlop.model.observed.state import ObservedTask
-from qlop.model.protections.backup_log import BackupLog
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
 from qlop.pve.calls import read_calls
 from qlop.pve.calls.protections.backups import whole_log
 from qlop.pve.parsers.parse import newest_first, parse_tasks
-from qlop.pve.parsers.protections.backup_log import parse_backup_log
+from qlop.pve.parsers.parse_protections.backup_log import parse_backup_log
 
 LISTED_EVERY: Final = timedelta(minutes=20)
 """Each cycle has the last 25 tasks of a node. Its own list only fills the gaps."""

@@ -1,7 +1,7 @@
 """Find the faults of the last look. They end at a lower limit than they begin at."""
 
 from qlop.features.protections.plan.look import Look
-from qlop.model.features.protections import Protection
+from qlop.model.features.protections.report import Protection
 
 
 def had_fault(look: Look, protection: Protection, subject: str) -> bool:

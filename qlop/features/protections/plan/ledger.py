@@ -9,7 +9,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
-from qlop.model.features.protections import (
+from qlop.model.features.protections.report import (
     BlindSpot,
     Breakage,
     Fault,

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Generic, Protocol, TypeVar
 
-from qlop.model.features.protections import Protection, ProtectionReport, Sight
+from qlop.model.features.protections.report import Protection, ProtectionReport, Sight
 from qlop.model.ids import NodeName
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown

@@ -4,7 +4,7 @@ from datetime import timedelta
 from typing import Final
 
 from qlop.features.protections.plan.look import Look
-from qlop.model.features.protections import Protection
+from qlop.model.features.protections.report import Protection
 from qlop.model.ids import NodeName
 
 _YOUNG: Final = timedelta(minutes=5)

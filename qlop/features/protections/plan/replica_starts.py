@@ -9,14 +9,14 @@ from typing import Final
 
 from qlop.features.drain.plan.ha_recovery import local_disks
 from qlop.features.survive.plan import failovers
-from qlop.model.features.protections import ProtectionReport
+from qlop.model.features.protections.replicas import LastBackup, LastSeen, ReplicaStart, Replicated
+from qlop.model.features.protections.report import ProtectionReport
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.replication import LAG_MIN
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.relocation import MIGRATIONS
-from qlop.model.protections.replicas import LastBackup, LastSeen, ReplicaStart, Replicated
 from qlop.model.reading import Known
 from qlop.model.status.guest_record import GuestRecords
 from qlop.model.status.status import Status

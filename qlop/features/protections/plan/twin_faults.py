@@ -6,7 +6,7 @@ from functools import cached_property
 from typing import Final
 
 from qlop.features.protections.plan.look import Look
-from qlop.model.features.protections import Fault
+from qlop.model.features.protections.report import Fault
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import VmId
 from qlop.model.messages.remedy import Remedy, chained, command

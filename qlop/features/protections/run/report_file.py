@@ -5,7 +5,7 @@ from pathlib import Path
 import structlog
 from pydantic import TypeAdapter, ValidationError
 
-from qlop.model.features.protections import ProtectionReport
+from qlop.model.features.protections.report import ProtectionReport
 from qlop.system import atomic_file
 
 log = structlog.get_logger(__name__)

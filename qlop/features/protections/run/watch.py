@@ -11,7 +11,7 @@ from qlop.features.protections.plan import ledger, replica_starts
 from qlop.features.protections.plan.look import Check, Look
 from qlop.features.protections.run.report_file import ReportFile
 from qlop.features.protections.run.side_reads import SideReads
-from qlop.model.features.protections import ProtectionReport, Sight
+from qlop.model.features.protections.report import ProtectionReport, Sight
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.status import Status
 from qlop.ports import Clock, PveApi

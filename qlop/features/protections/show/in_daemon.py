@@ -6,7 +6,7 @@ from typing import Final
 from zlib import crc32
 
 from qlop.features.protections.show.words import NAMES
-from qlop.model.features.protections import BlindSpot, Breakage, Protection
+from qlop.model.features.protections.report import BlindSpot, Breakage, Protection
 from qlop.model.messages.text import names_text, sentence
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import Cause, Outage

@@ -5,11 +5,11 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
-from qlop.model.features.protections import Protection
+from qlop.model.features.protections.replicas import ReplicaStart
+from qlop.model.features.protections.report import Protection
 from qlop.model.messages.remedy import Remedy, chained, command
 from qlop.model.messages.text import first_names
 from qlop.model.orders.orders import Accept
-from qlop.model.protections.replicas import ReplicaStart
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import Cause

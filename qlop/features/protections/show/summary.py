@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from qlop.features.protections.show.words import NAMES
-from qlop.model.features.protections import Protection, ProtectionReport
+from qlop.model.features.protections.report import Protection, ProtectionReport
 from qlop.text.json_value import Document
 from qlop.text.line import Line, Span, Tone, line
 

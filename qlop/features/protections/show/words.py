@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from qlop.model.features.protections import Protection
+from qlop.model.features.protections.report import Protection
 
 NAMES: Final = {
     Protection.NO_TWINS: "unique MAC addresses",

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
-from qlop.model.features.protections import Protection, ProtectionReport
+from qlop.model.features.protections.report import Protection, ProtectionReport
 from qlop.model.features.risks import AssumedServer, GuestAtRisk, RiskKind, RiskReport
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import PlanInput

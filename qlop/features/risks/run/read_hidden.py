@@ -13,6 +13,7 @@ from functools import partial
 
 from qlop.model.archives import backup_job
 from qlop.model.evidence import Fact
+from qlop.model.features.protections.backup_log import BackupLog
 from qlop.model.features.risks import RECENT, HiddenBackups
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
@@ -20,14 +21,13 @@ from qlop.model.observed.account import TokenRights
 from qlop.model.observed.job_coverage import jobs_in
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import Observed, ObservedTask
-from qlop.model.protections.backup_log import BackupLog
 from qlop.model.reading import Known, Unknown
 from qlop.model.times.calendar_event import parse_event
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.calls.protections.backups import oldest_tasks, whole_log
 from qlop.pve.parsers import parse, parse_risks
-from qlop.pve.parsers.protections.backup_log import parse_backup_log
+from qlop.pve.parsers.parse_protections.backup_log import parse_backup_log
 from qlop.pve.reads.api_reads import ask
 from qlop.pve.reads.assemble import Overview
 

@@ -19,7 +19,7 @@ from qlop.ports import Json, PveApi, PveCall
 from qlop.pve.calls import read_calls
 from qlop.pve.calls.protections import backups as calls
 from qlop.pve.parsers.parse_agent import parse_addresses
-from qlop.pve.parsers.protections import storage_servers as parsers
+from qlop.pve.parsers.parse_protections import storage_servers as parsers
 from qlop.pve.reads.api_reads import ask
 
 T = TypeVar("T")

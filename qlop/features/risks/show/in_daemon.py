@@ -9,11 +9,11 @@ from typing import Final
 from typing_extensions import override
 
 from qlop.model.features.backups import BackupState
+from qlop.model.features.protections.backup_causes import backup_causes
 from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
 from qlop.model.ids import VmId
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import after_colon, first_names
-from qlop.model.status.backup_causes import backup_causes
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.problem import Problem, Problems, Proof
 from qlop.model.status.status import Status

@@ -10,11 +10,11 @@ from datetime import datetime
 
 from qlop.features.survive.plan import outlook
 from qlop.features.survive.plan.weak_spots import WeakSpots, of_server, storages_of
-from qlop.model.features.protections import Breakage, Protection
+from qlop.model.features.protections.report import Breakage, Protection
+from qlop.model.features.protections.services import SCHEDULER, service_subject
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.protections.services import SCHEDULER, service_subject
 from qlop.model.status import waits
 from qlop.model.status.status import Status
 from qlop.rules.data.storage_homes import Homes

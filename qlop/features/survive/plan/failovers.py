@@ -8,13 +8,13 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.features.drain.plan.ha_recovery import local_disks
+from qlop.model.features.protections.replicas import LastSeen
 from qlop.model.features.survive import Failover, SurviveStatus
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.protections.replicas import LastSeen
 from qlop.model.reading import Known
 from qlop.rules.changes import power, replication_targets
 

@@ -4,13 +4,13 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from qlop.model.features.protections import Fault, Protection, key_of
+from qlop.model.features.protections.report import Fault, Protection, key_of
+from qlop.model.features.protections.services import HA_AGENT, HA_MANAGER, service_subject
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed import ceph
 from qlop.model.observed.ha_services import CONNECTED, Votes
 from qlop.model.observed.replication import REPLICATES
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.protections.services import HA_AGENT, HA_MANAGER, service_subject
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.status import Status
 from qlop.rules.changes import power, replication_targets

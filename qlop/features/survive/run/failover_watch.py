@@ -13,10 +13,10 @@ import structlog
 from pydantic import TypeAdapter, ValidationError
 
 from qlop.features.survive.plan.failovers import followed
+from qlop.model.features.protections.replicas import LastSeen
 from qlop.model.features.survive import Failover, SurviveStatus
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.protections.replicas import LastSeen
 from qlop.system import atomic_file
 
 log = structlog.get_logger()

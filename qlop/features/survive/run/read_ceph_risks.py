@@ -14,8 +14,8 @@ from qlop.model.observed.ha_services import CephRisks
 from qlop.model.observed.state import Observed
 from qlop.model.reading import NOT_READ, Known, Unknown
 from qlop.ports import PveApi
+from qlop.pve.parsers.parse_protections.ceph import health_of
 from qlop.pve.parsers.payload import FormatError
-from qlop.pve.parsers.protections.ceph import health_of
 from qlop.pve.reads.limits import WantedReads
 
 TIMEOUT_S = 12.0

@@ -7,16 +7,16 @@ from typing import Final
 
 from qlop.features.protections.plan.backup_tasks import guest_names
 from qlop.features.protections.plan.look import Look, Read, hidden
-from qlop.model.features.protections import Fault, Protection, Sight
+from qlop.model.features.protections.backup_log import BackupLog, Phase
+from qlop.model.features.protections.report import Fault, Protection, Sight
 from qlop.model.ids import NodeName, Upid
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import short
 from qlop.model.observed.state import ObservedGuest, ObservedTask
-from qlop.model.protections.backup_log import BackupLog, Phase
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.problem import DOWN
 from qlop.pve.calls.protections.backups import whole_log
-from qlop.pve.parsers.protections.backup_log import parse_backup_log
+from qlop.pve.parsers.parse_protections.backup_log import parse_backup_log
 
 FIRST_READ_AFTER: Final = timedelta(minutes=3)
 READ_EVERY: Final = timedelta(minutes=10)

@@ -13,12 +13,12 @@ from qlop.features.protections.plan.backup_schedule import SCHEDULER, BackupSche
 from qlop.features.protections.plan.backup_tasks import BackupTasks, guest_names
 from qlop.features.protections.plan.look import Look, hidden
 from qlop.model.archives import backup_job
-from qlop.model.features.protections import Fault, Protection, Sight
+from qlop.model.features.protections.backup_log import BackupLog
+from qlop.model.features.protections.report import Fault, Protection, Sight
 from qlop.model.ids import StorageId, Upid, VmId
 from qlop.model.messages.text import first_names, sentence, short
 from qlop.model.observed.job_coverage import jobs_in
 from qlop.model.observed.state import ObservedTask
-from qlop.model.protections.backup_log import BackupLog
 from qlop.model.reading import Known
 from qlop.pve.parsers.parse import is_success
 

@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import Final
 
 from qlop.features.protections.plan.look import Look, hidden
-from qlop.model.features.protections import Fault, Protection, Sight
+from qlop.model.features.protections.report import Fault, Protection, Sight
 from qlop.model.messages.text import names_text
 from qlop.model.observed.ceph import PLUGINS
 from qlop.model.observed.ceph_health import CephCheck, CephHealth, Concern

@@ -6,13 +6,13 @@ from datetime import timedelta
 from typing import Final
 
 from qlop.features.protections.plan.look import Look, Read, hidden
-from qlop.model.features.protections import Fault, Protection, Sight
+from qlop.model.features.protections.hardware import PhysicalDisk
+from qlop.model.features.protections.report import Fault, Protection, Sight
 from qlop.model.ids import NodeName
 from qlop.model.messages.text import names_text
-from qlop.model.protections.hardware import PhysicalDisk
 from qlop.model.reading import Known
 from qlop.pve.calls.protections import hardware
-from qlop.pve.parsers.protections.hardware import parse_disks
+from qlop.pve.parsers.parse_protections.hardware import parse_disks
 
 EVERY: Final = timedelta(days=1)
 """Also after a failure, because each try wakes the disks, and may block a worker of PVE."""

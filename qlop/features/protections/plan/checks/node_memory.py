@@ -7,13 +7,13 @@ from typing import Final
 
 from qlop.features.protections.plan.earlier_faults import had_fault
 from qlop.features.protections.plan.look import Look, Read, hidden
-from qlop.model.features.protections import Fault, Protection, Sight
+from qlop.model.features.protections.report import Fault, Protection, Sight
 from qlop.model.ids import NodeName
 from qlop.model.observed.usage import Load
 from qlop.model.reading import Known, Unknown
 from qlop.pve.calls import read_calls
 from qlop.pve.calls.protections import hardware
-from qlop.pve.parsers.protections.hardware import parse_memory_sample, parse_shared_memory
+from qlop.pve.parsers.parse_protections.hardware import parse_memory_sample, parse_shared_memory
 
 EVERY: Final = timedelta(minutes=15)
 """A node is asked only while its memory looks full. With ZFS, that can be always."""

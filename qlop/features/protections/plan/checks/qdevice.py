@@ -13,13 +13,13 @@ from qlop.features.drain.plan.quorum import REPAIR_QDEVICE
 from qlop.features.protections.plan.look import Look, Read, hidden
 from qlop.features.protections.plan.pace import pace
 from qlop.model.evidence import Fact
-from qlop.model.features.protections import Fault, Protection, Sight
+from qlop.model.features.protections.report import Fault, Protection, Sight
 from qlop.model.observed.ha_services import CONNECTED, Votes
 from qlop.model.reading import Known, Unknown
 from qlop.pve.calls import read_calls
 from qlop.pve.calls.protections.cluster import totem
+from qlop.pve.parsers.parse_protections.cluster import is_dead_socket, parse_config_version
 from qlop.pve.parsers.parse_survive import parse_qdevice
-from qlop.pve.parsers.protections.cluster import is_dead_socket, parse_config_version
 
 SUBJECT: Final = "qdevice"
 EVERY: Final = timedelta(minutes=2)

@@ -12,11 +12,11 @@ from qlop.features.protections.plan.checks.replication_faults import Judged, Sta
 from qlop.features.protections.plan.look import BOOT_TIME, Look, Read, hidden
 from qlop.model.evidence import Fact
 from qlop.model.features.oversight import STAYS_OFF
-from qlop.model.features.protections import Protection, Sight
+from qlop.model.features.protections.replicas import ReplicaStart
+from qlop.model.features.protections.report import Protection, Sight
 from qlop.model.ids import NodeName
 from qlop.model.observed.replication import ReplicationJob, ReplicationJobs
 from qlop.model.orders.orders import Accept
-from qlop.model.protections.replicas import ReplicaStart
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.node_outage import node_subject
 from qlop.pve.calls import read_calls

@@ -8,7 +8,7 @@ from enum import Enum
 from typing import Final
 
 from qlop.features.protections.plan.look import Look
-from qlop.model.features.protections import Fault, Protection, key_of
+from qlop.model.features.protections.report import Fault, Protection, key_of
 from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.remedy import Remedy, chained, command
 from qlop.model.messages.text import names_text, sentence, short

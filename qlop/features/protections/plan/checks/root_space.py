@@ -6,7 +6,7 @@ from typing import Final
 
 from qlop.features.protections.plan.earlier_faults import had_fault
 from qlop.features.protections.plan.look import Look, hidden
-from qlop.model.features.protections import Fault, Protection, Sight
+from qlop.model.features.protections.report import Fault, Protection, Sight
 from qlop.model.ids import NodeName
 from qlop.model.observed import space_levels
 from qlop.model.observed.usage import FULL_SHARE, FileSystem, Usage

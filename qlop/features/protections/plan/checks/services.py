@@ -10,24 +10,24 @@ from typing import Final
 
 from qlop.features.protections.plan.look import Look, Read, hidden
 from qlop.features.protections.plan.pace import pace
-from qlop.model.features.protections import Fault, Protection, Sight, key_of
-from qlop.model.guest.guest import GuestKind
-from qlop.model.ids import NodeName
-from qlop.model.observed.ha_services import HaServices
-from qlop.model.observed.replication import REPLICATES
-from qlop.model.observed.state import Observed
-from qlop.model.protections.services import (
+from qlop.model.features.protections.report import Fault, Protection, Sight, key_of
+from qlop.model.features.protections.services import (
     HA_AGENT,
     HA_MANAGER,
     SCHEDULER,
     UnitState,
     service_subject,
 )
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import NodeName
+from qlop.model.observed.ha_services import HaServices
+from qlop.model.observed.replication import REPLICATES
+from qlop.model.observed.state import Observed
 from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SubjectKind
 from qlop.pve.calls.firewall import CLUSTER_OPTIONS
 from qlop.pve.calls.protections import cluster as calls
-from qlop.pve.parsers.protections import cluster as parsers
+from qlop.pve.parsers.parse_protections import cluster as parsers
 from qlop.rules.changes.power import is_ha_managed
 
 EVERY: Final = timedelta(minutes=5)

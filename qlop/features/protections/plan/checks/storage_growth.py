@@ -8,7 +8,7 @@ from typing import Final
 
 from qlop.features.protections.plan.earlier_faults import had_fault
 from qlop.features.protections.plan.look import Look
-from qlop.model.features.protections import Fault, Protection, Sight
+from qlop.model.features.protections.report import Fault, Protection, Sight
 from qlop.model.observed.space_levels import storage_key
 from qlop.model.observed.usage import StorageUsage, storage_subject
 

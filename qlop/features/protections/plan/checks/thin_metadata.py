@@ -7,14 +7,14 @@ from typing import Final
 
 from qlop.features.protections.plan.earlier_faults import had_fault
 from qlop.features.protections.plan.look import Look, Read, hidden
-from qlop.model.features.protections import Fault, Protection, Sight
+from qlop.model.features.protections.report import Fault, Protection, Sight
+from qlop.model.features.protections.thin_metadata import PoolMetadata
 from qlop.model.ids import NodeName
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.thin_pool import METADATA_PERCENT_MAX
-from qlop.model.protections.thin_metadata import PoolMetadata
 from qlop.model.reading import Known
 from qlop.pve.calls.read_calls import thin_pools
-from qlop.pve.parsers.protections.thin_metadata import parse_metadata
+from qlop.pve.parsers.parse_protections.thin_metadata import parse_metadata
 
 EVERY: Final = timedelta(minutes=3)
 IN_OUTAGE_EVERY: Final = timedelta(minutes=1)

@@ -10,7 +10,7 @@ from typing import Final
 
 from qlop.features.protections.plan.look import Look
 from qlop.features.protections.plan.twin_faults import TwinFaults
-from qlop.model.features.protections import Fault, Protection, Sight
+from qlop.model.features.protections.report import Fault, Protection, Sight
 from qlop.model.guest.guest import Power
 from qlop.model.guest.means import Means
 from qlop.model.ids import NodeName, VmId

@@ -7,14 +7,14 @@ from typing import Final
 
 from qlop.features.protections.plan.look import Look, Read, hidden
 from qlop.model.features.oversight import pool_key
-from qlop.model.features.protections import Fault, Protection, Sight
+from qlop.model.features.protections.hardware import PoolErrors
+from qlop.model.features.protections.report import Fault, Protection, Sight
 from qlop.model.ids import NodeName
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import names_text
-from qlop.model.protections.hardware import PoolErrors
 from qlop.model.reading import Known
 from qlop.pve.calls.protections.hardware import zfs_pool
-from qlop.pve.parsers.protections.hardware import parse_pool_errors
+from qlop.pve.parsers.parse_protections.hardware import parse_pool_errors
 
 EVERY: Final = timedelta(minutes=5)
 """The time for each pool of a node, so that more pools cause no more calls."""

@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import Enum
 
+from qlop.model.features.protections.replicas import ReplicaStart, Replicated
 from qlop.model.ids import NodeName, VmId
-from qlop.model.protections.replicas import ReplicaStart, Replicated
 
 
 class Protection(Enum):

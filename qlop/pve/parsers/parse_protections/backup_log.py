@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
 
+from qlop.model.features.protections.backup_log import BackupLog, Phase
 from qlop.model.ids import VmId
-from qlop.model.protections.backup_log import BackupLog, Phase
 from qlop.ports import Json
 from qlop.pve.parsers.payload import FormatError, reading_of, rows_of, text
 

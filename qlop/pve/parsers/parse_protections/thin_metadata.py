@@ -1,6 +1,6 @@
 """Parse the metadata of a node's thin pools."""
 
-from qlop.model.protections.thin_metadata import PoolMetadata
+from qlop.model.features.protections.thin_metadata import PoolMetadata
 from qlop.ports import Json
 from qlop.pve.parsers.payload import Row, integer, name_in, reading_of, rows_of, text
 

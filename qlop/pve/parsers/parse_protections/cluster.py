@@ -1,6 +1,6 @@
 """Read the answers about the services of the nodes, and about corosync."""
 
-from qlop.model.protections.services import UnitState
+from qlop.model.features.protections.services import UnitState
 from qlop.model.reading import Unknown
 from qlop.ports import Json
 from qlop.pve.parsers.payload import Row, flag, integer, name_in, reading_of, row_of, rows_of, text

@@ -2,8 +2,8 @@
 
 import re
 
+from qlop.model.features.protections.hardware import MemorySample, PhysicalDisk, PoolErrors
 from qlop.model.messages.text import short
-from qlop.model.protections.hardware import MemorySample, PhysicalDisk, PoolErrors
 from qlop.ports import Json
 from qlop.pve.parsers.payload import Row, integer, name_in, reading_of, row_of, rows_of, text
 

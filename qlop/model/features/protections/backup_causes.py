@@ -1,6 +1,6 @@
 """Say which problem has already told why a guest lacks its backup."""
 
-from qlop.model.features.protections import Protection, ProtectionReport
+from qlop.model.features.protections.report import Protection, ProtectionReport
 from qlop.model.ids import VmId
 
 
