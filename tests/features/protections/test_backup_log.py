@@ -34,6 +34,15 @@ def test_error_of_a_container_has_the_reason_instead_of_the_command():
     assert log.errors == {101: "command failed: exit code 255 (Error: backup owner check failed)"}
 
 
+def test_error_of_tar_is_the_reason():
+    log = log_of(
+        *(CONTAINER, "INFO: tar: /mnt/pve/nas/dump/x.tmp: Cannot open: Permission denied"),
+        "INFO: tar: Error is not recoverable: exiting now",
+        f"ERROR: Backup of VM 101 failed - command '{'word ' * 40}' failed: exit code 2",
+    )
+    assert "Cannot open: Permission denied" in log.errors[101]
+
+
 def test_line_of_the_timer_is_progress_only_with_a_new_size():
     first = CONTAINER, "INFO: processed 1.2 GiB in 1m, uploaded 3 MiB"
     assert log_of(*first, "INFO: processed 1.2 GiB in 2m, uploaded 3 MiB").steps == 2

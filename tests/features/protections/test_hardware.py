@@ -37,7 +37,7 @@ def pool(cksum=0, spare="AVAIL", **fields):
         ("ONLINE", pool(status="Some supported and requested features are not enabled."), []),
         ("ONLINE", pool(cksum=1.2), ["devices"]),
         ("ONLINE", pool(spare="UNAVAIL"), ["devices"]),
-        ("ONLINE", pool(errors=DAMAGE), ["data"]),
+        ("ONLINE", pool(errors=DAMAGE), ["data-1"]),
         ("ONLINE", pool(cksum=9, state="DEGRADED"), []),
         ("DEGRADED", pool(cksum=9, state="DEGRADED"), []),
         ("SUSPENDED", {}, []),
@@ -51,8 +51,8 @@ def test_damaged_data_stays_while_zfs_can_not_list_it():
     node = with_pool(zfs_data.check)
     node.faults(pool(errors=DAMAGE))
 
-    assert node.causes(pool(errors="List of errors unavailable")) == ["data"]
-    assert node.causes(online=False) == ["data"]
+    assert node.causes(pool(errors="List of errors unavailable")) == ["data-1"]
+    assert node.causes(online=False) == ["data-1"]
 
 
 @pytest.mark.parametrize(("uptime_s", "is_mended"), [(400, False), (9000, True)])

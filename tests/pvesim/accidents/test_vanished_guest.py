@@ -223,7 +223,7 @@ def test_stories_have_every_kind_of_task() -> None:
     source = "".join(file.read_text() for file in Path(pvesim.__file__).parent.rglob("*.py"))
     kinds = {
         *re.findall(r'fork\(\s*"([\w-]+)"', source),
-        *re.findall(r'"((?:qm|vz)(?!pstatus|tmpl)[a-z]+)"', source),
+        *re.findall(r'"((?:qm|vz)(?!pstatus|tmpl|eventd)[a-z]+)"', source),
     }
     for calls in STORIES.values():
         lab = begin(calls)
