@@ -54,7 +54,7 @@ def problems(status: Status, records: GuestRecords) -> Problems:
 
 
 def _identity(start: ReplicaStart) -> str:
-    return f"{start.vmid}/{start.at:%Y%m%dT%H%M%S}"
+    return f"{start.vmid}/{int(start.at.timestamp())}"
 
 
 def _needs_person(start: ReplicaStart, guest: GuestRecord, status: Status) -> bool:
