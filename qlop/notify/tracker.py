@@ -82,8 +82,8 @@ class Tracker:
             ]
         notices: list[Notice] = []
         if not outbox.has_first_protections:
-            risks = [problem for problem in wanted if _waits_for_summary(problem)]
-            wanted = [problem for problem in wanted if not _waits_for_summary(problem)]
+            risks = [problem for problem in wanted if _waits_for_summary(problem, outbox)]
+            wanted = [problem for problem in wanted if not _waits_for_summary(problem, outbox)]
             notices += self._first_risks(status, risks, outbox, now_s)
         outages = Outages(status, found, source)
         self._losses.note(source)
@@ -280,8 +280,10 @@ class Tracker:
         return end if guest is None else self._losses.at_end(end, guest, outages.status)
 
 
-def _waits_for_summary(problem: Problem) -> bool:
+def _waits_for_summary(problem: Problem, outbox: Outbox) -> bool:
     """Return whether a problem is a risk that may wait for the first message."""
+    if outbox.has_first_risks and problem.finding:
+        return False  # The earlier release has sent warnings too, so this one is new.
     is_urgent = problem.outage is not None or problem.code == REPLICA_STARTED
     return bool(problem.risk) and not is_urgent
 

@@ -59,6 +59,7 @@ class RiskCheck:
                 observed.reused_vmids,
                 observed.opened_backups,
                 observed.disabled_storages,
+                observed.storage_servers,
             ),
             *(observed.objects, observed.ha_services, observed.replication),
             *(status.backups, status.node_failures),

@@ -28,6 +28,7 @@ PERIOD = timedelta(hours=12)
 RETRY = timedelta(minutes=15)
 """The pause after a missing answer. It doubles each time, because an agent may never answer."""
 TIMEOUT_S = 5.0
+FIRST_WAIT_S = 0.5
 GUESTS_MAX = 30
 
 _LIKELY = re.compile("pbs|backup|nas|nfs|smb|samba|omv|vault|storage", re.IGNORECASE)
@@ -69,6 +70,8 @@ class ServerReader:
             self._reading = asyncio.create_task(self._read(observed, guests), name="read servers")
             if waits:
                 await asyncio.wait({self._reading}, timeout=TIMEOUT_S)
+            elif not self._has_read:  # So the first report of a daemon is usually complete.
+                await asyncio.wait({self._reading}, timeout=FIRST_WAIT_S)
         if self._reading is not None and self._reading.done():
             finished, self._reading = self._reading, None
             finished.result()
