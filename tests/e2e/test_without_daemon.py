@@ -82,8 +82,10 @@ def site(tmp_path_factory):
 @pytest.fixture(scope="module")
 def both(site):
     """Return a function that runs a command with the daemon, and then without its socket."""
-    with served.run_daemon(site) as daemon:
+    # A command never reads SMART, because that wakes disks.
+    with served.run_daemon(site, QLOP_READ_SMART="false") as daemon:
         served.wait_until(daemon.is_converged)
+        served.wait_until(lambda: '"thin-metadata"' in daemon.get("/status")[1])
         served.wait_until(lambda: '"good"' in daemon.get("/backups")[1])
         served.wait_until(lambda: not re.search(r'"snapshots": ?null', daemon.get("/status")[1]))
         yield lambda words: (

@@ -467,6 +467,8 @@ NOT_HOLDS = (
     "backups/backup_jobs: pvesh set",  # tests/features/backups/test_foreign_jobs.py runs it.
     "backups/refusals: pvesm set",  # tests/features/backups/test_backup_server.py runs it.
     "changes/power: ha-manager crm-command",  # tests/features/survive/test_ready.py runs it.
+    "protections/checks/services: commands",  # pvesim has no systemd, only `pvesim do service`.
+    "protections/checks/storage_growth: pvesm list",  # It only shows the content.
     # tests/laws/recovery/test_new_vmid.py runs these.
     "new_vmid/left_behind: qlop backup",
     "new_vmid/references: commands",
