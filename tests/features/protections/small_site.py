@@ -22,7 +22,9 @@ STORAGES = {
 }
 
 
-def plan_of(nodes=1, disks="local-lvm", backups="nas", schedule="00:30", erp=(), wiki=(), **more):
+def plan_of(
+    nodes=1, disks="local-lvm", backups="nas", schedule="00:30", *, erp=(), wiki=(), **more
+):
     """Return the VM erp (100) and the container wiki (101) on pve1, with a job for all guests."""
     vm = {"name": "erp", "memory": 2048, "onboot": 1, "agent": 1}
     vm |= {"scsi0": f"{disks}:8", "net0": "virtio,bridge=vmbr0"}
