@@ -86,7 +86,8 @@ def test_failed_run_on_two_nodes_is_sent_once_until_both_have_a_backup(daemon, t
         site.do("fault task-fails task=vzdump times=2 seconds=1")
         skip(site, (28 - site.now().minute) * 60)
         site.sleep_through(360)
-        assert len(site.titles(backup_tasks(site)[-2].exit)) == 1
+        [error] = [line for line in backup_tasks(site)[-2].log if " failed - " in line]
+        assert len(site.titles(error.partition(" failed - ")[2])) == 1
         assert codes(site) == ["backup-failed"]
         assert "Backups: 0 of 2" in site.type("qlop status")
 
