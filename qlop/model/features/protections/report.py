@@ -79,7 +79,7 @@ class Sight:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Breakage:
-    """A fault that qlop has seen since ``since``, in the sight of the node ``seen_on``."""
+    """A fault with its history. ``seen_on`` is the checked node, None for the whole cluster."""
 
     protection: Protection
     seen_on: NodeName | None

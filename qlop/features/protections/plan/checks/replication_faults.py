@@ -68,7 +68,8 @@ def fault_of(look: Look, results: Sequence[Judged], cause: str) -> Fault:
         record = records.with_vmid(vmid)
         in_pve = look.source.observed.guests[vmid].name
         names[vmid] = record.name if record else f"{in_pve} ({vmid})"
-        typed += (record.short_name if record else in_pve, str(vmid))
+        typed.append(record.short_name if record else in_pve)
+        typed.append(str(vmid))
     fault = Fault(
         subject=f"replication-{first.job.vmid}",
         cause=first.state.value,
