@@ -87,6 +87,19 @@ def test_backup_hides_a_hang_for_less_than_half_an_hour(enter):
         assert len(site.told("PVE is still running a backup of the guest")) == 1
 
 
+@pytest.mark.parametrize("booted_s", [2, 4])
+def test_start_before_the_first_report_of_a_booted_node_follows_no_crash(enter, booted_s):
+    with enter("dc2") as site:
+        site.do("node pve2 down", wait_s=20)
+        site.do("node pve2 up", wait_s=booted_s)
+
+        site.ask_for_cycle()
+        site.sleep_through(120)
+
+        assert site.guest("dc2").is_running
+        assert crashes(site) == []
+
+
 def test_guest_waits_for_its_turn_after_the_boot_of_its_node(enter):
     with enter("dc2", "erp-app") as site:
         site.do("guest 102 set startup=order=1,up=800")

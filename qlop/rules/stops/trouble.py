@@ -8,6 +8,7 @@ from qlop.model.action.traits import kept_running
 from qlop.model.guest.guest import Power
 from qlop.model.guest.option import is_windows
 from qlop.model.guest.trouble import Trouble
+from qlop.model.ids import NodeName
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
@@ -19,6 +20,8 @@ LONG_AGO = timedelta(days=30)
 """A guest that qlop has never seen running is down only if it was started within this time."""
 IGNORED_AFTER = timedelta(minutes=15)
 """A VM whose agent answers for so long after the timeout of a shutdown is not shutting down."""
+REPORT_AGE = timedelta(seconds=30)
+"""The listed uptime is some seconds old, so a boot seems later than it was."""
 
 HALTS = {
     "io-error": Trouble.IO_ERROR,
@@ -114,10 +117,21 @@ def _of_stopped(
 def _may_be_booting(source: PlanInput, guest: ObservedGuest) -> bool:
     """Return whether a node has not told its uptime yet. A power cut would look like a crash."""
     node = source.observed.nodes.get(guest.node)
-    if node is None or node.uptime_s:
+    if node is None:
         return False
+    if node.uptime_s:
+        return _may_list_old_uptime(source, node.name)
     # A token without Sys.Audit gets no figure of a report, so it would wait in vain.
     return node.memory_bytes > 0 or not node.has_report
+
+
+def _may_list_old_uptime(source: PlanInput, node: NodeName) -> bool:
+    """Return whether a node has just begun to start its guests. Its first report comes later."""
+    for task in source.observed.tasks:
+        is_new = source.cluster_now - task.started_at < REPORT_AGE
+        if is_new and task.verb == "startall" and task.node == node:
+            return True
+    return False
 
 
 def after(before: Trouble | None, new: Trouble | None, *, is_silent: bool) -> Trouble | None:

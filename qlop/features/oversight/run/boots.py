@@ -20,9 +20,8 @@ from qlop.ports import PveApi
 from qlop.pve.calls import oversight, read_calls
 from qlop.pve.parsers import parse, parse_node
 from qlop.pve.reads.api_reads import ask
+from qlop.rules.stops.trouble import REPORT_AGE
 
-REPORT_AGE = timedelta(seconds=30)
-"""The listed uptime is some seconds old, so a boot seems later than it was."""
 SHUTDOWN_MAX = timedelta(minutes=10)
 """If a node is online for longer after ``stopall``, somebody has only stopped its guests."""
 ASKED_FOR = timedelta(hours=1)

@@ -8,7 +8,6 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from qlop.features.oversight.run import stop_reads
-from qlop.features.oversight.run.boots import REPORT_AGE
 from qlop.features.oversight.run.memory import Memory, Restart
 from qlop.model.features.oversight import Crash
 from qlop.model.guest.trouble import SUDDEN_STOPS, Trouble
@@ -22,7 +21,7 @@ from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.outage import Cause
 from qlop.ports import PveApi
 from qlop.rules.stops import excuses, power_tasks
-from qlop.rules.stops.trouble import HALTS, trouble_of
+from qlop.rules.stops.trouble import HALTS, REPORT_AGE, trouble_of
 
 KEPT_FOR = timedelta(days=2)
 KEPT_MAX = 50
