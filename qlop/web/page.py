@@ -26,7 +26,7 @@ from qlop.render import event, history, plan
 from qlop.render.offer import offer_document
 from qlop.render.page import approvals, guests, overview, services
 from qlop.render.status import fleet
-from qlop.render.status.situation import Fields, Situation, first_rows, situation_of
+from qlop.render.status.situation import Fields, Situation, situation_of
 from qlop.text import line
 from qlop.text.json_value import Plain, json_value
 from qlop.version import full_version
@@ -105,6 +105,7 @@ class Page:
         caller, view = await self._find_caller(request), self._control.view()
         hangs = bool(health.why_not_alive(view))
         situation = situation_of(view.status, view.source, now=view.now, is_old=hangs)
+        situation = replace(situation, has_open_lists="whole" in request.query)
         site = {
             **overview.headline(situation),
             "cluster": view.source.desired.cluster.name if view.source is not None else "",
@@ -336,7 +337,7 @@ def _plan(view: View, situation: Situation, _: Mapping[str, str]) -> Fields:
     lines = plan.plan_lines(view.plan) if view.plan is not None else []
     return {
         "approvals": approvals.approval_rows(situation, situation.status.awaiting_approval),
-        "lines": first_rows(line.document(lines), limit=PLAN_LINES_SHOWN),
+        "lines": situation.folded(line.document(lines), limit=PLAN_LINES_SHOWN),
     }
 
 

@@ -11,6 +11,7 @@ import importlib
 import io
 import os
 import pkgutil
+import random
 import shlex
 import socket
 import subprocess
@@ -37,6 +38,7 @@ from qlop.ports import PveCall
 from qlop.pve.http.endpoints import Endpoints
 from qlop.sources.git_mirror import GitMirror
 from qlop.sources.write.git_writer import GitWriter
+from qlop.telemetry.clock import SystemIds
 from qlop.text import wrap
 from qlop.web import journal_threads, local_socket
 from qlop.wiring import manifest_sources
@@ -44,6 +46,7 @@ from tests.e2e.served import free_port
 from tests.laws.blindness.blind_api import BlindApi
 from tests.laws.blindness.virtual_machine import Machine
 from tests.scenarios import setup_token
+from tests.seed import FIXED_SEED
 from tests.simulated.api import InProcessApi
 from tests.virtual_time import VirtualTimeLoop
 
@@ -97,6 +100,7 @@ class Desk(Machine):
         super().__init__(cluster, root, seconds)
         self.clone, self._limit_s = root / "desired", seconds + 86400
         self._daemon: Daemon | None = None
+        self._typist = threading.current_thread()
         self.has_webhook = True
         self.may_fail: set[str] = set()
         """The verbs of the actions whose failure is no error of the test."""
@@ -143,7 +147,7 @@ class Desk(Machine):
 
     def _idle(self, seconds: float) -> None:
         """Let the daemon work while the event loop of a command waits."""
-        if threading.current_thread() is threading.main_thread():
+        if threading.current_thread() is self._typist:
             self.wait(seconds)
         else:
             self.let_pass(seconds)
@@ -201,6 +205,9 @@ class Desk(Machine):
             patch.setattr(owner, name, _without_time(getattr(owner, name)))
         patch.setattr(asyncio.events, "new_event_loop", lambda: _PatientLoop(self, self._idle))
         patch.setattr(Daemon, "_handle_signals", lambda _: None)
+        # The seed of the run decides when the cycles begin, so that a failure can be repeated.
+        jitter = random.Random(os.environ.get("PYTHONHASHSEED", str(FIXED_SEED)))
+        patch.setattr(SystemIds, "jitter", lambda _: jitter.random())
         patch.setattr(output, "is_colored", lambda _: False)
         patch.setattr(output, "fitted", lambda _, text: wrap.fitted(self._at_home(text), COLUMNS))
         patch.setenv("HOME", str(self.root))

@@ -51,7 +51,8 @@ def files(home: Path, facts: Facts = FACTS, now: datetime = THIRD, asked=None) -
         ("2026-12-01", "2026-11-20", "November 2026"),
         ("2027-01-03", "2026-10-20", "December 2026"),
         ("2026-12-20", "2026-12-05", "1 to 19 December 2026"),
-        ("2026-12-01", "2026-12-01", "November 2026"),
+        ("2026-12-01", "2026-12-01", "1 December 2026"),
+        ("2026-12-14", "2026-12-14", "1 to 14 December 2026"),
     ],
 )
 def test_report_is_of_the_month_before_unless_the_site_is_new(today, since, shown) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 from qlop.cli.setup import files
 from qlop.cli.terminal import CommandError
 from qlop.render.handbook import dependencies, monthly, period
-from qlop.render.handbook.book import MARK
+from qlop.render.handbook.book import MARK, OLD_MARK
 
 
 def outdated(directory: Path, texts: Mapping[str, str]) -> list[str]:
@@ -23,7 +23,7 @@ def outdated(directory: Path, texts: Mapping[str, str]) -> list[str]:
                 f"{path} was not written by `qlop handbook`, so nothing was changed",
                 "move this file, or choose another directory with --out",
             )
-        if not path.exists() or path.read_text(encoding="utf-8", errors="replace") != text:
+        if not path.exists() or _written_text(path) != text:
             found.append(name)
     optional = [*directory.glob("runbook-*.md"), directory / dependencies.FILE]
     found += [path.name for path in optional if path.name not in texts and _is_generated(path)]
@@ -46,8 +46,13 @@ def update(directory: Path, name: str, text: str | None) -> None:
         files.write(directory / name, text, files.PUBLIC_MODE)
 
 
+def _written_text(path: Path) -> str:
+    """Return a file with today's mark, so that ``--check`` does not fail for an upgrade alone."""
+    return path.read_text(encoding="utf-8", errors="replace").replace(OLD_MARK, MARK, 1)
+
+
 def _is_generated(path: Path) -> bool:
     if not path.is_file():
         return False
     with path.open(encoding="utf-8", errors="replace") as stream:
-        return stream.read(len(MARK)) == MARK
+        return stream.readline(len(MARK)) in {MARK, OLD_MARK}

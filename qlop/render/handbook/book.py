@@ -22,8 +22,10 @@ from qlop.render.handbook import (
 )
 from qlop.render.handbook.facts import Facts
 
-MARK = "<!-- Written by `qlop docs`. Changes to this file will be overwritten. -->\n"
+MARK = "<!-- Written by `qlop handbook`. Changes to this file will be overwritten. -->\n"
 """The first line of each file. Files without it belong to people."""
+OLD_MARK = MARK.replace("qlop handbook", "qlop docs")
+"""The first line of the files of earlier releases."""
 HTML = "index.html"
 COVER = "README.md"
 

@@ -1,4 +1,4 @@
-"""Choose the days of the monthly report. Only days that have ended are in it."""
+"""Choose the days of the monthly report. After qlop's first day, it has only days that have ended."""
 
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -43,6 +43,8 @@ def of_month(first: date, today: date) -> Period | None:
 
 def usual(today: date, watched: Collection[date]) -> Period:
     """Return the month before, or this month if qlop has begun to watch in it."""
+    if min(watched, default=None) == today:
+        return Period(today)  # qlop knows nothing about any day that has ended.
     first = today.replace(day=1)
     is_new = first <= min(watched, default=today) < today
     return Period((today if is_new else first) - _DAY)

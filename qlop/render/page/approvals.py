@@ -24,7 +24,7 @@ from qlop.model.plan.change_text import of_step
 from qlop.model.plan.plan import PlanInput, Planned, PlannedAction
 from qlop.render.order import what_text, with_end
 from qlop.render.plan import IMPACT_TONES, IMPACT_WORDS, approval_document, other_applied
-from qlop.render.status.situation import Fields, Situation, first_rows
+from qlop.render.status.situation import Fields, Situation
 
 NIGHT_BEGINS, NIGHT_ENDS = time(1), time(5)
 _SIZE = re.compile(r"([\d.]+) ?([KMGT]iB)")
@@ -41,7 +41,7 @@ def tonight(now: datetime, zone: str) -> tuple[datetime, datetime]:
 
 def approval_rows(situation: Situation, waiting: Sequence[Planned]) -> Fields:
     """Return the first actions that wait for approval."""
-    return first_rows(waiting, lambda planned: _approval(planned, situation.source))
+    return situation.folded(waiting, lambda planned: _approval(planned, situation.source))
 
 
 def values_text(old: str, new: str) -> str:
@@ -114,9 +114,11 @@ def _follows_manifest(planned: PlannedAction, source: PlanInput) -> bool:
 # Describe the orders in force for the page.
 
 
-def order_rows(orders: Sequence[Order]) -> Fields:
+def order_rows(situation: Situation, orders: Sequence[Order]) -> Fields:
     """Return the orders that have an end, the newest first."""
-    return first_rows(sorted(with_end(orders), key=lambda order: order.at, reverse=True), _order)
+    return situation.folded(
+        sorted(with_end(orders), key=lambda order: order.at, reverse=True), _order
+    )
 
 
 def _order(order: Order) -> Fields:

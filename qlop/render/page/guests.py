@@ -144,7 +144,9 @@ def guest_view(view: View, situation: Situation, guest: GuestRecord) -> Fields:
             (disk.mountpoint, disk.used_bytes, disk.total_bytes) for disk in guest.file_systems
         ],
         "approvals": approval_rows(situation, waiting),
-        "orders": order_rows([order for order in status.orders if _concerns(order, guest)]),
+        "orders": order_rows(
+            situation, [order for order in status.orders if _concerns(order, guest)]
+        ),
     }
 
 

@@ -81,15 +81,15 @@ def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
         status.usage.storages, key=lambda one: -one.used_bytes / (one.total_bytes or 1)
     )
     return {
-        "outages": first_rows(incidents, partial(_incident, situation, briefing)),
+        "outages": situation.folded(incidents, partial(_incident, situation, briefing)),
         "totals": _totals(situation, guests),
         "parts": four_parts(situation, briefing),
-        "orders": order_rows([one for one in status.orders if one.id not in told]),
+        "orders": order_rows(situation, [one for one in status.orders if one.id not in told]),
         "nodes": [_node(situation, node, on_node[node.name]) for node in status.nodes],
         "guests": guest_list(situation, guests, wanted),
-        "storages": first_rows(storages, _storage, STORAGES_SHOWN),
-        "dumps": first_rows(line.document(summary_rows(status.dumps, situation.now))),
-        "gateways": first_rows(line.document(gateways.summary_rows(status))),
+        "storages": situation.folded(storages, _storage, STORAGES_SHOWN),
+        "dumps": situation.folded(line.document(summary_rows(status.dumps, situation.now))),
+        "gateways": situation.folded(line.document(gateways.summary_rows(status))),
     }
 
 
@@ -113,14 +113,14 @@ def _incident(situation: Situation, briefing: Briefing, incident: Incident) -> F
         "remedy": problem.remedy or details,
         "since": problem.since,
         "notes": notes_beside_outage(briefing, {name}) if outage else [],
-        "notes_of_others": first_rows(notes_beside_outage(briefing, {*followers})),
+        "notes_of_others": situation.folded(notes_beside_outage(briefing, {*followers})),
         "risk": problem.risk if outage else "",
         "may_restore": is_guest and situation.may_restore(name),
         "guests": first_rows(guests),
         "groups": first_rows(
             [*groups.items()], lambda one: {"remedy": one[0], "guests": first_rows(one[1])}
         ),
-        "warnings": first_rows([one.message for one in incident.warnings]),
+        "warnings": situation.folded([one.message for one in incident.warnings]),
         "dependents": first_rows(incident.dependents),
     }
 

@@ -7,43 +7,45 @@ from datetime import timedelta
 from typing import Final
 
 from qlop.features.risks.show import node_loss
+from qlop.features.risks.show.in_daemon import SEE_COMMANDS
 from qlop.features.risks.show.report import COMMAND_LENGTH_MAX
 from qlop.model.features.risks import GuestLoss, Risk
 from qlop.model.messages.text import first_names, short
 from qlop.model.orders.orders import Accept
+from qlop.model.plan.plan import Planned
 from qlop.model.status.outage import CLUSTER
-from qlop.model.status.problem import Problem
+from qlop.model.status.problem import Problem, Proof
 from qlop.render.page.approvals import approval_rows
 from qlop.render.plan import MESSAGE_LENGTH_MAX
 from qlop.render.status.briefing.briefing import DONE_FOR, Briefing
 from qlop.render.status.briefing.rows import Note, Row
-from qlop.render.status.situation import ROWS_MAX, Fields, Situation, first_rows
+from qlop.render.status.situation import ROWS_MAX, Fields, Situation
 
 DONE_PERIODS: Final = {"": DONE_FOR, "3d": timedelta(days=3), "7d": timedelta(days=7)}
 """The choices of the part "Done". Each key is also a value of ``qlop status --since``."""
 NAMES_SHOWN = 3
-COMMANDS_SHOWN = 3
+STEPS_SHOWN = 3
 CHOICES_MAX = 50
 """So many subjects of a risk can be chosen in the dialog that accepts it."""
+_SEE_REASONS: Final = 'Open "Reasons, and what to do" under "Safe?", further down.'
 
 
 def four_parts(situation: Situation, briefing: Briefing) -> Fields:
     """Return the parts. Each request for approval is a row of its own, because it has buttons."""
     status, guests = situation.status, {guest.name for guest in situation.records}
-    waiting = status.awaiting_approval
-    needed = _with_notes(briefing.needs_you)
-    asked = {one.action.subject for one in waiting}.difference(*(row.names for row in needed))
+    urgent, patient = _approvals_by_part(situation)
 
-    def listed(rows: Sequence[Row]) -> Fields:
-        shown = first_rows(_each_kind_first(rows), lambda row: _row(row, guests))
-        return {**shown, "count": _count(rows)}
+    def listed(rows: Sequence[Row], approvals: Sequence[Planned] = ()) -> Fields:
+        shown = situation.folded(_each_kind_first(rows), lambda row: _row(situation, row, guests))
+        return {**shown, "count": _count(rows, approvals)}
 
     risks = status.risks.risks if status.risks is not None else ()
     losses = node_loss.by_loss(status.risks.losses if status.risks is not None else ())
     return {
-        "approvals": approval_rows(situation, waiting),
-        "needs_you": {**listed(needed), "count": _count(needed) + len(asked)},
-        "waits": listed(_with_notes(briefing.waits)),
+        "approvals": approval_rows(situation, urgent),
+        "needs_you": listed(_with_notes(briefing.needs_you), urgent),
+        "waiting_approvals": approval_rows(situation, patient),
+        "waits": listed(_with_notes(briefing.waits), patient),
         "done": None if briefing.done is None else listed(briefing.done),
         "safe": briefing.safe,
         "risks": listed([*map(_of_risk, risks)]),
@@ -52,6 +54,24 @@ def four_parts(situation: Situation, briefing: Briefing) -> Fields:
             [_accepted(one, one.accepted) for one in situation.problems if one.accepted]
         ),
     }
+
+
+def _approvals_by_part(situation: Situation) -> tuple[list[Planned], list[Planned]]:
+    """Return the requests for approval that need a person, and those that only wait."""
+    waiting = set()
+    for problem in situation.problems:
+        if problem.request is not None and not problem.needs_person:
+            waiting.add(problem.request.action.subject)
+    for problem in situation.problems:
+        if problem.needs_person and problem.proof is not Proof.RISK:
+            waiting.difference_update(problem.subjects)  # A guest stands in only one part.
+    urgent, patient = list[Planned](), list[Planned]()
+    for planned in situation.status.awaiting_approval:
+        if planned.action.subject in waiting:
+            patient.append(planned)
+        else:
+            urgent.append(planned)
+    return urgent, patient
 
 
 def notes_beside_outage(briefing: Briefing, subjects: Collection[str]) -> list[Fields]:
@@ -67,8 +87,11 @@ def _with_notes(rows: Iterable[Row]) -> list[Row]:
     return [row for row in kept if row.notes]
 
 
-def _count(rows: Sequence[Row]) -> int:
-    return len({name for row in rows for name in row.names or (row,)})
+def _count(rows: Sequence[Row], approvals: Sequence[Planned]) -> int:
+    subjects: set[object] = {planned.action.subject for planned in approvals}
+    for row in rows:
+        subjects.update(row.names or (row,))
+    return len(subjects)
 
 
 def _each_kind_first(rows: Sequence[Row]) -> list[Row]:
@@ -81,11 +104,26 @@ def _each_kind_first(rows: Sequence[Row]) -> list[Row]:
     return first + rest if len(rows) > ROWS_MAX else [*rows]
 
 
-def _row(row: Row, guests: Collection[str]) -> Fields:
+def _row(situation: Situation, row: Row, guests: Collection[str]) -> Fields:
     return {
-        "names": first_rows(row.names, lambda name: (name, name in guests), NAMES_SHOWN),
-        "notes": [_note(note, row) for note in row.notes[:ROWS_MAX]],
+        "names": situation.folded(row.names, lambda name: (name, name in guests), NAMES_SHOWN),
+        "notes": [
+            {**_note(note, row), "steps": _steps(situation, note)} for note in row.notes[:ROWS_MAX]
+        ],
     }
+
+
+def _steps(situation: Situation, note: Note) -> Fields | None:
+    """Return the further lines of a remedy. Many or long ones are folded as a whole.
+
+    A person who sees the first three of four commands may run only those.
+    """
+    steps = note.details
+    if not steps:
+        return None
+    is_long = len(steps) > STEPS_SHOWN or any(len(step) > COMMAND_LENGTH_MAX for step in steps)
+    shown = 0 if is_long or note.topic == "done" else len(steps)
+    return {**situation.folded(steps, limit=shown), "shown": shown}
 
 
 def _note(note: Note, row: Row) -> Fields:
@@ -95,7 +133,7 @@ def _note(note: Note, row: Row) -> Fields:
         "topic": note.topic,
         "hold": note.hold,
         "message": message,
-        "remedy": note.remedy.splitlines(),
+        "remedy": note.remedy.replace(SEE_COMMANDS, _SEE_REASONS).splitlines(),
         "order": note.order,
         "risk": note.risk,
         "changed": row.names[:NAMES_SHOWN] if note.topic == "by-hand" else (),
@@ -114,20 +152,22 @@ def _of_loss(guests: Sequence[GuestLoss]) -> Row:
     details = ((one.name, node_loss.detail_of(one)) for one in guests[:NAMES_SHOWN])
     message = f"Would lose {node_loss.WORDS[guests[0].loses]}."
     message += "".join(f" {name}: {text}." for name, text in details if text)
-    rest = "`qlop status --all` lists each guest." if len(guests) > NAMES_SHOWN else ""
+    rest = []
+    for guest in guests[NAMES_SHOWN:]:
+        if detail := node_loss.detail_of(guest):
+            rest.append(f"{guest.name}: {detail}.")
     obstacles = [
         f"{first_names([guest.name for guest in blocked], NAMES_SHOWN)}: {obstacle}"
         for obstacle, blocked in node_loss.obstacles(guests).items()
     ]
-    remedy = "\n".join(filter(None, (node_loss.way_back(guests), *obstacles[:NAMES_SHOWN], rest)))
-    note = Note(topic="loss", message=message, remedy=remedy)
+    remedy = "\n".join(filter(None, (node_loss.way_back(guests), *obstacles[:NAMES_SHOWN])))
+    note = Note(
+        topic="loss", message=message, remedy=remedy, details=(*obstacles[NAMES_SHOWN:], *rest)
+    )
     return Row(names=tuple(one.name for one in guests), notes=(note,))
 
 
 def _of_risk(risk: Risk) -> Row:
-    commands = risk.commands
-    if len(commands) > COMMANDS_SHOWN or any(len(one) > COMMAND_LENGTH_MAX for one in commands):
-        commands = ("qlop status --all",)
-    remedy = "\n".join((risk.remedy, *(f"`{one}`" for one in commands)))
-    note = Note(topic=risk.kind.value, message=risk.message, remedy=remedy)
+    commands = tuple(f"`{command}`" for command in risk.commands)
+    note = Note(topic=risk.kind.value, message=risk.message, remedy=risk.remedy, details=commands)
     return Row(names=tuple(one.name for one in risk.guests), notes=(note,))

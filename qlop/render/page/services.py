@@ -69,7 +69,7 @@ def service_view(view: View, situation: Situation, name: ServiceName) -> Fields:
     survive = worst_first(one for one in status.survive if one.service == name)
 
     def related(others: list[ServiceName]) -> Fields:
-        return first_rows(others, lambda other: (other, states[other]), GUESTS_SHOWN)
+        return situation.folded(others, lambda other: (other, states[other]), GUESTS_SHOWN)
 
     return {
         "service": {
@@ -92,10 +92,10 @@ def service_view(view: View, situation: Situation, name: ServiceName) -> Fields:
         "survive": {
             "is_declared": service.survive is not None,
             "data_loss_max": _span(service.survive.data_loss_max if service.survive else None),
-            "guests": first_rows(survive, lambda one: outlook_document(one, situation.now)),
+            "guests": situation.folded(survive, lambda one: outlook_document(one, situation.now)),
         },
         "approvals": approval_rows(situation, waiting),
-        "orders": order_rows(orders),
+        "orders": order_rows(situation, orders),
     }
 
 
@@ -184,7 +184,7 @@ def _backup(situation: Situation, service: DesiredService) -> Fields:
             "keep": policy.keep.pve_text(),
             "data_loss_max": _span(policy.data_loss_max),
         },
-        "guests": first_rows(
+        "guests": situation.folded(
             found,
             lambda one: {
                 "guest": one.guest,

@@ -24,6 +24,8 @@ from qlop.render.problems.find import problems_of
 
 ROWS_MAX = 10
 """Lists have only their first rows, so that an update is small in a cluster of any size."""
+OPEN_ROWS_MAX = 3000
+"""So many rows has a list that a person has opened."""
 
 Fields = dict[str, object]
 T = TypeVar("T")
@@ -70,6 +72,16 @@ class Situation:
     """What is wrong with the backups that a guest has or lacks, also if that is accepted."""
     source: PlanInput | None
     records: GuestRecords
+    has_open_lists: bool = False
+
+    def folded(
+        self,
+        items: Sequence[T],
+        row: Callable[[T], object] = lambda item: item,
+        limit: int = ROWS_MAX,
+    ) -> Fields:
+        """Return the first rows of a list that a person can open, and then all of them."""
+        return first_rows(items, row, OPEN_ROWS_MAX if self.has_open_lists else limit)
 
     def by_remedy(self, guests: Sequence[str]) -> dict[str, list[str]]:
         """Return the guests of an offline node, grouped by what they add to its remedy."""

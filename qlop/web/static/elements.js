@@ -1,5 +1,6 @@
 // Small elements that all views use. Preact inserts each value as text, never as HTML.
 
+import { Folded } from "./folded.js";
 import { number, percent, t } from "./format.js";
 import { filter, isCurrent, state } from "./state.js";
 import htm from "./vendor/htm.js";
@@ -76,9 +77,11 @@ export function Spans({ of }) {
   return of.map(([text, tone]) => html`<span lang="en" class="text ${tone}">${text}</span>`);
 }
 
+export const printedLine = (spans) => html`<${Spans} of=${spans} />${"\n"}`;
+
 // Lines as a command prints them.
 export function Lines({ of }) {
-  return of.length > 0 && html`<pre>${of.map((spans) => html`<${Spans} of=${spans} />${"\n"}`)}</pre>`;
+  return of.length > 0 && html`<pre>${of.map(printedLine)}</pre>`;
 }
 
 export function Section({ title, count, children }) {
@@ -100,8 +103,7 @@ export function ListSection({ title, list, row, tone = "" }) {
   if (!list.total) return null;
   return html`<${Section} title=${title} count=${list.total}>
     <ul class="card rows ${tone}">
-      ${list.rows.map((item, index) => html`<li key=${item.id ?? index}>${row(item)}</li>`)}
-      ${list.total > list.rows.length && html`<li class="minor">${moreText(list)}: <code>qlop status --all</code></li>`}
+      <${Folded} list=${list} onPhone=${3} row=${(item, index) => html`<li key=${item.id ?? index}>${row(item)}</li>`} />
     </ul>
   <//>`;
 }

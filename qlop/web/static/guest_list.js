@@ -1,8 +1,11 @@
 // List the guests. The daemon searches and sorts them, and sends only the rows that are shown.
 
 import { Badge, Icon, Meter, Reason, Section, guestLink, html, onlyProblems, searchField } from "./elements.js";
+import { isPhone } from "./folded.js";
 import { ago, t, time } from "./format.js";
 import { filter, isCurrent, state } from "./state.js";
+
+const GUESTS_ON_PHONE = 3;
 
 export function showGuests(chosen) {
   filter({ search: "", problems: 0, node: "", ...chosen });
@@ -11,12 +14,19 @@ export function showGuests(chosen) {
   filters.parentElement.scrollIntoView();
 }
 
+// On a phone, the list has only the most urgent guests, until a person searches or opens it.
 export function GuestList({ list, nodes }) {
+  const isChosen = ["search", "problems", "node", "sort", "first"].some((key) => state.route.query.has(key));
+  const isFolded = isPhone() && !isChosen && list.total > GUESTS_ON_PHONE;
+  const rows = isFolded ? list.rows.slice(0, GUESTS_ON_PHONE) : list.rows;
   return html`<${Section} title=${t("Guests")} count=${list.total}>
     <div class="card guests">
       ${filters(state.route.query, nodes)}
-      ${guestTable(list, sortingHead)}
-      ${list.total > list.rows.length && pages(list)}
+      ${guestTable({ ...list, rows }, sortingHead)}
+      ${isFolded && html`<div class="pages">
+        <button class="link" onClick=${() => filter({ sort: "state" })}>${t("Show {count} more", { count: list.total - rows.length })}</button>
+      </div>`}
+      ${!isFolded && list.total > rows.length && pages(list)}
     </div>
   <//>`;
 }

@@ -1,9 +1,10 @@
 // Draw the page: its header, the sign-in form, and the current view.
 
-import { Icon, Lines, Message, Section, html, moreText } from "./elements.js";
+import { Icon, Message, Section, html, printedLine } from "./elements.js";
 import { Events } from "./events.js";
 import { Fleet } from "./fleet.js";
 import { keepingFocus } from "./focus.js";
+import { Folded } from "./folded.js";
 import { t } from "./format.js";
 import { Guest } from "./guest.js";
 import { Approvals, OrderDialog } from "./orders.js";
@@ -110,8 +111,7 @@ function Plan({ approvals, lines }) {
     <${Approvals} list=${approvals} />
     <${Section} title=${t("What qlop does next")}>
       <div class="card">
-        ${lines.total ? html`<${Lines} of=${lines.rows} />` : t("No plan yet.")}
-        ${lines.total > lines.rows.length && html`<p class="minor">${moreText(lines)}: <code>qlop plan</code></p>`}
+        ${lines.total ? html`<pre><${Folded} list=${lines} row=${printedLine} tag="span" shown=${200} onPhone=${30} /></pre>` : t("No plan yet.")}
       </div>
     <//>
   `;

@@ -1,6 +1,7 @@
 // Show the whole cluster: what is down, the four parts of the status, the nodes and the guests.
 
-import { Badge, Chip, ListSection, Message, Meter, Section, Spans, html, moreText } from "./elements.js";
+import { Badge, Chip, ListSection, Message, Meter, Section, Spans, html } from "./elements.js";
+import { Folded } from "./folded.js";
 import { size, t } from "./format.js";
 import { GuestList, showGuests } from "./guest_list.js";
 import { OrderButton, Orders } from "./orders.js";
@@ -19,8 +20,7 @@ export function Overview({ outages, totals, parts, orders, nodes, storages, gues
     <${ReportParts} ...${parts} />
     ${storages.total > 0 && html`<${Section} title=${t("Storage")} count=${storages.total}>
       <div class="card grid dense storages">
-        ${storages.rows.map((storage) => usedMeter(storage.name, storage.space))}
-        ${storages.total > storages.rows.length && html`<p class="minor">${moreText(storages)}</p>`}
+        <${Folded} list=${storages} row=${(storage) => usedMeter(storage.name, storage.space)} tag="p" shown=${12} onPhone=${2} />
       </div>
     <//>`}
     <${ListSection} title=${t("VPN and WAF")} list=${gateways} row=${(spans) => html`<${Spans} of=${spans} />`} />

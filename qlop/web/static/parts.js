@@ -1,23 +1,23 @@
 // Show the four parts of `qlop status`: what needs a person, what waits, what was done, and whether data is safe.
 
-import { Icon, Message, Remedy, guestLink, html, moreText } from "./elements.js";
+import { Icon, Message, Remedy, guestLink, html } from "./elements.js";
+import { Folded } from "./folded.js";
 import { number, t } from "./format.js";
 import { OrderButton, approvalRow } from "./orders.js";
 import { KeepButton } from "./patch.js";
 import { filter, isCurrent, state } from "./state.js";
 
-const SHOW_ALL = "qlop status --all";
 const DONE_SHOWN = 3;
+const NAMES_SHOWN = 3;
+const URGENT_ON_PHONE = 5;
+const OTHERS_ON_PHONE = 3;
 
-export function OpenParts({ approvals, needs_you: needsYou, waits, isCalm }) {
+export function OpenParts({ approvals, waiting_approvals: waitingApprovals, needs_you: needsYou, waits, isCalm }) {
   return html`<div class="card parts">
     <${Part} title=${t("Needs you")} count=${needsYou.count} tone="warn" none=${isCalm ? t("Nothing needs you.") : t("Nothing else needs you.")}>
-      ${approvals.rows.map((approval) => html`<li key=${approval.id} class="approval">
-        ${names({ rows: [[approval.subject, approval.is_guest]], total: 1 })} ${approvalRow(approval)}
-      </li>`)}
-      ${more(approvals, SHOW_ALL)} ${rows(needsYou, { isUrgent: isCurrent() })}
+      ${approvalRows(approvals)} ${rows(needsYou, { isUrgent: isCurrent() })}
     <//>
-    <${Part} title=${t("Waits")} count=${waits.count} none=${t("Nothing waits.")}>${rows(waits)}<//>
+    <${Part} title=${t("Waits")} count=${waits.count} none=${t("Nothing waits.")}>${approvalRows(waitingApprovals)} ${rows(waits)}<//>
   </div>`;
 }
 
@@ -34,20 +34,16 @@ export function ReportParts({ done, safe, risks, losses, accepted }) {
       </div></li>
     <//>
     <${Part} title=${t("Done")} count=${done?.count ?? 0} none=${(done || state.site.only_watches) && t("qlop has changed nothing.")} choice=${periods(since)}>
-      ${done && doneRows(done, `${SHOW_ALL}${since && ` --since ${since}`}`)}
+      ${done && rows(done, { shown: DONE_SHOWN })}
     <//>
   </div>`;
 }
 
-function doneRows(done, command) {
-  const newest = done.rows.slice(0, DONE_SHOWN);
-  const earlier = { rows: done.rows.slice(DONE_SHOWN), total: done.total - newest.length };
-  return html`
-    ${rows({ rows: newest, total: newest.length })}
-    ${earlier.total > 0 && html`<li key="earlier"><div>
-      <details><summary>${t("Earlier changes")}</summary><ul class="rows">${rows(earlier, { command })}</ul></details>
-    </div></li>`}
-  `;
+function approvalRows(list) {
+  const row = (approval) => html`<li key=${approval.id} class="approval">
+    ${names({ rows: [[approval.subject, approval.is_guest]], total: 1 })} ${approvalRow(approval)}
+  </li>`;
+  return html`<${Folded} list=${list} row=${row} onPhone=${OTHERS_ON_PHONE} />`;
 }
 
 // An empty part says "nothing" only if qlop knows that.
@@ -66,23 +62,17 @@ function periods(since) {
   </select>`;
 }
 
-function more(list, command) {
-  return list.total > list.rows.length && html`<li key="more" class="minor"><span>${moreText(list)}: <code>${command}</code></span></li>`;
-}
-
-function rows(list, { command = SHOW_ALL, isUrgent = false } = {}) {
-  return html`
-    ${list.rows.map((row, index) => html`<li key=${row.notes.find((one) => one.order)?.order ?? index}>
-      ${row.names.total > 0 && names(row.names)}
-      <div>${row.notes.map((one) => note(one, row.names.rows[0]?.[0], isUrgent))}</div>
-    </li>`)}
-    ${more(list, command)}
-  `;
+function rows(list, { shown, isUrgent = false } = {}) {
+  const item = (row, index) => html`<li key=${row.notes.find((one) => one.order)?.order ?? index}>
+    ${row.names.total > 0 && names(row.names)}
+    <div>${row.notes.map((one) => note(one, row.names.rows[0]?.[0], isUrgent))}</div>
+  </li>`;
+  return html`<${Folded} list=${list} row=${item} shown=${shown} onPhone=${isUrgent ? URGENT_ON_PHONE : OTHERS_ON_PHONE} />`;
 }
 
 function names(list) {
   const name = ([text, isGuest], index) => html`${index > 0 && ", "}${isGuest ? html`<a href=${guestLink(text)}>${text}</a>` : text}`;
-  return html`<p class="names">${list.rows.map(name)}${list.total > list.rows.length && html` <span class="minor">${moreText(list)}</span>`}</p>`;
+  return html`<p class="names"><${Folded} list=${list} row=${name} tag="span" shown=${NAMES_SHOWN} /></p>`;
 }
 
 // The messages are English. In another language, their topic comes first.
@@ -110,13 +100,14 @@ function topicOf(topic) {
   return word && state.language !== "en" && html`<span class="minor">${word}: </span>`;
 }
 
-export function note({ topic, hold, message, remedy, order, risk, subjects, changed = [] }, name = "", isUrgent = false) {
+export function note({ topic, hold, message, remedy, steps, order, risk, subjects, changed = [] }, name = "", isUrgent = false) {
   const hasButton = order && state.caller.may_order;
   const advice = (text, index) => html`<${Remedy} text=${text} isMinor=${!isUrgent || index > 0} />`;
   return html`<div class="note ${topic === "done" ? "brief" : ""}">
     <div>
       <p>${hold && state.language !== "en" ? `${t(hold)}. ` : topicOf(topic)}<${Message} text=${message} /></p>
       ${!hasButton && remedy.map(advice)}
+      ${steps && html`<${Folded} list=${steps} tag="p" shown=${steps.shown} row=${(text) => advice(text, 1)} />`}
     </div>
     ${order && html`<${OrderButton} kind="revoke" target=${order} name=${`${name} ${message}`.trim()} />`}
     ${changed.map((guest) => html`<${KeepButton} name=${guest} isNamed=${changed.length > 1} />`)}

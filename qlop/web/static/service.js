@@ -1,6 +1,7 @@
 // Show the services: as a list, and one with its uptime, guests, route, access, backups and promise.
 
 import { Badge, Chip, Fact, Message, Remedy, Section, guestLink, html, moreText, searchField, serviceLink } from "./elements.js";
+import { Folded } from "./folded.js";
 import { t } from "./format.js";
 import { surviveWords } from "./guest.js";
 import { backupAge, guestTable, pages } from "./guest_list.js";
@@ -53,8 +54,7 @@ export function Service({ service, uptime, guests, route, access, backup, surviv
 function chips(label, list) {
   return list.total > 0 && html`<div class="chips">
     <span class="minor">${label}</span>
-    ${list.rows.map(([name, of]) => html`<${Chip} key=${name} href=${serviceLink(name)} name=${name} of=${of} />`)}
-    ${list.total > list.rows.length && moreText(list)}
+    <${Folded} list=${list} tag="span" row=${([name, of]) => html`<${Chip} key=${name} href=${serviceLink(name)} name=${name} of=${of} />`} />
   </div>`;
 }
 
@@ -93,10 +93,9 @@ function backupCard({ policy, guests }) {
   const value = policy ? `${policy.schedule} → ${policy.storage}` : t("Not in the manifest");
   return html`<${Fact} title=${t("Backups")} tone=${tone} value=${value}>
     ${policy && html`<p class="minor">${t("Kept:")} ${policy.keep}${lossText(policy, " · ")}</p>`}
-    ${guests.rows.map((one) => html`<p>
+    <${Folded} list=${guests} tag="p" row=${(one) => html`<p>
       <a href=${guestLink(one.guest)}>${one.guest}</a>: ${backupAge(one)} <${Message} text=${one.message || one.problem} />
-    </p>`)}
-    ${guests.total > guests.rows.length && html`<p class="minor">${moreText(guests)}: <code>qlop backups</code></p>`}
+    </p>`} />
   <//>`;
 }
 
@@ -107,7 +106,6 @@ function surviveCard(survive) {
   const [tone, value] = guests.total ? surviveWords(guests.rows[0].state) : ["dim", survive.is_declared ? t("Unknown") : t("Not in the manifest")];
   return html`<${Fact} title=${t("If its node dies")} tone=${tone} value=${value}>
     ${survive.data_loss_max && html`<p class="minor">${lossText(survive)}</p>`}
-    ${guests.rows.map(({ message, remedy }) => html`<p><${Message} text=${message} /></p><${Remedy} text=${remedy} />`)}
-    ${guests.total > guests.rows.length && html`<p class="minor">${moreText(guests)}: <code>qlop status --all</code></p>`}
+    <${Folded} list=${guests} tag="p" row=${({ message, remedy }) => html`<p><${Message} text=${message} /></p><${Remedy} text=${remedy} />`} />
   <//>`;
 }

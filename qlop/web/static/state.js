@@ -15,6 +15,7 @@ export const state = {
   isLost: false, // The last request has failed, so all data is old.
   order: null, // The order that waits for the person's confirmation.
   notice: "",
+  openLists: new Set(), // The folded lists that the person has opened.
 };
 
 let draw;
@@ -105,7 +106,8 @@ export async function refresh() {
   try {
     state.caller ??= await ask("caller");
     if (state.caller.needs_token) return signOut();
-    changes = { ...(await ask(`${state.route.view}?${state.route.query}`)), isLost: false };
+    const whole = state.openLists.size ? "&whole" : "";
+    changes = { ...(await ask(`${state.route.view}?${state.route.query}${whole}`)), isLost: false };
   } catch (error) {
     if (error.status === 401) return signOut();
     changes = { isLost: true };

@@ -1,6 +1,7 @@
 // Say at the top of the page what is down, and why.
 
 import { Chip, Icon, Message, Remedy, guestLink, html, moreText } from "./elements.js";
+import { Folded } from "./folded.js";
 import { number, t, time } from "./format.js";
 import { showGuests } from "./guest_list.js";
 import { OrderButton } from "./orders.js";
@@ -78,8 +79,7 @@ export function Summary({ outages, totals }) {
       ${isCurrent() && figures(totals)}
     </div>
     ${(problem || unknown || outages.total > 0) && html`<ul class="rows">
-      ${problem} ${outages.rows.map(outageRow)}
-      ${outages.total > outages.rows.length && html`<li><button onClick=${() => showGuests({ problems: 1 })}>${moreText(outages)}</button></li>`}
+      ${problem} <${Folded} list=${outages} row=${outageRow} onPhone=${5} />
       ${unknown}
     </ul>`}
   </div>`;
@@ -117,10 +117,6 @@ function translatedRemedy({ remedy, node }) {
   return t(remedy.replace(`--node ${node}`, "--node {node}"), { node });
 }
 
-function rest(list) {
-  return list.total > list.rows.length && html`<p class="minor">${moreText(list)}: <code>qlop status --all</code></p>`;
-}
-
 function outageRow(outage) {
   const { groups, is_guest: isGuest, notes_of_others: others, warnings } = outage;
   const remedy = isGuest ? outage.remedy : translatedRemedy(outage);
@@ -134,9 +130,8 @@ function outageRow(outage) {
       ${groups.rows.map((group) => guestGroup(group, outage.node))}
       ${groups.total > groups.rows.length && html`<button class="chip" onClick=${() => showGuests({ node: outage.node })}>${moreText(groups)}</button>`}
       ${downGuests(t("Dependent guests, also down:"), outage.dependents)}
-      ${others.rows.map((one) => note({ ...one, message: `${one.name}: ${one.message}` }))}
-      ${rest(others)}
-      ${warnings.rows.map((text) => html`<p class="minor"><${Message} text=${text} /></p>`)} ${rest(warnings)}
+      <${Folded} list=${others} tag="p" onPhone=${2} row=${(one) => note({ ...one, message: `${one.name}: ${one.message}` })} />
+      <${Folded} list=${warnings} tag="p" onPhone=${2} row=${(text) => html`<p class="minor"><${Message} text=${text} /></p>`} />
     </div>
     ${outage.risk && html`<${OrderButton} kind="accept" target=${outage.subject} risk=${outage.risk} subjects=${[outage.subject]} />`}
     ${outage.may_restore && html`<${OrderButton} kind="restore" target=${outage.subject} />`}

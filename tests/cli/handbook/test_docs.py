@@ -102,6 +102,17 @@ def test_partial_list_of_users_is_not_shown(site: Site) -> None:
     assert "*unknown*: the API token of qlop needs Sys.Audit" in written(site)["patient-data.md"]
 
 
+def test_handbook_with_the_mark_of_an_earlier_release_is_still_updated(site: Site) -> None:
+    site.declare(DB)
+    assert written(site)["README.md"].startswith("<!-- Written by `qlop handbook`.")
+    for file in Path("handbook").iterdir():
+        file.write_text(file.read_text().replace("`qlop handbook`", "`qlop docs`", 1))
+
+    assert site.qlop("handbook", "--check").returncode == 0
+    site.declare(DB, service("web"))
+    assert "runbook-web.md" in written(site)["README.md"]
+
+
 def test_only_generated_files_are_replaced_or_removed(site: Site) -> None:
     site.declare(DB, service("web", dependsOn="[db]"))
     before = written(site)

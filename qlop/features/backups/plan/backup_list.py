@@ -71,7 +71,7 @@ def hidden_by_pve(source: PlanInput, plan: Plan, want: DesiredGuest) -> str:
         return ""
     if any(rights.sees_backups(verdict.vmid, name) for name in names):
         return ""
-    return "the API token may not list backups; see `qlop status --all`"
+    return "the API token may not list backups; see `qlop doctor`"
 
 
 def questions(source: PlanInput, plan: Plan, want: DesiredGuest) -> Questions:

@@ -34,7 +34,7 @@ _AFTER_FAILED_RUN: Final = frozenset(
     }
 )
 _OF_SERVER: Final = "backup-server/"
-_SEE_COMMANDS: Final = Remedy(
+SEE_COMMANDS: Final = Remedy(
     'The commands are under "Are we safe?" in ', command("qlop", "status", "--all"), "."
 )
 
@@ -90,7 +90,7 @@ def _of_servers(report: RiskReport) -> Problems:
             need=Need.INFO if all(guest.is_expected for guest in guests) else Need.PERSON,
             title=f"The backups on {storage} would be lost with {nodes}.",
             message=f"{first.message}. These guests have no backup elsewhere: {names}.",
-            remedy=_SEE_COMMANDS if first.commands or len(risks) > 1 else first.remedy,
+            remedy=SEE_COMMANDS if first.commands or len(risks) > 1 else first.remedy,
             topic=Topic.BACKUPS,
             proof=Proof.RISK,
             risk=first.kind.value,
@@ -135,7 +135,7 @@ def _problem(
         need=need,
         title=f"{name}: {after_colon(message)}.",
         message=f"{message}.",
-        remedy=_SEE_COMMANDS if risk.commands else risk.remedy,
+        remedy=SEE_COMMANDS if risk.commands else risk.remedy,
         details=(guest.detail,) if guest.detail else (),
         topic=Topic.BACKUPS,
         proof=Proof.RISK,

@@ -46,13 +46,15 @@ def briefing_lines(
     since = "in the last 24 hours"
     if briefing.done_since != now - DONE_FOR:
         since = f"since {utc_text(briefing.done_since)}"
-    unread = (
-        "The journal is missing or empty."
-        if briefing.has_manifests
-        else "No manifests are in force."
-    )
-    past = since if briefing.done is not None else unread
+    if briefing.done is not None:
+        past = since
+    elif briefing.has_manifests:
+        past = "The journal is missing or empty."
+    else:
+        past = "qlop changes nothing without valid manifests."
     done_title = _title("DONE", done, is_read=briefing.done is not None)
+    if briefing.done is None and not briefing.has_manifests:
+        done_title = line(Span("DONE", Tone.STRONG))
     room = None if height is None else height - len(first) - len(last) - 2
     if room is not None and (briefing.down or briefing.needs_you):
         room = max(room, _ROOM_MIN)
