@@ -116,8 +116,7 @@ def _waiting(builder: PlanBuilder, image: DesiredImage, action: AddObject) -> He
     return Held(
         reason=Hold.DEPENDENCY,
         message=f"Waiting for the file {image.name} on {action.options[source_file.NODE]}.",
-        remedy="No action needed: qlop puts the file there, and then continues. `qlop status"
-        " --all` shows the progress.",
+        remedy="No action needed: qlop puts the file there, and then continues.",
     )
 
 
