@@ -33,7 +33,7 @@ ENV PATH=/opt/qlop/bin:$PATH \
 USER 10650:10650
 WORKDIR /var/lib/qlop
 VOLUME /var/lib/qlop
-EXPOSE 9650
+EXPOSE 9650 9651
 # Alive, not ready: a cluster that can't be reached is no reason for a restart.
 HEALTHCHECK --interval=30s --timeout=5s --start-period=60s \
     CMD ["python", "-c", "import urllib.request as r; r.urlopen('http://127.0.0.1:9650/healthz', timeout=4)"]

@@ -11,7 +11,15 @@ from pydantic import (
 )
 
 from qlop.model.status.topic import Topic
-from qlop.settings.values import DEFAULT_LISTEN_PORT, Address, Listen, Section, Span, split_list
+from qlop.settings.values import (
+    DEFAULT_LISTEN_PORT,
+    Address,
+    HttpsListen,
+    Listen,
+    Section,
+    Span,
+    split_list,
+)
 from qlop.system import paths
 
 
@@ -50,6 +58,12 @@ class WebSettings(Section):
 
     listen: Listen = Address(host="127.0.0.1", port=DEFAULT_LISTEN_PORT)
     """Address and port for metrics, health and the status page."""
+    https_listen: HttpsListen | None = None
+    """Address and port for [the page with HTTPS](install.md#the-page-and-the-metrics), such as `0.0.0.0:9651`. There, all data needs a token, also the metrics."""
+    certificate_file: Path = paths.PAGE_CERTIFICATE
+    """Certificate for HTTPS, followed by its chain (PEM). qlop loads a renewed one by itself."""
+    key_file: Path = paths.PAGE_KEY
+    """Key of this certificate, without a password (PEM). The user of the daemon must be able to read it."""
     token: SecretStr | None = None
     """A shared token for qlop's page and HTTP API. With this token, a client can read and start a cycle, but can't give orders. Not allowed in the settings file: use the variable, `token_file`, or the systemd credential `web-token`."""
     token_file: Path | None = None

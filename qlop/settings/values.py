@@ -18,6 +18,7 @@ from qlop.model.ids import VmId
 
 DEFAULT_API_PORT = 8006
 DEFAULT_LISTEN_PORT = 9650
+DEFAULT_HTTPS_PORT = 9651
 SPAN_MIN = timedelta(seconds=1)
 """The minimum interval and timeout. A shorter one probably has the wrong unit."""
 INTERVAL_MAX = timedelta(minutes=2)
@@ -75,14 +76,18 @@ def _parse_etcd_endpoint(value: object) -> object:
     return _parse_endpoint(value)
 
 
-def _parse_listen(value: object) -> object:
+def _parse_listen(value: object, usual_port: int = DEFAULT_LISTEN_PORT) -> object:
     if not isinstance(value, str):
         return value
     parts = urlsplit(f"//{value}")
     if not parts.hostname or parts.path:
-        raise ValueError(f"{value!r} is not a valid listen address; write 127.0.0.1:9650")
-    port = DEFAULT_LISTEN_PORT if parts.port is None else parts.port
+        raise ValueError(f"{value!r} is not a valid listen address; write 127.0.0.1:{usual_port}")
+    port = usual_port if parts.port is None else parts.port
     return Address(host=parts.hostname, port=port)
+
+
+def _parse_https_listen(value: object) -> object:
+    return _parse_listen(value, DEFAULT_HTTPS_PORT)
 
 
 def _parse_span(value: object) -> object:
@@ -128,6 +133,7 @@ def _parse_interval(value: object) -> object:
 Endpoint = Annotated[Address, BeforeValidator(_parse_endpoint)]
 EtcdEndpoint = Annotated[Address, BeforeValidator(_parse_etcd_endpoint)]
 Listen = Annotated[Address, BeforeValidator(_parse_listen)]
+HttpsListen = Annotated[Address, BeforeValidator(_parse_https_listen)]
 Span = Annotated[timedelta, BeforeValidator(_parse_span)]
 Interval = Annotated[timedelta, BeforeValidator(_parse_interval)]
 Fingerprint = Annotated[str, BeforeValidator(_parse_fingerprint)]

@@ -9,6 +9,8 @@ from typing import Final
 SETTINGS: Final = Path("/etc/qlop/qlop.yaml")
 DESIRED_STATE: Final = Path("/etc/qlop/desired-state")
 TOKENS: Final = Path("/etc/qlop/tokens")
+PAGE_CERTIFICATE: Final = Path("/etc/qlop/page-certificate.pem")
+PAGE_KEY: Final = Path("/etc/qlop/page-key.pem")
 SECRETS: Final = Path("/etc/qlop/secrets")
 JOURNAL: Final = Path("/var/lib/qlop/journal.sqlite3")
 SYSLOG: Final = Path("/dev/log")

@@ -3,6 +3,8 @@
 Health and metrics are open to all. The webhook of the git server checks its own secret. If there is any token, all other pages require one, also for
 requests from this machine. They may come from a reverse proxy, and qlop can't see the difference.
 Without any token, only requests from this machine are allowed.
+
+The port for HTTPS has none of these exceptions.
 """
 
 import base64
@@ -72,17 +74,8 @@ def decide(
 
     ``peer`` and ``listen`` are the addresses of the sender and of this server. ``tokens`` are the
     valid tokens, None if tokens are not in use. ``headers`` ignores upper and lower case.
-
-    Requests that a page of another site sends from a browser are refused, because they would have
-    the rights of the browser's user. Links to this server are allowed.
     """
-    follows_link = method == "GET" and headers.get("Sec-Fetch-Mode") == "navigate"
-    if not follows_link and headers.get("Sec-Fetch-Site", "none") not in {"none", "same-origin"}:
-        return Refusal.FORBIDDEN
-    # Over plain HTTP, browsers send no Sec-Fetch-Site. They add a stored Basic password to the form
-    # of any site, but never a Bearer token. Each of their POST requests has an Origin.
-    has_bearer = headers.get("Authorization", "").lower().startswith("bearer ")
-    if method not in {"GET", "HEAD"} and "Origin" in headers and not has_bearer:
+    if _is_from_other_site(method, headers):
         return Refusal.FORBIDDEN
     if path in OPEN_PATHS:
         return Caller(right=Right.READ)
@@ -94,6 +87,29 @@ def decide(
     if is_direct and _host_of(headers.get("Host", "")) in _LOCAL_NAMES | {listen}:
         return Caller(right=Right.OPERATE)
     return Refusal.FORBIDDEN
+
+
+def decide_by_token(
+    *, method: str, headers: Mapping[str, str], tokens: Sequence[Token] | None
+) -> Caller | Refusal:
+    """Return the owner of the token. No path and no sender is allowed without one."""
+    if _is_from_other_site(method, headers):
+        return Refusal.FORBIDDEN
+    return _caller(headers.get("Authorization", ""), tokens or ()) or Refusal.TOKEN_NEEDED
+
+
+def _is_from_other_site(method: str, headers: Mapping[str, str]) -> bool:
+    """Return whether a page of another site sends the request from a browser.
+
+    It would have the rights of the browser's user. Links to this server are allowed.
+    """
+    follows_link = method == "GET" and headers.get("Sec-Fetch-Mode") == "navigate"
+    if not follows_link and headers.get("Sec-Fetch-Site", "none") not in {"none", "same-origin"}:
+        return True
+    # Over plain HTTP, browsers send no Sec-Fetch-Site. They add a stored Basic password to the form
+    # of any site, but never a Bearer token. Each of their POST requests has an Origin.
+    has_bearer = headers.get("Authorization", "").lower().startswith("bearer ")
+    return method not in {"GET", "HEAD"} and "Origin" in headers and not has_bearer
 
 
 def _caller(authorization: str, tokens: Sequence[Token]) -> Caller | None:

@@ -6,7 +6,7 @@ it. It logs the problem, and listens again as soon as possible.
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from functools import partial
@@ -19,7 +19,8 @@ from aiohttp import web
 from qlop.model.messages.finding import Finding
 from qlop.settings.values import Address
 from qlop.web import local_socket
-from qlop.web.connections import Connections
+from qlop.web.connections import BACKLOG, Connections, MakeProtocol
+from qlop.web.secure_port import SecurePort
 
 RETRY_S: Final = 2.0
 """How often to try again, and to check whether the socket file still exists."""
@@ -27,12 +28,8 @@ FIRST_TRY_S: Final = 5.0
 """How long the daemon waits for the first attempt. It may take long if a name server is down."""
 SHUTDOWN_S: Final = 2.0
 """How long the daemon waits for unfinished answers when it stops."""
-BACKLOG: Final = 64
-"""The number of connections that the kernel queues."""
 
 log = structlog.get_logger(__name__)
-
-_MakeProtocol = Callable[[], asyncio.BaseProtocol]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,8 +44,8 @@ class Port:
         return f"web.listen {self.address.authority}"
 
     @asynccontextmanager
-    async def open(self, protocol: _MakeProtocol) -> AsyncIterator[asyncio.Server]:
-        """Listen until the context ends.
+    async def open(self, protocol: MakeProtocol) -> AsyncIterator[int]:
+        """Listen until the context ends, and yield the number of the port.
 
         Raises:
             OSError: if this fails.
@@ -57,7 +54,7 @@ class Port:
             protocol, self.address.host, self.address.port, backlog=BACKLOG
         )
         with contextlib.closing(server):
-            yield server
+            yield server.sockets[0].getsockname()[1]
 
     def is_lost(self) -> bool:
         """Return False, because a port remains open."""
@@ -78,8 +75,8 @@ class LocalSocket:
         return f"socket {self.path}"
 
     @asynccontextmanager
-    async def open(self, protocol: _MakeProtocol) -> AsyncIterator[asyncio.Server]:
-        """Listen until the context ends.
+    async def open(self, protocol: MakeProtocol) -> AsyncIterator[int]:
+        """Listen until the context ends, and yield 0, because a socket has no port.
 
         Raises:
             OSError: if this fails.
@@ -90,7 +87,7 @@ class LocalSocket:
                 protocol, sock=opened, backlog=BACKLOG
             )
             with contextlib.closing(server):
-                yield server
+                yield 0
 
     def is_lost(self) -> bool:
         """Return whether the file was removed or replaced."""
@@ -100,7 +97,7 @@ class LocalSocket:
             return True
 
 
-Place = Port | LocalSocket
+Place = Port | SecurePort | LocalSocket
 
 
 @dataclass(slots=True, kw_only=True)
@@ -157,9 +154,8 @@ async def listening(place: Place, application: web.Application) -> AsyncIterator
 async def _keep(place: Place, connections: Connections, listener: Listener) -> None:
     while True:
         try:
-            async with place.open(connections.open) as server:
-                address = server.sockets[0].getsockname()
-                listener.note(port=address[1] if isinstance(address, tuple) else 0)
+            async with place.open(connections.open) as port:
+                listener.note(port=port)
                 while not place.is_lost():  # noqa: ASYNC110  # there is no event for a removed file
                     await asyncio.sleep(RETRY_S)
                 listener.note(error="its file was removed")
@@ -172,9 +168,9 @@ def reason_of(error: OSError) -> str:
     """Return why listening failed, without the address, which the log line already has.
 
     asyncio adds ``error while attempting to bind on address ('127.0.0.1', 9650): `` at the start,
-    and since Python 3.13 also ``[errno 98] ``.
+    and since Python 3.13 also ``[errno 98] ``. The module ``socket`` adds it at the end.
     """
-    reason = (error.strerror or str(error)).rpartition(": ")[2]
+    reason = (error.strerror or str(error)).partition(" (while ")[0].rpartition(": ")[2]
     return reason.removeprefix(f"[errno {error.errno}] ")
 
 

@@ -21,7 +21,7 @@ NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 The names contain no ``@``, so they differ from the names of socket users (``ani@mgmt``)."""
 BYTES_MAX: Final = 256
 KEPT_S: Final = 2.0
-"""How often the files are read. New and removed tokens take effect after this time."""
+"""How often the files are read. A new or removed file is noticed at once."""
 
 _LINE: Final = re.compile(r"(read|operate) sha256:([0-9a-f]{64})\s*")
 
@@ -44,6 +44,7 @@ class Tokens:
     common: SecretStr | None
     now: Callable[[], float]
     _read_at: float | None = None
+    _names: frozenset[str] = frozenset()
     _found: Sequence[Token] | None = None
     problems: frozenset[str] = frozenset()
 
@@ -54,9 +55,16 @@ class Tokens:
         daemon stops. So an invalid file, or the removal of the last one, does not open the pages
         to all callers.
         """
-        if self._read_at is None or self.now() - self._read_at > KEPT_S:
-            self._found, self._read_at = self._read(), self.now()
+        names = self._file_names()
+        if self._read_at is None or self.now() - self._read_at > KEPT_S or names != self._names:
+            self._found, self._read_at, self._names = self._read(), self.now(), names
         return self._found
+
+    def _file_names(self) -> frozenset[str]:
+        try:
+            return frozenset(file.name for file in self.directory.iterdir())
+        except OSError:
+            return frozenset()
 
     def _read(self) -> Sequence[Token] | None:
         found = []

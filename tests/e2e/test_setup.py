@@ -82,6 +82,8 @@ def test_new_user_needs_one_command_and_one_paste(
         terminal.type("\n")
         terminal.wait_for("Paste the push URL")
         terminal.type("\n")
+        terminal.wait_for("Open the page")
+        terminal.type("\n")
         terminal.wait_for("FAILURES: 0")
         assert terminal.exit_code() == 0, terminal.text
     secret = config.with_name("api-token").read_text().strip()

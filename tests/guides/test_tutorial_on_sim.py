@@ -96,8 +96,9 @@ def test_tutorial_needs_no_cluster(guide: Guide, tmp_path: Path) -> None:
                 terminal.type("\n")
                 terminal.wait_for("Let qlop keep changes")
                 terminal.type("y\n")
-                terminal.wait_for("Paste the push URL")
-                terminal.type("\n")
+                for question in ("Paste the push URL", "Open the page"):
+                    terminal.wait_for(question)
+                    terminal.type("\n")
                 assert "The cluster is simulated" in terminal.wait_for("(sim) ")
                 terminal.type(guide.take("qlop new web"))
                 for _ in ("address", "backup"):

@@ -139,7 +139,7 @@ def test_journal_survives_upgrade_and_downgrade_and_dumps_survive_a_purge(
     connect_by_hand(guide, machine, node)
     for route in ("metrics", "page/overview"):
         assert f'"{version_of(package)}"' in machine.run(f"curl --silent 127.0.0.1:9650/{route}")
-    machine.run(guide.take("qlop token").replace("systemctl edit qlop", ""))
+    machine.run(guide.take("qlop token"))
     machine.run(guide.take("usermod"))
     if HAS_SYSTEMD:  # Otherwise the machine has only one user.
         machine.run("setpriv --reuid ani --regid ani --init-groups qlop status")

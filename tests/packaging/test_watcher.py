@@ -60,11 +60,13 @@ def test_setup_starts_a_watcher_and_later_replaces_it(machine, node, received):
                 "Where should messages go?": "json://127.0.0.1:8099",
                 "as a watcher?": "y",
                 "Paste the push URL": "",
+                "Open the page": "y",
             },
         )
         assert terminal.exit_code() == 0, terminal.text + machine.log()
 
     wait_until(lambda: "qlop has found" in received.read_text(), why=machine.log)
+    machine.run("curl --fail --cacert /etc/qlop/page-certificate.pem https://localhost:9651/")
     assert "watches 12 guests" in machine.run("qlop status")
 
     with PseudoTerminal(ENVIRONMENT, program=machine.command("qlop setup pve1")) as terminal:

@@ -18,6 +18,7 @@ from qlop.cli.doctor import (
     keeping,
     machine,
     other_daemons,
+    page,
     reporting,
     token,
 )
@@ -102,6 +103,7 @@ async def _read_manifests(settings: Settings) -> ActiveManifests:
 def _machine_results(settings: Settings) -> list[CheckResult]:
     return [
         *machine.check_service(settings),
+        *page.check(settings),
         *machine.check_space(settings),
         reporting.check_outside_monitor(settings),
         *reporting.check_trail(settings.log.audit_socket),

@@ -22,14 +22,14 @@ _ABOUT = (
 _QUESTION = "Paste the push URL of the outside monitor (it is not shown), or press Enter to skip: "
 
 
-def offer(config: Path, dialog: Dialog) -> None:
-    """Ask until a test push arrives, unless there is a URL.
+def offer(config: Path, dialog: Dialog) -> bool:
+    """Ask until a test push arrives, unless there is a URL. Return whether anybody answers.
 
     A script that does not know this question has no more input. That is no error.
     """
     settings = options.settings_of(config, None).uptime_kuma
     if settings.url is not None or not dialog.can_ask:
-        return
+        return dialog.can_ask
     terminal.show(map(line, _ABOUT))
     file = config.with_name(FILE_NAME)
     try:
@@ -38,10 +38,12 @@ def offer(config: Path, dialog: Dialog) -> None:
             if not error:
                 files.write(file, f"{url}\n", files.SECRET_MODE)
                 terminal.say(f"The URL is in {file}. The daemon uses it from its next start.")
-                return
+                break
             terminal.say(f"The URL was not saved: {error}.")
     except typer.Abort:
         terminal.say("")
+        return False
+    return True
 
 
 def _try(url: str, settings: UptimeKumaSettings) -> str:

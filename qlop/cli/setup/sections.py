@@ -9,24 +9,44 @@ import yaml
 from qlop.cli import terminal
 from qlop.cli.settings import settings_yaml
 from qlop.cli.setup import files, unit
+from qlop.manifest.export import edit
+from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_files import SourceFile
 
 
-def put(config: Path, name: str, values: Mapping[str, object]) -> None:
-    """Set these values. A new section is appended, so that the comments of the file stay."""
+def put(config: Path, name: str, values: Mapping[str, Yaml]) -> None:
+    """Set these values, and remove those that are None. The other settings and the comments stay."""
     content = config.read_bytes()
     before = _values(content)
     old = before.get(name)
-    wanted = {**before, name: {**(old if isinstance(old, dict) else {}), **values}}
-    if wanted == before:
+    old = old if isinstance(old, dict) else {}
+    values = {key: value for key, value in values.items() if old.get(key) != value}
+    if not values:
         return
-    rest = content.decode(errors="replace").replace(_text({name: old}), "")
-    text = f"{rest.rstrip()}\n{_text({name: wanted[name]})}"
-    if _values(text.encode()) != wanted or f"\n{name}:" in f"\n{rest}":
+    removed = {key for key, value in values.items() if value is None}
+    section = {key: value for key, value in {**old, **values}.items() if key not in removed}
+    wanted = {**before, name: section}
+    if name in before:
+        text = _edited(content, name, values)
+    else:
+        text = f"{content.decode(errors='replace').rstrip()}\n{_text({name: wanted[name]})}"
+    if _values(text.encode()) != wanted:
         text = _text(wanted)
         copy = files.keep_copy(config, datetime.now(UTC))
         terminal.say(f"The old settings, with their comments, are in {copy}.")
     files.write(config.resolve(), text, files.PUBLIC_MODE)
+
+
+def _edited(content: bytes, name: str, values: Mapping[str, Yaml]) -> str:
+    """Return the file with the values in its section, empty if its layout allows no edit."""
+    edits = []
+    for key, value in values.items():
+        verb = edit.Verb.REMOVE if value is None else edit.Verb.PUT
+        edits.append(edit.Edit(verb, (name, key), value))
+    try:
+        return edit.edited(content, None, None, edits).decode()
+    except (edit.EditError, UnicodeError):
+        return ""
 
 
 def restart(installation: unit.Installation) -> None:

@@ -76,8 +76,8 @@ def decoded(content: bytes) -> tuple[str, bytes, str]:
     return content[len(mark) :].decode(_MARKS[mark]), mark, _MARKS[mark]
 
 
-def edited(content: bytes, kind: str, name: str, edits: Iterable[Edit]) -> bytes:
-    """Return a valid file after the edits of one of its documents.
+def edited(content: bytes, kind: str | None, name: str | None, edits: Iterable[Edit]) -> bytes:
+    """Return a valid file after the edits of one of its documents. Settings have no kind or name.
 
     Raises:
         EditError: if an edit would change other values too.
@@ -96,7 +96,7 @@ def _values(text: str) -> list[Yaml] | None:
 
 
 class _File:
-    def __init__(self, text: str, kind: str, name: str) -> None:
+    def __init__(self, text: str, kind: str | None, name: str | None) -> None:
         self.text, self._all = text, _values(text) or []
         ends = LINE_END.findall(text)
         self._newline = max(("\n", "\r\n", "\r"), key=ends.count)

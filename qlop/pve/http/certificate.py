@@ -8,6 +8,7 @@ from datetime import datetime
 from pathlib import Path
 
 from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509.oid import ExtensionOID
 
 from qlop.pve.http import tls
@@ -41,13 +42,17 @@ def fetch(server: Address) -> ServerCertificate:
         OSError: if the server does not answer, or has no TLS.
     """
     content = _handshake(server, unverified_context())
-    found = x509.load_der_x509_certificate(content)
+    return described(x509.load_der_x509_certificate(content))
+
+
+def described(certificate: x509.Certificate) -> ServerCertificate:
+    """Return the facts of a certificate that qlop uses."""
     return ServerCertificate(
-        fingerprint=tls.fingerprint(content),
-        names=tuple(filter(str.isprintable, _names(found))),
-        expires_at=found.not_valid_after_utc,
-        begins_at=found.not_valid_before_utc,
-        issuer="".join(filter(str.isprintable, found.issuer.rfc4514_string())),
+        fingerprint=tls.fingerprint(certificate.public_bytes(Encoding.DER)),
+        names=tuple(filter(str.isprintable, _names(certificate))),
+        expires_at=certificate.not_valid_after_utc,
+        begins_at=certificate.not_valid_before_utc,
+        issuer="".join(filter(str.isprintable, certificate.issuer.rfc4514_string())),
     )
 
 

@@ -12,6 +12,7 @@ import { Overview } from "./overview.js";
 import { Service, Services } from "./service.js";
 import { isCurrent, isDark, prefer, signIn, signOut, start, state, storedToken, update } from "./state.js";
 import { ShortSummary, headline } from "./summary.js";
+import { UnencryptedWarning } from "./unencrypted.js";
 import { Component, render } from "./vendor/preact.js";
 
 const VIEWS = { overview: Overview, guest: Guest, services: Services, service: Service, plan: Plan, events: Events, fleet: Fleet };
@@ -92,6 +93,7 @@ class SignIn extends Component {
   render(_, { error }) {
     return html`<form class="card sign-in" onSubmit=${this.submit}>
       <h1>${t("Sign in")}</h1>
+      <${UnencryptedWarning} />
       <input hidden autocomplete="username" value="qlop" />
       <label>${t("Token")}<input name="token" type="password" autocomplete="current-password" required /></label>
       <label class="check"><input name="stay" type="checkbox" />${t("Stay signed in on this device")}</label>

@@ -10,7 +10,7 @@ import typer
 
 from qlop.cli import main
 from qlop.cli.commands.installation import doctor, setup
-from qlop.cli.setup import connect, unit
+from qlop.cli.setup import connect, self_signed, unit
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.join_cluster import Cluster
 from qlop.model.cluster import privileges
@@ -40,6 +40,7 @@ def set_up(tmp_path: Path) -> SetUp:
             patch.setattr(setup, "Installation", functools.partial(unit.Installation, **places))
             patch.setattr(unit, "obstacle", lambda *_, **__: "")
             patch.setattr(unit, "run", lambda *command: calls.append(" ".join(command)) or state)
+            patch.setattr(self_signed, "machine_names", lambda: ["mgmt"])
             patch.setattr(sys.stdin, "isatty", lambda: is_terminal)
             patch.setattr(typer, "confirm", lambda *_, **__: True)
             patch.setattr(Dialog, "read_secret", lambda *_: "\n")
@@ -75,3 +76,14 @@ def test_read_only_token_may_read_agents_but_never_run_commands_on_pve_8() -> No
 
     assert "VM.GuestAgent.Audit" in commands
     assert "VM.Monitor" not in commands
+
+
+def test_page_is_opened_only_by_an_answer_or_its_flag(set_up: SetUp, tmp_path: Path) -> None:
+    config = tmp_path / "qlop.yaml"
+    set_up("--yes")
+    assert "https_listen" not in config.read_text()
+
+    for words in (["--read-only"], ["--yes", "--https"]):
+        config.unlink()
+        assert set_up(*words)[-1] == RESTART
+        assert "https_listen: 0.0.0.0:9651" in config.read_text()

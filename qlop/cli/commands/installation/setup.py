@@ -21,11 +21,13 @@ from qlop.cli.setup import (
     connect,
     files,
     high_availability,
+    https,
     keeping,
     messages,
     outside_monitor,
     repository,
     sections,
+    self_signed,
     unit,
 )
 from qlop.cli.setup.connect import Request
@@ -128,6 +130,24 @@ class StepOptions:
             show_default=False,
         ),
     ] = None
+    https: Annotated[
+        bool | None,
+        typer.Option(
+            "--https/--no-https",
+            help="Open the page to the network, with HTTPS and tokens. Without a node, setup"
+            " changes only this. --yes alone does not open it.",
+            show_default=False,
+        ),
+    ] = None
+    https_names: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--https-name",
+            metavar="NAME",
+            help="With --https: a name or an address for the certificate, instead of those of this"
+            " machine. May be given several times.",
+        ),
+    ] = None
     git: Annotated[
         Path | None,
         typer.Option(
@@ -155,7 +175,7 @@ def setup(
 
     The command shows the certificate of the node, and the commands that create the API token in
     PVE. Then it writes the settings, offers to import all guests, asks where messages go, offers to
-    start the service, and runs `qlop doctor`.
+    start the service and to open its page, and runs `qlop doctor`.
 
     You can interrupt the command and run it again. It asks before it changes existing settings,
     and keeps a copy of them.
@@ -195,7 +215,12 @@ def _check_usage(hosts: Hosts, connection: ConnectionOptions, steps: StepOptions
         raise typer.BadParameter("--git is a step of its own, so leave out the node")
     if steps.keep and connection.read_only:
         raise typer.BadParameter("--keep can't be used with --read-only")
-    if not hosts and steps.keep is None and steps.git is None:
+    for name in steps.https_names or ():
+        if not steps.https:
+            raise typer.BadParameter("--https-name requires --https")
+        if not self_signed.normal_name(name):
+            raise typer.BadParameter(f"--https-name {name}: write only a host name or an address")
+    if not hosts and steps.keep is None and steps.https is None and steps.git is None:
         raise typer.BadParameter("The name of a node is required, for example: qlop setup pve1")
     if connection.images and connection.read_only:
         raise typer.BadParameter("--images can't be used with --read-only")
@@ -209,9 +234,20 @@ def _change_installation(config: Path, dialog: Dialog, steps: StepOptions) -> No
         repository.move_into(steps.git.resolve(), installation)
     if steps.keep is not None:
         (keeping.allow if steps.keep else keeping.forbid)(installation)
+    _set_https(installation, steps)
+    if steps.keep is not None or steps.https is not None:
         sections.restart(installation)
     if steps.keep:
         keeping.offer_for_all(config, dialog)
+    if steps.https:
+        https.check_service(installation)
+
+
+def _set_https(installation: Installation, steps: StepOptions) -> None:
+    if steps.https:
+        https.open_page(installation, steps.https_names or ())
+    elif steps.https is not None:
+        https.close_page(installation)
 
 
 def _set_up_service(
@@ -227,6 +263,7 @@ def _set_up_service(
         keeping.offer_for_all(config, dialog)
     elif steps.keep is not None:
         keeping.forbid(installation)
+    _set_https(installation, steps)
     if steps.starts and connection.read_only:
         _offer_watcher(installation, dialog)
     elif steps.starts:
@@ -379,7 +416,8 @@ def _ask_last(installation: Installation, dialog: Dialog) -> None:
         return
     with contextlib.suppress(typer.Abort):  # An older script has no more answers.
         _offer_keeping(installation, dialog)
-        outside_monitor.offer(installation.config, dialog)
+        if outside_monitor.offer(installation.config, dialog):
+            https.offer(installation, dialog)
 
 
 def _offer_keeping(installation: Installation, dialog: Dialog) -> None:
@@ -400,7 +438,9 @@ def _offer_watcher(installation: Installation, dialog: Dialog) -> None:
     if not messages.offer(installation.config, dialog):
         return
     starts = _is_watcher_wanted(installation, dialog)
-    outside_monitor.offer(installation.config, dialog)
+    has_answered = outside_monitor.offer(installation.config, dialog)
+    if starts and has_answered:
+        https.offer(installation, dialog)
     if starts:
         _install(installation, watches=True)
 
