@@ -12,7 +12,7 @@ pytestmark = [
     pytest.mark.timeout(900),
 ]
 ISSUE = """
-umask 077; mkdir -p /etc/letsencrypt/{live,archive}; umask 022
+mkdir -p -m 700 /etc/letsencrypt/{live,archive}
 mkdir -p /etc/letsencrypt/{live,archive}/qlop.example.org
 cd /etc/letsencrypt/archive/qlop.example.org
 openssl req -config /dev/null -x509 -newkey rsa:2048 -noenc -subj /CN=localhost -days 90 \\

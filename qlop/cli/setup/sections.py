@@ -1,5 +1,6 @@
 """Change one section of the settings file, and let the service use it."""
 
+import re
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from pathlib import Path
@@ -26,10 +27,7 @@ def put(config: Path, name: str, values: Mapping[str, Yaml]) -> None:
     removed = {key for key, value in values.items() if value is None}
     section = {key: value for key, value in {**old, **values}.items() if key not in removed}
     wanted = {**before, name: section}
-    if name in before:
-        text = _edited(content, name, values)
-    else:
-        text = f"{content.decode(errors='replace').rstrip()}\n{_text({name: wanted[name]})}"
+    text = _edited(content.decode(errors="replace"), name, values)
     if _values(text.encode()) != wanted:
         text = _text(wanted)
         copy = files.keep_copy(config, datetime.now(UTC))
@@ -37,16 +35,25 @@ def put(config: Path, name: str, values: Mapping[str, Yaml]) -> None:
     files.write(config.resolve(), text, files.PUBLIC_MODE)
 
 
-def _edited(content: bytes, name: str, values: Mapping[str, Yaml]) -> str:
+def _edited(text: str, name: str, values: Mapping[str, Yaml]) -> str:
     """Return the file with the values in its section, empty if its layout allows no edit."""
+    text = f"{text}\n" if not text.endswith("\n") else text
+    new = _text({name: values})
+    # Only this section is edited, because the others may have YAML that manifests don't allow.
+    section = re.search(rf"^({name}:.*\n)(?:[ #\r].*\n|\n)*", text, re.MULTILINE)
+    if section is None:
+        return text + new
+    if not _values(section[0].encode()):  # All its keys are commented out.
+        return text[: section.end(1)] + new.partition("\n")[2] + text[section.end(1) :]
     edits = []
     for key, value in values.items():
         verb = edit.Verb.REMOVE if value is None else edit.Verb.PUT
         edits.append(edit.Edit(verb, (name, key), value))
     try:
-        return edit.edited(content, None, None, edits).decode()
-    except (edit.EditError, UnicodeError):
+        changed = edit.edited(section[0].encode(), None, None, edits).decode()
+    except edit.EditError:
         return ""
+    return text[: section.start()] + changed + text[section.end() :]
 
 
 def restart(installation: unit.Installation) -> None:

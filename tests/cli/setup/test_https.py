@@ -105,3 +105,16 @@ def test_port_of_http_is_not_taken(qlop, tmp_path):
 
 def test_url_is_refused_as_a_name(qlop):
     assert "only a host name" in qlop("setup", "--https", "--https-name", "https://a/", code=64)
+
+
+@pytest.mark.parametrize(
+    "web", ["# none", "web:\n  # listen: a\n", "web: {listen: a}  # b\n\n# c\nssh:\n"]
+)
+def test_comments_stay_in_each_layout(qlop, tmp_path, web):
+    config = tmp_path / "qlop.yaml"
+    config.write_text(f"{SETTINGS.splitlines()[-1]}\n{web}")
+
+    qlop("setup", "--https")
+
+    assert config.read_text().count("#") == web.count("#")
+    assert yaml.safe_load(config.read_text())["web"]["https_listen"] == "0.0.0.0:9651"
