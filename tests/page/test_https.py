@@ -27,6 +27,7 @@ def test_colleague_gets_in_and_out(browser, tmp_path):
         "QLOP_WEB_KEY_FILE": str(files.key),
     }
     with serve_site(tmp_path, spec(managed_vm("web", 10000))) as site:
+        site.environment["QLOP_WEB_TOKENS"] = str(tmp_path / "tokens")
         site.declare(service("web", memory="1GiB"))
         site.confirm_missing()
         with run_daemon(site, **settings) as daemon:
