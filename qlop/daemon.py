@@ -67,6 +67,7 @@ from qlop.telemetry.metrics import CycleOutcome, Metrics
 from qlop.version import full_version
 from qlop.web import health, refresh_requests, secret_requests, server, standby_requests
 from qlop.web.listening import Listener, LocalSocket, Port, listening, warnings_of
+from qlop.web.secure_page import SecurePage
 from qlop.web.tokens import Tokens
 from qlop.web.uptime_kuma import UptimeKuma
 from qlop.wiring import (
@@ -133,6 +134,7 @@ class Daemon:
             self._asked = GitMirror(settings.git, settings.git_directory / "asked")
         self._comments: PullRequestComments | None = None
         self._listeners = (Listener(name="socket"), Listener(name="port"))
+        self._secure_page = SecurePage(settings.web, self._clock.now)
         self._uptime_kuma = UptimeKuma(settings.uptime_kuma, self.view)
         self._uptime = UptimeFile(
             watcher.state_file(settings, "uptime.json", watches=watch),
@@ -158,6 +160,7 @@ class Daemon:
         self._set_up_log()
         self._handle_signals()
         async with (
+            self._tasks.running(self._secure_page),
             self._listening() as self._listeners,
             self._tasks.running(self._secrets),
             self._tasks.running(self._uptime_kuma),
@@ -264,12 +267,13 @@ class Daemon:
 
     @asynccontextmanager
     async def _listening(self) -> AsyncIterator[tuple[Listener, Listener]]:
-        """Answer requests on the Unix socket and the port until the context ends."""
+        """Answer requests on the Unix socket and the ports until the context ends."""
         settings, loop = self._settings, asyncio.get_running_loop()
         tokens = Tokens(directory=settings.web.tokens, common=settings.web.token, now=loop.time)
         local = server.local_application(
             self, features.ROUTES, {"take-over": self._standby.take_over, "promote": self._promote}
         )
+        self._secure_page.add_route(local)
         secret_requests.add_route(local, self._secrets)
         refresh_requests.add_route(local, lambda: manifest_sources.load_newest(self._parts))
         secret = settings.git.webhook_secret if settings.git is not None else None
@@ -281,7 +285,11 @@ class Daemon:
         socket = LocalSocket(path=settings.socket_file, group=settings.socket_group)
         port = Port(address=settings.web.listen)
         with contextlib.closing(self._book):
-            async with listening(socket, local) as first, listening(port, remote) as second:
+            async with (
+                listening(socket, local) as first,
+                listening(port, remote) as second,
+                self._secure_page.serving(self, features.ROUTES, tokens),
+            ):
                 yield first, second
 
     async def _wait_for(self, awaited: Callable[[], str]) -> bool:

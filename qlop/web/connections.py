@@ -5,6 +5,7 @@ nor its journal.
 """
 
 import asyncio
+import contextlib
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Final
@@ -17,6 +18,8 @@ from qlop.model.desired.offer import WRITE_S
 CONNECTIONS_MAX: Final = 64
 """People, Prometheus and a proxy need only a few. By default a process can have 1,024 file
 descriptors. The rest of the daemon needs fewer than a hundred."""
+BACKLOG: Final = 64
+"""The number of connections that the kernel queues."""
 REQUEST_S: Final = 15.0
 """How long a new connection may take to send a complete request."""
 ANSWER_S: Final = 60.0
@@ -27,6 +30,7 @@ SWEEP_S: Final = 1.0
 """How often connections are checked."""
 
 
+MakeProtocol = Callable[[], asyncio.BaseProtocol]
 Answer = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 
 
@@ -104,7 +108,9 @@ class Connections:
 def _abort(connection: web_protocol.RequestHandler) -> None:
     """Close a connection at once, even if the client does not read its data."""
     if isinstance(connection.transport, asyncio.Transport):
-        connection.transport.abort()
+        # Python 3.11 fails for TLS that both sides have closed. Its own timeout ends it then.
+        with contextlib.suppress(AttributeError):
+            connection.transport.abort()
 
 
 class _Refused(asyncio.Protocol):

@@ -72,6 +72,17 @@ def network_application(
     return _application(control, routes, caller, webhook_secret)
 
 
+def secure_application(control: Control, routes: Routes, tokens: Tokens) -> web.Application:
+    """Return the application for HTTPS. Only its sign-in form needs no token."""
+
+    async def caller(request: web.Request) -> Caller | Refusal:
+        return authorization.decide_by_token(
+            method=request.method, headers=request.headers, tokens=tokens.valid()
+        )
+
+    return _application(control, routes, caller)
+
+
 def local_application(
     control: Control, routes: Routes, commands: Mapping[str, Command] | None = None
 ) -> web.Application:

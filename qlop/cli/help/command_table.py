@@ -29,7 +29,7 @@ GROUPS = {
         "prepare": ("prepare.application", "Set up dumps or restore tests"),
         "doctor": ("installation.doctor.doctor", "Check everything that qlop needs"),
         "run": ("installation.run.run", "Run the daemon"),
-        "token": ("installation.token.token", "Create a token for a person or program"),
+        "token": ("installation.token.token", "Create, list or withdraw tokens"),
         "secret": ("installation.secret.application", "Encrypt and replace secrets"),
         "notify": ("installation.notify.application", "Check the notifications"),
         "fleet": ("state.fleet.application", "Work with clusters that share a repository"),

@@ -26,6 +26,7 @@ export default {
   "Time zone": "Zona waktu",
   "Stay signed in on this device": "Tetap masuk di perangkat ini",
   "This token is not valid.": "Token ini tidak valid.",
+  "This connection is not encrypted, so others in the network can read your token. Ask your administrator for the address with HTTPS (`qlop setup --https`).": "Koneksi ini tidak terenkripsi, sehingga orang lain di jaringan dapat membaca token Anda. Mintalah alamat HTTPS kepada administrator Anda (`qlop setup --https`).",
   "An administrator creates your token with `qlop token NAME`.": "Administrator membuat token Anda dengan `qlop token NAMA`.",
   "Read only. To give orders, sign in with a token from `qlop token NAME --operate`.": "Hanya baca. Untuk memberi perintah, masuk dengan token dari `qlop token NAMA --operate`.",
   "What qlop does next": "Langkah qlop berikutnya",
