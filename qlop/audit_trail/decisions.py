@@ -16,6 +16,7 @@ from qlop.model.guest.purpose import original_service
 from qlop.model.history.records import AnyIntended, Finished, History
 from qlop.model.ids import ActionId, Revision
 from qlop.model.orders import active_orders, orders
+from qlop.model.orders.base import ReplicaOrder
 from qlop.model.plan import write_group
 from qlop.model.plan.plan import NOTES, Plan, PlanInput, Planned, PlannedAction
 from qlop.render import by_hand
@@ -147,7 +148,7 @@ def applies(order: orders.Order, planned: Planned) -> bool:  # noqa: C901 - a ca
                 original_service(planned.service),
                 planned.index,
             )
-        case orders.ReplicaOrder():
+        case ReplicaOrder():
             return order.replica == (planned.service, planned.index)
         case (
             orders.Suspend() | orders.Freeze() | orders.RunLoadTest() | orders.NotOurs()

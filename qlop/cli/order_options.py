@@ -7,6 +7,7 @@ import socket
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
+from http import HTTPStatus
 from pathlib import Path
 from typing import Annotated
 
@@ -163,7 +164,27 @@ def give(orders: Iterable[Order], given: OrderOptions, *, as_json: bool) -> int:
     Raises:
         PortError: ``DENIED`` if the user may not give orders.
     """
-    recorded = deliver(orders, given)
+    return show(deliver(orders, given), as_json=as_json)
+
+
+def request(route: str, form: Mapping[str, str], given: OrderOptions) -> tuple[Order, ...] | None:
+    """Let the daemon give the orders of a button of the page. None if no daemon has this route.
+
+    Raises:
+        CommandError: if the daemon refuses.
+    """
+    daemon = options.socket_of(given.config, given.overrides)
+    signed: Plain = {**form, "reason": given.reason, "by": claimed_author()}
+    answer = daemon_client.send(daemon, signed, "page", route)
+    if answer is None or (isinstance(answer, Refusal) and answer.status == HTTPStatus.NOT_FOUND):
+        return None
+    if isinstance(answer, Refusal):
+        raise terminal.CommandError(answer.message)
+    return _orders_in(answer, daemon)
+
+
+def show(recorded: Sequence[Order], *, as_json: bool) -> int:
+    """Print the orders that were given, and return the exit code."""
     if as_json:
         terminal.show_json([order_document(order) for order in recorded])
         return 0

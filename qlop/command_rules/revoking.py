@@ -6,12 +6,20 @@ from typing import Protocol
 
 from qlop.model.messages.command_error import CommandError
 from qlop.model.orders import orders as kind
+from qlop.model.orders.base import ReplicaOrder
 from qlop.model.orders.orders import Order, OrderKind, ScopeKind, kind_of
+from qlop.model.orders.timed_snapshot import KeepSnapshot
 from qlop.model.subject import parse_subject
 from qlop.render.order import names_of, subject_of, what_text
 
 _ONLY_BY_ID = (
-    kind.Rename | kind.Adopt | kind.Claim | kind.CancelReturn | kind.Relocate | kind.ReturnHome
+    kind.Rename
+    | kind.Adopt
+    | kind.Claim
+    | kind.CancelReturn
+    | kind.Relocate
+    | kind.ReturnHome
+    | KeepSnapshot
 )
 """Orders that stay in force after their work is done. Nobody means them by a name."""
 
@@ -93,9 +101,7 @@ def _names(order: Order) -> set[str]:
         return {order.scope.name} - {""}
     if isinstance(order, kind.Accept):
         return {order.subject, *order.other_names}
-    return (
-        names_of(order) if isinstance(order, kind.ReplicaOrder) else names_of(order) - {"cluster"}
-    )
+    return names_of(order) if isinstance(order, ReplicaOrder) else names_of(order) - {"cluster"}
 
 
 def _is_for_node(order: Order) -> bool:

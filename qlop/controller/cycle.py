@@ -6,13 +6,14 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Protocol
 
 from qlop.controller.cluster_clock import ClusterClock
-from qlop.controller.cycle_reads import unhealthy_guests, wanted_reads
+from qlop.controller.cycle_reads import unhealthy_guests, wanted_reads, with_own_snapshots
 from qlop.controller.cycle_records import (
     Uptime,
     check_absence,
     record_notes,
     settle_dead_nodes,
     settle_lost,
+    stop_overruled,
 )
 from qlop.controller.failback.watched import open_work
 from qlop.controller.features import CycleFeatures, site_without_manifests
@@ -212,6 +213,8 @@ class CycleRunner:
                 )
                 result = replace(result, started=started, noted=noted)
                 self.waiting_marks = WaitingMarks.of(allowed, started, finished_before)
+            if not found.stalled:
+                await stop_overruled(executor, source)
             self.features.follow(plan, found)
             if self.trail is not None:
                 self.trail.note_cycle(source, active.commit, plan, result.started)
@@ -397,7 +400,7 @@ class CycleRunner:
         return replace(
             wanted,
             backups_of=backup_check.wanted(history.tombstones, desired.cluster.policy.prune, now),
-            snapshots_of=wanted.snapshots_of | {service for service, _ in history.leftovers},
+            snapshots_of=wanted.snapshots_of | with_own_snapshots(history, self.order_watch.known),
             reread=last.reread if last is not None else frozenset(),
             power_of=frozenset(relocation.unproven(self.order_watch.known, history)),
             rereads_objects=bool(history.objects_in_flight),

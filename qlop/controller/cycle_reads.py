@@ -3,7 +3,9 @@
 from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.desired.state import Desired, DesiredGuest, DesiredService
 from qlop.model.guest.health import Condition
-from qlop.model.ids import VmId
+from qlop.model.history.records import History
+from qlop.model.ids import ServiceName, VmId
+from qlop.model.orders.active_orders import Orders
 from qlop.model.plan.plan import PlanInput
 from qlop.pve.reads.limits import WantedReads
 
@@ -38,6 +40,12 @@ def _uses_snapshots(want: DesiredGuest, service: DesiredService) -> bool:
     if updates is not None and updates.takes_snapshot:
         return True
     return service.rollback.mode is RollbackMode.AUTO
+
+
+def with_own_snapshots(history: History, orders: Orders) -> set[ServiceName]:
+    """Return the services that may have a snapshot of qlop which no manifest names."""
+    ordered = {order.service for order in orders.snapshots.values()}
+    return ordered | {service for service, _ in history.leftovers}
 
 
 def unhealthy_guests(source: PlanInput | None) -> frozenset[VmId]:

@@ -10,6 +10,7 @@ from qlop.model.history.records import History, Outcome
 from qlop.model.history.uptime import HEARTBEAT_INTERVAL, first_beat, next_beat
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed
+from qlop.model.plan import urgent_reset
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Reading
 from qlop.rules import stranded_actions
@@ -77,6 +78,13 @@ async def settle_dead_nodes(executor: "Executor", observed: Observed, history: H
                 await executor.stop_task(node, upid)
             case None:
                 pass
+
+
+async def stop_overruled(executor: "Executor", source: PlanInput) -> None:
+    """Stop qlop's own restarts that block a reset. The end of each task is recorded as its result."""
+    for restart in urgent_reset.overruled_restarts(source):
+        if restart.upid is not None:
+            await executor.stop_task(restart.intended.node, restart.upid)
 
 
 def settle_lost(

@@ -15,6 +15,7 @@ from qlop.model.orders import orders as kind
 from qlop.model.orders.active_orders import Orders, orders_of
 from qlop.model.orders.orders import Order
 from qlop.model.orders.renames import Renamings
+from qlop.model.orders.timed_snapshot import KeepSnapshot
 from qlop.ports import Clock, PortError
 
 POLL = timedelta(seconds=1)
@@ -100,7 +101,7 @@ def _corrected(order: Order, runs: Sequence[Run], ahead: timedelta) -> Order:
             | kind.DeleteCopy() | kind.BackUp() | kind.Adopt() | kind.Release() | kind.Claim()
             | kind.NotOurs() | kind.Rename() | kind.RenameCluster() | kind.ConfirmMissing()
             | kind.Drain() | kind.CancelReturn() | kind.Revoke() | kind.NodeOff() | kind.Relocate()
-            | kind.ReturnHome()
+            | kind.ReturnHome() | KeepSnapshot()
         ):  # fmt: skip
             pass
         case _ as never:

@@ -13,6 +13,7 @@ from qlop.model.action.action import (
     ConfigureGuest,
     Creation,
     DeleteCopy,
+    DeleteSnapshot,
     DestroyGuest,
     GuestAction,
     RestoreGuest,
@@ -34,7 +35,7 @@ from qlop.model.plan.plan import (
 from qlop.model.subject import SubjectKind
 from qlop.ports import Clock, ErrorKind, PortError, PveApi
 from qlop.pve.calls import objects, read_calls
-from qlop.pve.parsers import parse, parse_objects, parse_resources
+from qlop.pve.parsers import parse, parse_config, parse_objects, parse_resources
 from qlop.pve.parsers.parse_resources import ClusterStatus
 from qlop.pve.reads import encryption_keys, live_guest
 
@@ -63,6 +64,10 @@ async def reason_not_to_send(api: PveApi, planned: Planned) -> str:
         change = await _guest_change(api, action, precondition)
         if not change and expect.HEALING.is_in(planned):
             change = await _overload(api, action)
+        if not change and expect.SILENT.is_in(planned):
+            change = await _recovery(api, action)
+        if not change and expect.TAKEN_FOR.is_in(planned):
+            change = await _snapshot_change(api, planned)
     except PortError as error:
         if error.kind is not ErrorKind.NOT_FOUND:
             raise
@@ -177,6 +182,27 @@ async def _overload(api: PveApi, guest: GuestAction) -> str:
         f"the guest waited for its node in {found.pressure} % of the last ten seconds. The node is"
         " overloaded, and a restart would not help"
     )
+
+
+async def _recovery(api: PveApi, guest: GuestAction) -> str:
+    """Return why a VM no longer seems to hang, empty if its agent is still silent."""
+    try:
+        await api.call(read_calls.agent_info(guest.node, guest.vmid))
+    except PortError:
+        return ""
+    return "its guest agent answers again"
+
+
+async def _snapshot_change(api: PveApi, planned: PlannedAction) -> str:
+    """Return why a timed snapshot must stay. A person may have made another one with its name."""
+    action = planned.action
+    assert isinstance(action, DeleteSnapshot)
+    answer = await api.call(read_calls.guest_snapshots(action.kind, action.node, action.vmid))
+    wanted = action.snapshot, expect.TAKEN_FOR.get(planned), expect.TAKEN_AT.get(planned)
+    for snapshot in live_guest.value_of(parse_config.parse_snapshots(answer)):
+        if (snapshot.name, snapshot.order, snapshot.taken_at) == wanted:
+            return ""
+    return f"snapshot {action.snapshot} is no longer the one that qlop has taken"
 
 
 async def _other_guest_change(api: PveApi, guest: OtherGuest) -> str:

@@ -7,6 +7,7 @@ from qlop.model.status.outage import Cause, Outage
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import rounded_size
 from qlop.model.verdict import Held, held_in
+from qlop.render.problems import snapshots
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line, table
 
@@ -86,7 +87,10 @@ def snapshot_lines(guest: GuestRecord) -> list[Line]:
         )
         for snapshot in guest.snapshots
     ]
-    return table(rows, indent="    ")
+    lines = table(rows, indent="    ")
+    for timed in guest.timed_snapshots:
+        lines.append(line(f"    {timed.message} {snapshots.remedy(timed)}".rstrip()))
+    return lines
 
 
 def record_document(guest: GuestRecord) -> Document:

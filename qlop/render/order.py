@@ -7,7 +7,9 @@ from typing import assert_never
 from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import Verb
 from qlop.model.orders import orders as kind
-from qlop.model.orders.orders import NO_END, Order, ReplicaOrder, approval_id, kind_of
+from qlop.model.orders.base import ReplicaOrder
+from qlop.model.orders.orders import NO_END, Order, approval_id, kind_of
+from qlop.model.orders.timed_snapshot import KeepSnapshot
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import counted
 from qlop.text.duration import age_text
@@ -63,6 +65,7 @@ def subject_of(order: Order) -> str:
             | kind.MakeCopy()
             | kind.DeleteCopy()
             | kind.BackUp()
+            | KeepSnapshot()
         ):
             return _guest(order)
         case kind.Drain() | kind.CancelReturn() | kind.NodeOff():
@@ -141,6 +144,11 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
             return f"{'reset' if is_reset else 'restart'} {_guest(order)}"
         case kind.BackUp(storage=storage):
             return f"back up {_guest(order)} to {storage}"
+        case KeepSnapshot(deletes=True):
+            return f"delete snapshot {order.snapshot} of {_guest(order)}"
+        case KeepSnapshot():
+            verb = "take and keep" if order.id == order.first else "keep"
+            return f"{verb} snapshot {order.snapshot} of {_guest(order)} until {utc_text(order.ends_at)}"
         case kind.Adopt(vmid=vmid):
             return f"adopt {vmid} as {_guest(order)}"
         case kind.Release(vmid=vmid):

@@ -27,6 +27,8 @@ from qlop.model.orders.orders import (
     Restore,
     UndoRestore,
 )
+from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState
+from qlop.model.plan import urgent_reset
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.status import Status, SubjectStatus
@@ -41,7 +43,9 @@ from qlop.text.line import Span, Tone
 _AGENT_PATIENCE = timedelta(minutes=10)
 """By then, the status says that the VM hangs."""
 
-Followed = Restore | UndoRestore | MakeCopy | DeleteCopy | BackUp | Restart | Recreate
+Followed = (
+    Restore | UndoRestore | MakeCopy | DeleteCopy | BackUp | Restart | Recreate | KeepSnapshot
+)
 
 ROUTINE: Final = verbs_for(Aim.BACKUPS)
 """Actions on a guest that are no part of its restore."""
@@ -145,6 +149,8 @@ def _by_kind(
     match order:
         case BackUp():
             found = _backup(order, want, source, status, records)
+        case KeepSnapshot():
+            found = _snapshot(order, want, status)
         case MakeCopy():
             found = _copy(order, want, source, status)
         case DeleteCopy():
@@ -183,12 +189,44 @@ def _backup(
     return _unfinished(guest)
 
 
+def _snapshot(order: KeepSnapshot, want: DesiredGuest, status: Status) -> OrderProgress:
+    """Return "done" only if PVE's list of snapshots is as the order says."""
+    guest = status.guest_named(want.name)
+    timed = next((timed for timed in status.timed_snapshots if timed.order.id == order.id), None)
+    if timed is None and order.deletes:
+        return OrderProgress(
+            Stage.DONE, f"qlop no longer has snapshot {order.snapshot} of {want.name}."
+        )
+    if timed is None:
+        return OrderProgress(Stage.FAILED, f"{want.name} has no snapshot {order.snapshot}.")
+    if timed.state is SnapshotState.UNKNOWN:
+        return OrderProgress(Stage.UNSURE, timed.message)
+    if order.deletes:
+        return _unfinished(guest)
+    if timed.state is SnapshotState.TAKING:
+        return OrderProgress(Stage.WORKING, timed.message)
+    stage = Stage.DONE if timed.state is SnapshotState.KEPT else Stage.FAILED
+    return OrderProgress(stage, timed.message, timed.remedy)
+
+
+def _unsent_reset(order: Restart, name: str, source: PlanInput) -> OrderProgress | None:
+    """Return the end of an urgent reset that was never sent, None if it was or still may be."""
+    running = {expect.ORDER.get(action.intended) for action in source.history.inflight.values()}
+    why = urgent_reset.why_lapsed(order, source)
+    if not why or order.id in running:
+        return None
+    message = f"{name} was not reset, and will not be. {why}"
+    return OrderProgress(Stage.FAILED, message, "If it still hangs, order the reset again.")
+
+
 def _restart(
     order: Restart, want: DesiredGuest, source: PlanInput, status: Status, records: Records
 ) -> OrderProgress:
     attempt = _attempt(order, source, records)
     if attempt is None:
-        return _unfinished(status.guest_named(want.name))
+        return _unsent_reset(order, want.name, source) or _unfinished(
+            status.guest_named(want.name)
+        )
     if attempt[1].outcome is not Outcome.SUCCEEDED and not _is_off(order, want, source, status):
         message = f"The restart of {want.name} has failed: {attempt[1].message}"
         remedy = (
@@ -274,7 +312,7 @@ def _working(
         stage = Stage.WORKING if is_starting else Stage.UNSURE
         return OrderProgress(stage, f"{where}. Its health checks have not passed yet.")
     silent = agent_progress(guest, status, where)
-    if silent is not None and not isinstance(order, Restart):
+    if silent is not None and (not isinstance(order, Restart) or order.was_silent):
         return silent
     state = "healthy" if checks else want.power.value
     kept = f" Guest {old} is stopped and kept." if old is not None else ""

@@ -140,10 +140,9 @@ def snapshots_lines(records: GuestRecords, now: datetime) -> list[Line]:
     """Return the known snapshots that people have taken. Forgotten ones fill the storage."""
     rows = []
     for guest in records:
-        for snapshot in guest.snapshots or ():
-            if not snapshot.ours:
-                age = f"{age_text(now - snapshot.taken_at)} old" if snapshot.taken_at else ""
-                rows.append(line(guest.name, snapshot.name, age, ""))
+        for snapshot in guest.snapshots_of_people:
+            age = f"{age_text(now - snapshot.taken_at)} old" if snapshot.taken_at else ""
+            rows.append(line(guest.name, snapshot.name, age, ""))
     return narrow_table(rows) if rows else []
 
 

@@ -31,6 +31,7 @@ from qlop.safety.changes.user_data import check_user_data
 from qlop.safety.changes.writes import check_notes
 from qlop.safety.consent.budgets import check_budgets, check_rollbacks
 from qlop.safety.consent.orders import check_fuse, check_orders
+from qlop.safety.consent.timed_snapshots import check_timed_snapshots
 from qlop.safety.data.dead_nodes import check_relocations
 from qlop.safety.data.disk_data import check_disk_data, is_approved_loss
 from qlop.safety.data.old_state import check_old_state
@@ -98,6 +99,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_files(source, plan),
         *check_runs(source, plan),
         *check_deleted_copies(source, plan),
+        *check_timed_snapshots(source, plan),
         *check_budgets(source, plan),
         *check_old_state(source, plan),
         *check_rollbacks(source, plan),

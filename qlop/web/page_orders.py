@@ -65,7 +65,9 @@ def orders_of(
         case "restart":
             return [_restart(target, form.get("vmid"), status, head(now + RESTART_WITHIN))]
         case "suspend":
-            return [_suspension(target, status, head(now + _duration(form.get("duration", ""))))]
+            return [
+                suspension(target, status, head(now + suspended_for(form.get("duration", ""))))
+            ]
         case "drain":
             return [_drain(target, status, head(NO_END))]
         case "undrain":
@@ -152,16 +154,18 @@ def _restart(name: str, vmid: str | None, status: Status, head: Head) -> Restart
     )
 
 
-def _suspension(name: str, status: Status, head: Head) -> Suspend:
+def suspension(name: str, status: Status, head: Head) -> Suspend:
+    """Return the order that suspends a guest."""
     if status.guest_named(name) is None:
         raise ValueError("This guest was removed.")
     return Suspend(**head, scope=Scope(kind=ScopeKind.GUEST, name=name))
 
 
-def _duration(text: str) -> timedelta:
+def suspended_for(text: str) -> timedelta:
+    """Return the duration of a suspension that a person has chosen."""
     duration = parse_span(text)
     if not timedelta() < duration <= SUSPENDED_FOR_MAX:
-        raise ValueError("The page suspends for up to three days. For more, use `qlop suspend`.")
+        raise ValueError("This suspends for up to three days. For more, use `qlop suspend`.")
     return duration
 
 

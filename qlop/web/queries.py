@@ -65,6 +65,16 @@ def _orders(view: View) -> Answer:
 
 
 def _order(view: View, wanted: str) -> Answer:
+    progress = progress_of(view, wanted)
+    return json_value(progress), [line.line(progress.message)]
+
+
+def progress_of(view: View, wanted: str) -> order_progress.OrderProgress:
+    """Return how far an order is.
+
+    Raises:
+        NoAnswerError: if there is no such order, or no status yet.
+    """
     orders = _read_orders(view)
     order = next((one for one in with_new_names(orders) if one.id == wanted), None)
     if not isinstance(order, order_progress.Followed):
@@ -74,7 +84,7 @@ def _order(view: View, wanted: str) -> Answer:
     found = order_progress.REVOKED
     if order in fold(orders):
         found = order_progress.progress(order, view.source, view.status, view.records)
-    return json_value(found), [line.line(found.message)]
+    return found
 
 
 def _progress(view: View) -> Answer:

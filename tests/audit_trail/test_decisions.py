@@ -7,7 +7,8 @@ import pytest
 
 from qlop.audit_trail.decisions import applies
 from qlop.model.action.verb import Verb
-from qlop.model.orders.orders import DeleteCopy, MakeCopy, Order, ReplicaOrder
+from qlop.model.orders.base import ReplicaOrder
+from qlop.model.orders.orders import DeleteCopy, MakeCopy, Order
 from tests.executor.planned import planned
 from tests.model.orders.test_renames import sample
 

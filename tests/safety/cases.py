@@ -16,7 +16,8 @@ from qlop.model.guest.owner_mark import mark_text
 from qlop.model.history.records import History, Reservation
 from qlop.model.history.trial import Trial, TrialJudged, TrialResult
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
-from qlop.model.orders.orders import NO_END, ReplicaOrder
+from qlop.model.orders.base import ReplicaOrder
+from qlop.model.orders.orders import NO_END
 from qlop.model.plan.plan import Plan, PlannedAction, Precondition
 from qlop.model.reading import Known, Unknown
 from qlop.model.times.windows import CalendarWindow

@@ -27,6 +27,7 @@ from qlop.model.orders.orders import (
     BackUp,
     DeleteCopy,
     MakeCopy,
+    Order,
     Recreate,
     Restore,
     Revoke,
@@ -77,10 +78,24 @@ def give(
 
     ``left_out`` names newer rows that the orders do not restore. Then no result is "done".
     """
+    stored = order_options.deliver(orders, given)
+    return follow(stored, given, wait=wait, as_json=as_json, left_out=left_out)
+
+
+def follow(
+    stored: Sequence[Order],
+    given: OrderOptions,
+    *,
+    wait: bool | None,
+    as_json: bool,
+    left_out: Sequence[str] = (),
+) -> int:
+    """Do the rest of ``give`` for orders that are stored already."""
     if not should_wait(wait=wait, as_json=as_json):
-        return order_options.give(orders, given, as_json=as_json)
-    recorded = [one for one in order_options.deliver(orders, given) if isinstance(one, Followed)]
-    terminal.show_on_stderr(order_options.confirmation(recorded))
+        return order_options.show(stored, as_json=as_json)
+    recorded = [order for order in stored if isinstance(order, Followed)]
+    new = (order for order in stored if not isinstance(order, Revoke))
+    terminal.show_on_stderr(order_options.confirmation(new))
     has_daemon = daemon_client.ask(options.socket_of(given.config, given.overrides), "time-zone")
     try:
         with step_bar(terminal.error_console()) as show:

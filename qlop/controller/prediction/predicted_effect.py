@@ -31,6 +31,7 @@ from qlop.model.guest.owner_mark import derived_mac, derived_uuid, parse_mark
 from qlop.model.guest.source_file import planned_id
 from qlop.model.ids import ClusterName, NodeName, PoolId, ServiceName, StorageId, VmId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest, ObservedSnapshot
+from qlop.model.orders.timed_snapshot import order_in
 from qlop.model.plan.plan import Planned, PlannedAction, PlannedObject
 from qlop.model.plan.sent_action import as_sent
 from qlop.model.reading import Known, Unknown
@@ -323,6 +324,7 @@ def _with_snapshots(
             taken_at=at,
             ours=parse_mark(action.description) is not None,
             with_memory=action.memory,
+            order=order_in(action.description),
         )
         rest = (*rest, taken)
     return replace(guest, snapshots=Known(rest))

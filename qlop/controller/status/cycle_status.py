@@ -68,6 +68,7 @@ class StatusBuilder:
             orders=status.orders(source),
             by_hand=plan.by_hand,
             keeping=plan.keeping,
+            timed_snapshots=plan.timed_snapshots,
             deeds=None if source.history.is_empty else source.history.deeds,
             restore_tests=source.history.last_restore_tests,
             awaiting_approval=plan.awaiting_approval,

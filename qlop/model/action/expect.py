@@ -71,6 +71,10 @@ OWNER = Key("owner", str)
 """``OURS`` if the action adopts a guest, ``UNMANAGED`` if it removes the owner mark."""
 ORDER = Key("order", OrderId)
 """The order that the action carries out."""
+TAKEN_FOR = Key("taken-for", OrderId)
+"""The order that the description of a timed snapshot must name, if it is to be deleted."""
+SILENT = Key("silent", str)
+"""The reset is for a VM whose agent did not answer."""
 SCHEDULED = Key("scheduled", str)
 """The backup has no other reason than its schedule."""
 HEALING, CHECK = Key("healing", str), Key("check", str)
@@ -96,6 +100,6 @@ COPY_REASON = Key("run", str)
 """Why a temporary guest was made: an order, a schedule or a build. It has no ``RUN_KIND``."""
 BACKUP = Key("backup", str)
 TAKEN_AT = Key[datetime]("taken-at", datetime.fromisoformat, datetime.isoformat)
-"""When the ``BACKUP`` of a copy was made, or the ``SNAPSHOT`` of a rollback."""
+"""When the ``BACKUP`` of a copy was made, or the ``SNAPSHOT`` of a rollback or a deletion."""
 STEP = Key("measured-step", str)
 """Which step of a measured recovery an action on a copy is."""

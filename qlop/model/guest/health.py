@@ -196,6 +196,8 @@ class Health:
     """When a failed check has last stopped failing. None if no check has failed."""
     answers_at: str = ""
     """Where a VM has last passed a network check, if it may have one of two addresses."""
+    is_confirmed: bool = field(default=False, repr=False)
+    """Each check has passed since the plan asked for new ones: see ``HealthMonitor.recheck``."""
 
     @property
     def is_unasked(self) -> bool:

@@ -8,13 +8,21 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from itertools import chain
 
-from qlop.model.action.action import Action, ResetGuest, RestartGuest, ShutdownGuest
+from qlop.model.action.action import (
+    Action,
+    CreateSnapshot,
+    DeleteSnapshot,
+    ResetGuest,
+    RestartGuest,
+    ShutdownGuest,
+)
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import ActionId, OrderId, ServiceName, VmId
 from qlop.model.orders import orders as kind
 from qlop.model.orders.orders import Order
 from qlop.model.orders.renames import former_approval_keys, with_new_names
+from qlop.model.orders.timed_snapshot import KeepSnapshot
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,6 +51,8 @@ class Orders:
     load_tests: Mapping[ServiceName, kind.RunLoadTest] = field(default_factory=dict)
     restarts: Mapping[tuple[ServiceName, int], kind.Restart] = field(default_factory=dict)
     backups: Mapping[tuple[ServiceName, int], kind.BackUp] = field(default_factory=dict)
+    snapshots: Mapping[OrderId, KeepSnapshot] = field(default_factory=dict)
+    """The last order about each timed snapshot, by the first one."""
     claims: Mapping[VmId, kind.Claim] = field(default_factory=dict)
     """A guest is in only one of ``adoptions``, ``releases`` and ``claims``: the latest counts."""
     not_ours: Mapping[VmId, kind.NotOurs] = field(default_factory=dict)
@@ -78,9 +88,26 @@ class Orders:
         self, replica: tuple[ServiceName, int], action: Action, now: datetime
     ) -> bool:
         """Return whether that question has an approval. It lasts for all attempts of the order."""
+        if (reset := self._urgent_reset(action)) and reset.was_down:
+            return True  # Users have lost this guest already.
         question = self.budget_question(replica, action)
         answer = self.approvals.get(approval_key(question)) if question is not None else None
         return answer is not None and (answer.since is None or answer.since <= now)
+
+    def passes_suspension(self, action: Action) -> bool:
+        """Return whether a person has ordered exactly this action, as part of work on the guest."""
+        if not isinstance(action, CreateSnapshot | DeleteSnapshot):
+            return self._urgent_reset(action) is not None
+        for order in self.snapshots.values():
+            if order.vmid == action.vmid and order.snapshot == action.snapshot:
+                return order.deletes or isinstance(action, CreateSnapshot)
+        return False
+
+    def _urgent_reset(self, action: Action) -> kind.Restart | None:
+        for order in self.restarts.values():
+            if isinstance(action, ResetGuest) and order.id == action.order and order.is_urgent:
+                return order
+        return None
 
     def __iter__(self) -> Iterator[Order]:
         """Yield all orders, grouped by kind. Within a kind, the oldest comes first."""
@@ -100,6 +127,7 @@ class Orders:
             self.load_tests.values(),
             self.restarts.values(),
             self.backups.values(),
+            self.snapshots.values(),
             self.claims.values(),
             self.not_ours.values(),
             self.renames,
@@ -142,11 +170,23 @@ def fold(records: Iterable[Order]) -> Orders:
                 isinstance(last, kind.Restore) and last.replaces
             ):
                 del active[last.id]
+        for ended in _ended_snapshots(order, active.values()):
+            del active[ended]
         if isinstance(order, kind.Revoke):
             active.pop(order.order, None)
         else:
             active[order.id] = order
     return orders_of(active.values())
+
+
+def _ended_snapshots(order: Order, active: Iterable[Order]) -> list[OrderId]:
+    """Return the orders of snapshots that ``order`` ends for good. Their end must never return."""
+    earlier = (other for other in active if isinstance(other, KeepSnapshot))
+    if isinstance(order, KeepSnapshot):
+        return [other.id for other in earlier if other.first == order.first]
+    if isinstance(order, kind.Release):
+        return [other.id for other in earlier if other.vmid == order.vmid]
+    return []
 
 
 def in_force(orders: Orders, now: datetime) -> Orders:
@@ -189,6 +229,7 @@ def orders_of(orders: Iterable[Order]) -> Orders:
         },
         restarts={order.replica: order for order in given if isinstance(order, kind.Restart)},
         backups={order.replica: order for order in given if isinstance(order, kind.BackUp)},
+        snapshots={order.first: order for order in given if isinstance(order, KeepSnapshot)},
         confirmed=next(
             (order for order in reversed(given) if isinstance(order, kind.ConfirmMissing)), None
         ),

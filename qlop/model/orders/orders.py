@@ -20,11 +20,12 @@ from qlop.model.ids import (
     GuestName,
     NodeName,
     OrderId,
-    ReplicaId,
     ServiceName,
     StorageId,
     VmId,
 )
+from qlop.model.orders.base import BaseOrder, ReplicaOrder
+from qlop.model.orders.timed_snapshot import KeepSnapshot
 
 NO_END = datetime(9999, 12, 31, tzinfo=UTC)
 """The end of an order without a time limit. The order applies until somebody revokes it."""
@@ -53,6 +54,7 @@ class OrderKind(Enum):
     LOAD_TEST = "load-test"
     RESTART = "restart"
     BACK_UP = "back-up"
+    SNAPSHOT = "snapshot"
     CLAIM = "claim"
     NOT_OURS = "not-ours"
     RENAME = "rename"
@@ -111,18 +113,7 @@ EVERYTHING = Scope(kind=ScopeKind.ALL)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Order:
-    """Fields that all orders have. From ``until`` on, the order no longer applies."""
-
-    id: OrderId
-    at: datetime
-    by: str
-    reason: str
-    until: datetime
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Approve(_Order):
+class Approve(BaseOrder):
     """Allow one attempt of exactly this action, not before ``since``.
 
     ``action`` is its ``action_id.approval_key``. Older versions of qlop stored its id instead.
@@ -143,7 +134,7 @@ class Approve(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Suspend(_Order):
+class Suspend(BaseOrder):
     """Leave all guests in ``scope`` unchanged."""
 
     scope: Scope
@@ -154,7 +145,7 @@ class Suspend(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Freeze(_Order):
+class Freeze(BaseOrder):
     """Change nothing in the whole cluster."""
 
     is_leaving: bool | None = None
@@ -162,7 +153,7 @@ class Freeze(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class BreakGlass(_Order):
+class BreakGlass(BaseOrder):
     """Ignore windows, approvals and fuses in ``scope``, because of an emergency.
 
     Ownership, quorum, budgets and protection still apply. Data may be lost only if a manifest
@@ -173,7 +164,7 @@ class BreakGlass(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Acknowledge(_Order):
+class Acknowledge(BaseOrder):
     """Allow what a fuse holds: ``actions`` and the removal of ``services``, nothing else.
 
     ``fuse`` is the fingerprint that was shown with them.
@@ -182,21 +173,6 @@ class Acknowledge(_Order):
     fuse: str
     actions: frozenset[ActionId] = frozenset()
     services: frozenset[ServiceName] = frozenset()
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ReplicaOrder(_Order):
-    """Fields that all orders about a replica have."""
-
-    service: ServiceName
-    index: int
-    name: GuestName | None = None
-    """The name of the guest, for messages."""
-
-    @property
-    def replica(self) -> ReplicaId:
-        """Return the service and the number of the guest."""
-        return self.service, self.index
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -304,7 +280,7 @@ class DeleteCopy(ReplicaOrder):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RunLoadTest(_Order):
+class RunLoadTest(BaseOrder):
     """Run the load test of a service once, even if its revision has a result."""
 
     service: ServiceName
@@ -316,6 +292,16 @@ class Restart(ReplicaOrder):
 
     vmid: VmId
     reset: bool = False
+    hardware_id: str | None = None
+    """The VM that a daemon has seen when it took the order of a reset."""
+    was_down: bool | None = None
+    was_silent: bool | None = None
+    """It was down because its agent did not answer."""
+
+    @property
+    def is_urgent(self) -> bool:
+        """Return whether this is a reset that happens at once or never."""
+        return self.reset and self.hardware_id is not None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -338,7 +324,7 @@ class Claim(ReplicaOrder):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class NotOurs(_Order):
+class NotOurs(BaseOrder):
     """Declare that this guest is not one of the missing guests of the manifests."""
 
     vmid: VmId
@@ -346,7 +332,7 @@ class NotOurs(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Rename(_Order):
+class Rename(BaseOrder):
     """Assign the guests of service ``old`` to service ``new``.
 
     ``guests`` has the hardware ids of these guests by VMID. So the order does not apply to a
@@ -361,7 +347,7 @@ class Rename(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RenameCluster(_Order):
+class RenameCluster(BaseOrder):
     """Assign the guests with an owner mark of cluster ``old`` to cluster ``new``."""
 
     old: ClusterName
@@ -370,7 +356,7 @@ class RenameCluster(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ConfirmMissing(_Order):
+class ConfirmMissing(BaseOrder):
     """Confirm that ``replicas`` never had a guest, or may get a new, empty one.
 
     This is needed if the journal does not contain everything that qlop did.
@@ -383,7 +369,7 @@ class ConfirmMissing(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Drain(_Order):
+class Drain(BaseOrder):
     """Move all guests away from ``node``. They return when all such orders are revoked.
 
     ``unmanaged`` has the hardware ids of the unmanaged guests that may be moved too, by VMID.
@@ -399,26 +385,26 @@ class Drain(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CancelReturn(_Order):
+class CancelReturn(BaseOrder):
     """Leave the guests where they are that an earlier drain moved away from ``node``."""
 
     node: NodeName
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Rebalance(_Order):
+class Rebalance(BaseOrder):
     """Move VMs from full nodes to emptier ones, as long as that gains enough."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class NodeOff(_Order):
+class NodeOff(BaseOrder):
     """Confirm that ``node`` has no power. The order ends when the node is seen again."""
 
     node: NodeName
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Relocate(_Order):
+class Relocate(BaseOrder):
     """Bring a guest of the dead ``node`` back on ``target``, once root has moved its configuration.
 
     ``volumes`` are the disks that stay on the node, and ``jobs`` the disabled replication jobs.
@@ -447,7 +433,7 @@ class Relocate(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ReturnHome(_Order):
+class ReturnHome(BaseOrder):
     """Remember that a guest, or the one before it, left the failed ``node`` at ``since``."""
 
     vmid: VmId
@@ -462,7 +448,7 @@ class ReturnHome(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Accept(_Order):
+class Accept(BaseOrder):
     """Accept a risk of a guest, a storage or the cluster. It stays visible, and is silent."""
 
     subject: str
@@ -474,7 +460,7 @@ class Accept(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Revoke(_Order):
+class Revoke(BaseOrder):
     """End another order early. This is permanent, whatever ``until`` says."""
 
     order: OrderId
@@ -495,6 +481,7 @@ Order = (
     | RunLoadTest
     | Restart
     | BackUp
+    | KeepSnapshot
     | Adopt
     | Release
     | Claim
@@ -529,6 +516,7 @@ KINDS: Mapping[type[Order], OrderKind] = {
     RunLoadTest: OrderKind.LOAD_TEST,
     Restart: OrderKind.RESTART,
     BackUp: OrderKind.BACK_UP,
+    KeepSnapshot: OrderKind.SNAPSHOT,
     Claim: OrderKind.CLAIM,
     NotOurs: OrderKind.NOT_OURS,
     Rename: OrderKind.RENAME,

@@ -11,6 +11,7 @@ from dataclasses import replace
 from qlop.model.action.action import Action, ObjectAction
 from qlop.model.action.action_id import approval_key
 from qlop.model.ids import ActionId, ClusterName, GuestName, ReplicaId, ServiceName
+from qlop.model.orders.base import ReplicaOrder
 from qlop.model.orders.orders import (
     Accept,
     Adopt,
@@ -21,7 +22,6 @@ from qlop.model.orders.orders import (
     Relocate,
     Rename,
     RenameCluster,
-    ReplicaOrder,
     ReturnHome,
     Revoke,
     RunLoadTest,

@@ -138,6 +138,9 @@ def _with_trouble(outage: Outage, guest: TroubledGuest, status: Status) -> Outag
 
 def _with_manifest(outage: Outage, guest: SubjectStatus, troubled: TroubledGuest | None) -> Outage:
     """Add the failed checks, and what qlop does about the outage."""
+    is_free = troubled is not None and not (troubled.task or troubled.is_busy or troubled.lock)
+    if outage.cause is Cause.HUNG and is_free:
+        outage = replace(outage, remedy=trouble_text.reset_remedy(guest.name))
     if outage.cause is Cause.HUNG and guest.health and guest.health.condition is Condition.UNKNOWN:
         return replace(
             outage, detail=f"{outage.detail} Its health is unknown: {guest.health.message}"

@@ -13,6 +13,7 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.usage import FileSystem
+from qlop.model.orders.timed_snapshot import SnapshotState, TimedSnapshot
 from qlop.model.reading import Known
 from qlop.model.status.guest_outage import is_missing, outage_of
 from qlop.model.status.outage import Outage
@@ -66,6 +67,7 @@ class GuestRecord:
     """Since when it has a lock without a task."""
     snapshots: tuple[ObservedSnapshot, ...] | None
     """None if they are unknown."""
+    timed_snapshots: tuple[TimedSnapshot, ...]
     unmanaged: Unmanaged | None
     """Why qlop does not manage it. None if it is ``declared``."""
     _backups: _Backups = field(compare=False, repr=False)
@@ -85,6 +87,12 @@ class GuestRecord:
         return self.in_pve.power if self.in_pve else Power.UNKNOWN
 
     @property
+    def snapshots_of_people(self) -> list[ObservedSnapshot]:
+        """Return the known snapshots that qlop will never delete."""
+        timed = {timed.order.snapshot for timed in self.timed_snapshots}
+        return [taken for taken in self.snapshots or () if not (taken.ours or taken.name in timed)]
+
+    @property
     def lock(self) -> str:
         """Return the lock of the guest in PVE, empty if it has none."""
         return self.in_pve.lock if self.in_pve else ""
@@ -102,6 +110,9 @@ class GuestRecords:
         self._status = status
         self._backups = _Backups(status)
         self._troubled = {guest.vmid: guest for guest in status.seen.guests}
+        self._timed = [
+            timed for timed in status.timed_snapshots if timed.state is not SnapshotState.UNKNOWN
+        ]
         self._hiding = {node.name for node in status.nodes if node.hides_guests}
 
     def __iter__(self) -> Iterator[GuestRecord]:
@@ -198,12 +209,15 @@ class GuestRecords:
             file_systems=file_systems_of(status, guest) if guest else (),
             stuck_since=status.seen.stuck.get(vmid) if vmid else None,
             snapshots=self._snapshots(in_pve) if in_pve and status.is_read else None,
+            timed_snapshots=tuple(timed for timed in self._timed if timed.guest == name),
             unmanaged=unmanaged,
             _backups=self._backups,
         )
 
     def _snapshots(self, guest: ObservedGuest) -> tuple[ObservedSnapshot, ...] | None:
         of_plan = guest.snapshots.value if isinstance(guest.snapshots, Known) else None
+        if of_plan is not None and any(timed.order.vmid == guest.vmid for timed in self._timed):
+            return of_plan  # The other list may not have the new snapshot yet.
         return self._status.snapshots.get(guest.vmid, of_plan)
 
     def _while_running(self, guest: SubjectStatus | ObservedGuest) -> State:

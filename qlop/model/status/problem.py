@@ -12,6 +12,7 @@ from typing import Final
 from qlop.model.ids import NodeName, OrderId
 from qlop.model.messages.finding import Finding
 from qlop.model.orders.orders import Accept
+from qlop.model.orders.timed_snapshot import TimedSnapshot
 from qlop.model.plan.plan import Planned
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import Outage
@@ -95,6 +96,8 @@ class Proof(Enum):
     """The guest whose VMID ends the key exists, and the rules of PVE HA were read."""
     PROTECTION = "protection"
     """The report of the protections has it as mended."""
+    SNAPSHOT = "snapshot"
+    """The timed snapshot has another end, is gone, or is left to people."""
     NEVER = "never"
     """An earlier release has stored it under its title, so its subject is unknown."""
 
@@ -178,6 +181,7 @@ class Problem:
     hold: Hold | None = None
     finding: Finding | None = None
     request: Planned | None = None
+    snapshot: TimedSnapshot | None = None
     order: OrderId | None = None
     """The order that the remedy ends."""
 

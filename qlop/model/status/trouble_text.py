@@ -27,6 +27,7 @@ _DETAILS: Final = {
     Trouble.PAUSED: "It is paused, and no task of PVE has asked for that.",
     Trouble.HELD_BY_TASK: "A task of PVE has interrupted it, and does not end.",
 }
+_IF_IT_HANGS: Final = "Look at its console. If the VM works, start its guest agent. If it hangs, "
 
 
 def detail(guest: TroubledGuest) -> str:
@@ -50,10 +51,7 @@ def remedy(guest: TroubledGuest) -> Remedy:
         return Remedy(wait, remedy(replace(guest, lock="", is_busy=False)))
     match guest.trouble:
         case Trouble.HUNG:
-            first = (
-                "Look at its console. If the VM works, start its guest agent. If it hangs, run "
-            )
-            return Remedy(first, _commands(guest, "reset"))
+            return Remedy(_IF_IT_HANGS, "run ", _commands(guest, "reset"))
         case Trouble.IO_ERROR:
             first = "Repair the storage, or free space on it. Then run "
             return Remedy(first, _commands(guest, "resume"))
@@ -66,6 +64,16 @@ def remedy(guest: TroubledGuest) -> Remedy:
             return Remedy("Run ", _commands(guest, "stop", "start"))
         case _:
             return _start(guest)
+
+
+def reset_remedy(name: str) -> Remedy:
+    """Return what a person can do for a managed VM whose agent is silent."""
+    return Remedy(
+        _IF_IT_HANGS,
+        "press Reset on the page of qlop, or run ",
+        command("qlop", "restart", name, "--reset"),
+        ". Data that it has not written yet is then lost.",
+    )
 
 
 def offline_remedy(node: NodeName) -> Remedy:

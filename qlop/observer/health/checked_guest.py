@@ -80,6 +80,8 @@ class CheckedGuest:
     is_locked: bool = False
     is_rechecked: bool = False
     """Whether a healing step is due. Until then, no failure is new enough for one."""
+    passed: set[int] = field(default_factory=set)
+    """The checks whose last reply is good, and newer than the start of the recheck."""
     since: datetime = _LONG_AGO
     """When ``power`` was first seen."""
     recovered_at: datetime | None = None
@@ -119,6 +121,7 @@ class CheckedGuest:
         self.turn += 1
         self.found = self.answers_at = ""
         self.replies.clear()
+        self.passed.clear()
         known: list[CheckProgress | None] = [*self.progress] or [None for _ in self.checks]
         self.progress = [check_state.begin(now, before, acted_at) for before in known]
         if all(one.condition is not Condition.UNHEALTHY for one in self.progress):
@@ -142,6 +145,22 @@ class CheckedGuest:
                 return True
         return False
 
+    @property
+    def is_confirmed(self) -> bool:
+        """Return whether each check has passed during the present recheck."""
+        if not self.is_rechecked:
+            return False
+        asked = sum(not isinstance(check, RunningCheck) for check in self.checks)
+        return 0 < asked == len(self.passed)
+
+    def note_reply(self, number: int, reply: Reply) -> None:
+        """Remember the last reply to a check."""
+        self.replies[number] = reply
+        if reply is Reply.GOOD:
+            self.passed.add(number)
+        else:
+            self.passed.discard(number)
+
     def health(self) -> Health:
         """Return the health of the guest from all of its checks."""
         health = health_of(
@@ -154,6 +173,8 @@ class CheckedGuest:
                 for check, progress in zip(self.checks, self.progress, strict=True)
             )
         )
+        if self.is_confirmed:
+            health = replace(health, is_confirmed=True)
         if self.recovered_at or self.answers_at:
             return replace(health, recovered_at=self.recovered_at, answers_at=self.answers_at)
         return health

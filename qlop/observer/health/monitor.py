@@ -163,6 +163,7 @@ class HealthMonitor:
                 checked.is_rechecked, self._stale = vmid in vmids, True
                 if checked.is_rechecked:
                     checked.turn += 1
+                    checked.passed.clear()
                     checked.progress = [
                         *map(check_state.rechecked, checked.checks, checked.progress)
                     ]
@@ -294,7 +295,8 @@ class HealthMonitor:
         was_silent = checked.replies.get(number) is Reply.SILENT
         is_silent = answer.reply is Reply.SILENT
         checked.progress[number] = after
-        checked.replies[number] = answer.reply
+        was_confirmed = checked.is_confirmed
+        checked.note_reply(number, answer.reply)
         if answer.reply not in {Reply.WRONG, Reply.SILENT}:
             self._may_have_worked_at[checked.vmid] = self._clock.now()
         if answer.reply is not Reply.NOT_SENT:
@@ -311,8 +313,10 @@ class HealthMonitor:
             if before.condition is Condition.UNHEALTHY:
                 checked.recovered_at = after.since
             self._on_change()
-        elif before.is_awaited or (
-            checked.is_rechecked and after.is_in_doubt != before.is_in_doubt
+        elif (
+            before.is_awaited
+            or checked.is_confirmed != was_confirmed
+            or (checked.is_rechecked and after.is_in_doubt != before.is_in_doubt)
         ):
             self._stale = True
             self._on_change()

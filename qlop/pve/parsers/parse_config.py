@@ -16,6 +16,7 @@ from qlop.model.guest.hotplug import SIZE_OPTIONS
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.ids import StorageId
 from qlop.model.observed.state import GuestConfig, ObservedSnapshot
+from qlop.model.orders.timed_snapshot import order_in
 from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.model.units import parse_pve_size
 from qlop.ports import Json
@@ -108,7 +109,8 @@ def parse_snapshots(payload: Json) -> tuple[ObservedSnapshot, ...]:
         ObservedSnapshot(
             name=text(row, "name"),
             taken_at=instant(row, "snaptime"),
-            ours=owner_mark.parse_mark(text(row, "description")) is not None,
+            ours=_is_ours(text(row, "description")),
+            order=order_in(text(row, "description")),
             with_memory=integer(row, "vmstate") != 0,
             stage=text(row, "snapstate"),
         )
@@ -116,6 +118,10 @@ def parse_snapshots(payload: Json) -> tuple[ObservedSnapshot, ...]:
         if text(row, "name") != _CURRENT
     ]
     return tuple(sorted(found, key=_age))
+
+
+def _is_ours(description: str) -> bool:
+    return owner_mark.parse_mark(description) is not None and not order_in(description)
 
 
 def _age(snapshot: ObservedSnapshot) -> tuple[float, str]:

@@ -24,7 +24,7 @@ from qlop.model.status.problem import Proof
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Hold, held_in
-from qlop.render.problems import guest_ends, hold_ends, space
+from qlop.render.problems import guest_ends, hold_ends, snapshots, space
 
 
 class Evidence:
@@ -87,6 +87,8 @@ class Evidence:
         match proof:
             case Proof.WORKING | Proof.WATCHED | Proof.UNLOCKED | Proof.NODE:
                 return self._guests.has_recovered(key, name, proof) is False
+            case Proof.SNAPSHOT:
+                return key.startswith(snapshots.FAILED) and snapshots.is_decided(status, key)
             case Proof.POOL:
                 return name.rpartition("@")[2] not in self._online
             case Proof.COPY | Proof.ROUTE:
@@ -140,6 +142,8 @@ class Evidence:
         match proof:
             case Proof.NONE | Proof.POOL | Proof.NODE_AWAY:
                 return True
+            case Proof.SNAPSHOT:
+                return snapshots.is_decided(status, key)
             case Proof.NEVER:
                 return False
             case Proof.CLUSTER:

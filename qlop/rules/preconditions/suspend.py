@@ -64,6 +64,12 @@ def hold_of(
     return _stopped_by(order, is_urgent=is_urgent) if order is not None else None
 
 
+def freeze_hold(orders: Orders) -> Held | None:
+    """Return the hold of a freeze, for a person who wants something done now."""
+    freeze = max(orders.freezes, key=lambda order: order.until, default=None)
+    return _stopped_by(freeze, is_urgent=True) if freeze is not None else None
+
+
 def service_hold(
     builder: PlanBuilder, name: ServiceName, guests: Iterable[ObservedGuest]
 ) -> Held | None:
@@ -103,6 +109,8 @@ def revocations(orders: Orders, want: DesiredGuest, head: Head) -> list[Revoke]:
 def _suspension_of(orders: Orders, chain: Iterable[PlannedAction]) -> Suspend | None:
     """Return the order that forbids these actions on a guest, None if there is none."""
     for planned in chain:
+        if orders.passes_suspension(planned.action):
+            continue
         nodes = nodes_of(planned.action)
         for order in orders.suspensions:
             if order.scope.covers(planned.action.subject, planned.service, nodes):

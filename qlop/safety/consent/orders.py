@@ -82,8 +82,9 @@ def check_orders(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     watched = {**source.history.watched, **{one.vmid: one for one in seen}}
     for planned in plan.on_guests:
         subject, nodes = planned.action.subject, nodes_of(planned.action)
+        is_exempt = orders.passes_suspension(planned.action)
         for order in orders.suspensions:
-            if order.scope.covers(subject, planned.service, nodes):
+            if order.scope.covers(subject, planned.service, nodes) and not is_exempt:
                 yield refused(
                     planned, "suspended", f"changes {order.scope.text()}, which is suspended"
                 )

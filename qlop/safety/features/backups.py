@@ -29,6 +29,7 @@ from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
 from qlop.model.times.windows import parse_cron
 from qlop.safety.consent.orders import is_approved
+from qlop.safety.consent.timed_snapshots import is_timed_deletion
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config
 
@@ -236,7 +237,7 @@ def check_deleted_copies(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         if isinstance(action, DeleteBackup):
             if why := _why_kept(source, planned, action.volume):
                 yield refused(planned, "backup", f"deletes backup {action.volume}, {why}")
-        elif isinstance(action, DeleteSnapshot):
+        elif isinstance(action, DeleteSnapshot) and not is_timed_deletion(planned):
             name = action.snapshot
             if not _is_own_snapshot(source, planned, name):
                 yield refused(planned, "snapshot", f"deletes snapshot {name} of a person")

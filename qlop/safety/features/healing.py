@@ -10,6 +10,7 @@ from qlop.model.guest.health import AgentCheck, Condition, Health, ProgramCheck,
 from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.active_orders import in_force
+from qlop.model.plan import urgent_reset
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.changes.ha_guests import has_own_resource
 from qlop.safety.finding import refused
@@ -41,6 +42,7 @@ def _is_ordered(source: PlanInput, planned: PlannedAction) -> bool:
         and order.vmid == action.vmid
         and order.reset is isinstance(action, ResetGuest)
         and order.id not in source.history.restarted
+        and not urgent_reset.why_lapsed(order, source)
         for order in in_force(source.orders, source.now).restarts.values()
     )
 

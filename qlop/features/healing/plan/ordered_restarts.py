@@ -12,6 +12,7 @@ from qlop.model.features.healing import HealingStep, StepKind
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import Restart
+from qlop.model.plan import urgent_reset
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import STOPS_CARE, Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -35,9 +36,12 @@ def plan_restarts(builder: PlanBuilder) -> None:
             or guest.vmid != order.vmid
             or guest.power is not Power.RUNNING
             or order.id in builder.source.history.restarted
+            or urgent_reset.why_lapsed(order, builder.source)
             or _is_forgotten(builder, want, order)
         ):
             continue
+        if order.is_urgent:
+            builder.replan_at(order.at + urgent_reset.RESET_WITHIN)
         if order.reset and guest.kind is GuestKind.CONTAINER:
             builder.hold_care(want.name, _no_reset(order))
         elif not order.reset and slot_check.stops_reboot(builder, want, guest, config_of(guest)):
@@ -57,7 +61,7 @@ def _steps(
         guest,
         HealingStep(kind=StepKind.RESET if order.reset else StepKind.RESTART),
         reason=reason + pending,
-        expects=expect.ORDER.of(order.id),
+        expects=expect.ORDER.of(order.id) | (expect.SILENT.of("1") if order.was_silent else {}),
         order=order.id,
     )
     waiting = () if order.reset else reboot.with_restart(builder.waiting_writes.get(want.name, ()))

@@ -10,7 +10,7 @@ from qlop.model.times.local_time import utc_text
 from qlop.render.status.briefing.rows import Entry, Note, Row, about, rows_by_part
 from qlop.render.status.situation import Situation
 
-_FIRST_WAITS = ("order", "drain", "deletion")
+_FIRST_WAITS = ("order", "snapshot", "drain", "deletion")
 
 
 def present_rows(situation: Situation) -> list[tuple[Row, ...]]:
@@ -44,6 +44,7 @@ def _entries(problem: Problem) -> list[Entry]:
         message=problem.message,
         remedy=problem.remedy,
         hold=problem.hold,
+        snapshot=problem.snapshot,
         details=problem.details if problem.request else (),
         request=problem.request,
         order=problem.order,

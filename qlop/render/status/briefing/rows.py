@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
 from qlop.model.ids import OrderId
+from qlop.model.orders.timed_snapshot import TimedSnapshot
 from qlop.model.plan.plan import Planned
 from qlop.model.verdict import Hold
 
@@ -16,6 +17,7 @@ class Note:
     message: str
     remedy: str = ""
     hold: Hold | None = None
+    snapshot: TimedSnapshot | None = field(default=None, repr=False)
     details: tuple[str, ...] = ()
     """Lines that only the whole status shows."""
     request: Planned | None = field(default=None, compare=False, repr=False)

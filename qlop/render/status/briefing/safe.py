@@ -12,6 +12,7 @@ from qlop.model.status.outage import CLUSTER
 from qlop.model.status.problem import Problem
 from qlop.model.status.status import Status
 from qlop.model.units import counted
+from qlop.render import snapshot_age
 from qlop.text.duration import age_text
 from qlop.text.line import Tone
 from qlop.text.wrap import WIDTH
@@ -67,8 +68,13 @@ def safety_of(
         backups = replace(backups, text=text, tone=tone)
         accepted = [one for one in accepted if one.risk != RiskKind.NO_RECENT_BACKUP.value]
     failure = (*_failure(report), *_loss(report))
-    others = (*_protections(status), *_others(status, report))
+    others = (*_protections(status), *_others(status, report), *_old_snapshots(status, now))
     return backups, tested, *failure, *others, *_accepted(accepted)
+
+
+def _old_snapshots(status: Status, now: datetime) -> Iterator[Safety]:
+    if text := snapshot_age.old_text(status, now):
+        yield Safety(topic="other", text=text, tone=Tone.PLAIN)
 
 
 def _protections(status: Status) -> Iterator[Safety]:

@@ -39,12 +39,18 @@ def restart(
     If a change of the manifest only waits for a reboot, the restart applies that change, unless
     you have refused it. The restart also applies all changes that are pending in PVE.
 
+    The daemon carries out `--reset` within two minutes or never, also for a suspended VM.
+
     If a guest is off because it waits for a service in `dependsOn`, this command starts it anyway.
     """
     if not reset:
         fresh_manifests.refresh(options.socket_of(given.config, given.overrides))
     state = order_options.read_state(given)
     name = state.one_guest(name) if reset else state.name_of(name)
+    if reset and name not in state.waiting:
+        stored = order_options.request("reset", {"name": name}, given)
+        if stored is not None:
+            return follow_order.follow(stored, given, wait=wait, as_json=as_json)
     named = [name] if name in state.guests else state.guests_of(name)
     running = {one: state.running[one] for one in named if one in state.running}
     waiting = {guest: state.waiting[guest] for guest in named if guest in state.waiting}

@@ -1,0 +1,1 @@
+"""Take the snapshots that people order for some time, and delete them at their end."""

@@ -1,0 +1,65 @@
+"""Find the snapshot of each order, and plan its next step."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from qlop.features.backups.plan.timed import ending, taking
+from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
+from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState, TimedSnapshot
+from qlop.model.reading import Known
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.ownership.marks import config_of
+
+_TAKEN_WITHIN = timedelta(minutes=10)
+"""A later snapshot is not qlop's, even if a person has copied the name and the description."""
+
+
+def plan_snapshots(builder: PlanBuilder) -> tuple[TimedSnapshot, ...]:
+    """Add the snapshots and deletions that are due, and return the state of each open order."""
+    # The newest order comes first, because a person waits for it.
+    orders = sorted(builder.orders.snapshots.values(), key=lambda order: (order.at, order.id))
+    states = [_plan_order(builder, order) for order in reversed(orders)]
+    return tuple(state for state in states if state is not None)
+
+
+def _plan_order(builder: PlanBuilder, order: KeepSnapshot) -> TimedSnapshot | None:
+    want = builder.wanted.get(order.replica)
+    guest = builder.source.observed.guests.get(order.vmid)
+    if want is None or guest is None:
+        return None
+    unknown = TimedSnapshot(
+        order=order,
+        guest=want.name,
+        state=SnapshotState.UNKNOWN,
+        message=f"The snapshots of {want.name} have not been read.",
+    )
+    if not isinstance(guest.config, Known):
+        return unknown
+    owned = builder.ownership.owned.get(order.replica)
+    if owned is None or (owned.vmid, config_of(owned).hardware_id) != (
+        order.vmid,
+        order.hardware_id,
+    ):
+        return None
+    if taking.is_running(builder, order):
+        message = f"PVE is taking snapshot {order.snapshot}. Do not begin yet."
+        return replace(unknown, state=SnapshotState.TAKING, message=message)
+    if not isinstance(owned.snapshots, Known):
+        return unknown
+    snapshot = _snapshot_of(builder, order, owned)
+    if snapshot is None:
+        return taking.plan_snapshot(builder, want, owned, order)
+    state, message = ending.plan_end(builder, want, order, snapshot)
+    return replace(unknown, state=state, message=message)
+
+
+def _snapshot_of(
+    builder: PlanBuilder, order: KeepSnapshot, guest: ObservedGuest
+) -> ObservedSnapshot | None:
+    assert isinstance(guest.snapshots, Known)
+    latest = order.first_at + builder.source.cluster_ahead + _TAKEN_WITHIN
+    for snapshot in guest.snapshots.value:
+        is_named = snapshot.name == order.snapshot and snapshot.order == order.first
+        if is_named and snapshot.taken_at is not None and snapshot.taken_at <= latest:
+            return snapshot
+    return None

@@ -1,0 +1,117 @@
+"""Take an ordered snapshot: soon or never, and with one attempt."""
+
+from dataclasses import replace
+from datetime import timedelta
+from functools import partial
+
+from qlop.model.action import expect
+from qlop.model.action.action import CreateSnapshot
+from qlop.model.action.action_id import action_id
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.impact import Impact
+from qlop.model.history.records import Failure
+from qlop.model.messages.text import sentence
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders.timed_snapshot import (
+    TAKE_WITHIN,
+    KeepSnapshot,
+    SnapshotState,
+    TimedSnapshot,
+)
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.reading import Known
+from qlop.model.verdict import STOPS_CARE, Held, Hold, held_in
+from qlop.rules.builder import backoff, missing_privilege
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import on_guest, precondition_of
+from qlop.rules.changes import snapshot_support
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions import availability, suspend
+from qlop.rules.preconditions.idle import idle_guest
+
+FAILURE_SHOWN = timedelta(hours=1)
+_AGAIN = "Then order the snapshot again."
+
+
+def is_running(builder: PlanBuilder, order: KeepSnapshot) -> bool:
+    """Return whether the snapshot was requested from PVE, and its result is not known yet."""
+    action = builder.in_flight.get(order.replica)
+    return action is not None and expect.ORDER.get(action.intended) == order.first
+
+
+def obstacle(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
+    """Return why a guest can't get a snapshot now, None if it can."""
+    if held := suspend.freeze_hold(builder.orders):
+        return held
+    if held := availability.why_unavailable(builder, want.name, guest):
+        return held
+    observed, config = builder.source.observed, config_of(guest)
+    if not isinstance(guest.snapshots, Known):  # The list is read only after the first order.
+        guest = replace(guest, snapshots=Known(()))
+    why = snapshot_support.refusal(guest, config, observed, builder.capacity, memory=False)
+    if not why:
+        return None
+    remedy = snapshot_support.volume_remedy(guest, config, observed) or "Correct this in PVE."
+    return Held(
+        reason=Hold.NO_SNAPSHOT,
+        message=f"No snapshot is possible: {why}.",
+        remedy=f"{remedy} Or make a backup instead.",
+    )
+
+
+def plan_snapshot(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, order: KeepSnapshot
+) -> TimedSnapshot | None:
+    """Add the snapshot of an order, or say why it is missing. None if it was taken and is gone."""
+    source = builder.source
+    if order.id != order.first or source.now >= order.at + FAILURE_SHOWN:
+        return None
+    others = builder.orders.snapshots.values()
+    if any(other.vmid == order.vmid and other.first_at > order.at for other in others):
+        return None  # The person has tried again.
+
+    step, state = _step(want, guest, order), partial(TimedSnapshot, order=order, guest=want.name)
+    builder.replan_at(order.at + FAILURE_SHOWN)
+    if failure := source.history.failures.get(action_id(step.action)):
+        message = sentence(f"Snapshot {order.snapshot} was not taken: {failure.message}")
+        remedy = _remedy(failure, source.caller)
+        return state(state=SnapshotState.FAILED, message=message, remedy=remedy)
+    if order.id in source.history.restarted:
+        return None
+
+    held = obstacle(builder, want, guest)
+    is_possible = held is None and idle_guest(builder, want, STOPS_CARE) is not None
+    if not is_possible:
+        held = held or held_in(builder.verdicts[want.name].verdict)
+    why = f" {held.message}" if held else ""
+    if not order.may_take(source.now):
+        message = f"Snapshot {order.snapshot} was not taken in time, and will not be taken.{why}"
+        remedy = f"{held.remedy} {_AGAIN}".strip() if held else "Order the snapshot again."
+        return state(state=SnapshotState.FAILED, message=message, remedy=remedy)
+    builder.replan_at(order.at + TAKE_WITHIN)
+    if is_possible:
+        builder.add_care(want, [step])
+    message = f"Snapshot {order.snapshot} does not exist yet. Do not begin.{why}"
+    return state(state=SnapshotState.TAKING, message=message)
+
+
+def _step(want: DesiredGuest, guest: ObservedGuest, order: KeepSnapshot) -> ProposedAction:
+    return ProposedAction(
+        action=CreateSnapshot(
+            **on_guest(want.name, guest),
+            snapshot=order.snapshot,
+            description=order.description,
+            memory=False,
+        ),
+        reason=f"ordered by {order.by}" + (f": {order.reason}" if order.reason else ""),
+        impact=Impact.HOT,
+        precondition=precondition_of(config_of(guest)),
+        expects=expect.ORDER.of(order.id),
+    )
+
+
+def _remedy(failure: Failure, caller: str) -> str:
+    if denial := missing_privilege.denial_in("take a snapshot", failure, caller, _AGAIN):
+        return denial.remedy
+    advice = backoff.snapshot_remedy(failure.message) or "Correct the cause in PVE."
+    return f"{advice} {_AGAIN}"

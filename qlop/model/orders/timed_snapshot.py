@@ -1,0 +1,81 @@
+"""Describe a snapshot that a person orders for some time, for example before a vendor's update.
+
+Its description in PVE names its order, and has no owner mark. So no rule that deletes the other
+snapshots of qlop can delete it, and it is still recognised after the loss of the journal.
+"""
+
+import re
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from enum import Enum
+
+from qlop.model.ids import GuestName, OrderId, VmId
+from qlop.model.orders.base import ReplicaOrder
+
+TAKE_WITHIN = timedelta(minutes=2)
+"""A later snapshot could contain half of the update."""
+
+_MARK = re.compile(r"^qlop-order=(\S+)$", re.MULTILINE)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeepSnapshot(ReplicaOrder):
+    """Take a snapshot once, and keep it until ``ends_at``.
+
+    A later order with the same ``first`` replaces this one. If the last one is revoked, the snapshot
+    is left to people.
+    """
+
+    vmid: VmId
+    hardware_id: str
+    snapshot: str
+    ends_at: datetime
+    first: OrderId
+    """The order that takes the snapshot."""
+    first_at: datetime
+    deletes: bool = False
+    """A person wants it deleted now, whatever the health of the guest is."""
+
+    @property
+    def description(self) -> str:
+        """Return the description of the snapshot in PVE."""
+        why = f": {self.reason}" if self.reason else ""
+        return f"Taken by qlop for {self.by}{why}\nqlop-order={self.first}"
+
+    def may_take(self, now: datetime) -> bool:
+        """Return whether it is still early enough for the snapshot."""
+        return self.id == self.first and abs(now - self.at) < TAKE_WITHIN
+
+
+def order_in(description: str) -> str:
+    """Return the order that the description of a snapshot names, empty if it names none."""
+    mark = _MARK.search(description)
+    return mark[1] if mark else ""
+
+
+class SnapshotState(Enum):
+    """How far a timed snapshot is."""
+
+    TAKING = "taking"
+    FAILED = "failed"
+    KEPT = "kept"
+    ENDING = "ending"
+    ASKING = "asking"
+    UNKNOWN = "unknown"
+    """The snapshots of the guest can't be read. This one may be long gone."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TimedSnapshot:
+    """The state of an order. A snapshot that is gone, or left to people, has none."""
+
+    order: KeepSnapshot
+    guest: GuestName
+    state: SnapshotState
+    message: str
+    remedy: str = ""
+
+    @property
+    def exists(self) -> bool:
+        """Return whether PVE lists the snapshot, so that a person can decide about it."""
+        return self.state in {SnapshotState.KEPT, SnapshotState.ENDING, SnapshotState.ASKING}

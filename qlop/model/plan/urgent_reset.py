@@ -1,0 +1,72 @@
+"""Decide whether a reset that a person wants at once may still be sent."""
+
+from datetime import timedelta
+
+from qlop.model.action.action_id import does
+from qlop.model.action.verb import Verb
+from qlop.model.guest.health import Condition
+from qlop.model.history.records import Inflight
+from qlop.model.ids import VmId
+from qlop.model.messages.text import sentence
+from qlop.model.orders.orders import Restart
+from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
+
+RESET_WITHIN = timedelta(minutes=2)
+"""Later, the person may have repaired the VM in another way."""
+
+_BOOTS = frozenset({"qmstart", "qmreset", "qmreboot", "qmrollback"})
+
+
+def why_lapsed(order: Restart, source: PlanInput) -> str:
+    """Return why an urgent reset that was not sent must no longer be, empty if it may be."""
+    if not order.is_urgent:
+        return ""
+    guest = source.observed.guests.get(order.vmid)
+    config = guest.config if guest is not None else None
+    if isinstance(config, Known) and config.value.hardware_id != order.hardware_id:
+        return "Another guest has its VMID now."
+    since = order.at + source.cluster_ahead
+    for task in source.observed.tasks:
+        is_boot = task.vmid == order.vmid and task.verb in _BOOTS
+        has_succeeded = task.exit_status.startswith(("OK", "WARNINGS"))
+        if is_boot and has_succeeded and task.ended_at and task.ended_at >= since:
+            return "It was restarted in the meantime."
+    health = source.observed.health.get(order.vmid)
+    is_healthy = health is not None and health.condition is Condition.HEALTHY
+    if order.was_down and health and is_healthy and health.since > order.at:
+        return "Its health checks pass again."
+    for action, unsent in source.history.unsent.items():
+        is_this_reset = does(action, Verb.RESET, order.name or "") and unsent.at >= order.at
+        if is_this_reset and unsent.error == "conflict":
+            return sentence(f"The last look before the reset showed: {unsent.message}")
+    if source.now >= order.at + RESET_WITHIN:
+        return "That was not possible within two minutes."
+    return ""
+
+
+def running_restart(vmid: VmId, source: PlanInput) -> Inflight | None:
+    """Return qlop's own restart of a VM, if PVE is working on one.
+
+    Its task holds the lock of the configuration until the VM is off, and a reset needs the same lock
+    (``vm_reboot`` and ``vm_reset`` in PVE/QemuServer.pm).
+    """
+    for action in source.history.inflight.values():
+        is_restart = action.intended.verb in {Verb.RESTART, Verb.REBOOT}
+        if is_restart and action.intended.vmid == vmid and action.ended_at is None:
+            return action
+    return None
+
+
+def overruled_restarts(source: PlanInput) -> list[Inflight]:
+    """Return the restarts whose tasks must be stopped, because a reset waits for them."""
+    if any(source.now < freeze.until for freeze in source.orders.freezes):
+        return []
+    restarts = []
+    for order in source.orders.restarts.values():
+        if not order.is_urgent or order.id in source.history.restarted:
+            continue
+        restart = running_restart(order.vmid, source)
+        if restart is not None and not why_lapsed(order, source):
+            restarts.append(restart)
+    return restarts

@@ -1,0 +1,61 @@
+"""Tell of each timed snapshot, and ask about those that qlop may not delete by itself."""
+
+from qlop.model.messages.remedy import Remedy, command
+from qlop.model.orders.timed_snapshot import SnapshotState, TimedSnapshot
+from qlop.model.status.needs import Need
+from qlop.model.status.problem import Delay, Problem, Problems, Proof
+from qlop.model.status.status import Status
+from qlop.model.status.topic import Topic
+
+FAILED = "snapshot-failed/"
+"""The beginning of the key of a failure. Its end resolves nothing: the snapshot is still missing."""
+
+_TITLES = {
+    SnapshotState.ASKING: "Does {guest} still need its snapshot?",
+    SnapshotState.FAILED: "The snapshot of {guest} was not taken.",
+}
+
+
+def problems(status: Status) -> Problems:
+    """Yield a problem for each timed snapshot that qlop can see."""
+    for timed in status.timed_snapshots:
+        if timed.state is SnapshotState.UNKNOWN:
+            continue
+        title = _TITLES.get(timed.state, "").format(guest=timed.guest)
+        yield Problem(
+            key=_key(timed),
+            code="snapshot",
+            subjects=(timed.guest,),
+            need=Need.PERSON if title else Need.INTENDED,
+            title=title,
+            message=timed.message,
+            remedy=remedy(timed),
+            topic=Topic.APPROVALS,
+            delay=Delay.NONE,
+            proof=Proof.SNAPSHOT,
+            snapshot=timed,
+        )
+
+
+def _key(timed: TimedSnapshot) -> str:
+    kind = FAILED if timed.state is SnapshotState.FAILED else "snapshot/"
+    return f"{kind}{timed.order.id}"
+
+
+def is_decided(status: Status, key: str) -> bool:
+    """Return whether a question has ended, and its snapshot is not only out of sight."""
+    return not any(key.endswith(f"/{timed.order.id}") for timed in status.timed_snapshots)
+
+
+def remedy(timed: TimedSnapshot) -> str:
+    """Return what a person can do about a snapshot."""
+    if not timed.exists:
+        return timed.remedy
+    words = ("qlop", "snapshot", timed.guest, timed.order.snapshot)
+    return Remedy(
+        "If the guest works, delete the snapshot: ",
+        command(*words, "--delete"),
+        ". To keep it longer: ",
+        command(*words, "--extend", "3d"),
+        ".",
+    )

@@ -1,0 +1,59 @@
+"""Check that a snapshot that a person has ordered is taken in time, and deleted only at its end."""
+
+from collections.abc import Iterator
+
+from qlop.model.action import expect
+from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
+from qlop.model.guest.health import Condition
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.timed_snapshot import KeepSnapshot
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
+from qlop.model.reading import Known
+from qlop.safety.finding import refused
+from qlop.safety.managed_guests import known_config
+
+
+def check_timed_snapshots(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield the snapshots and deletions that their orders do not allow."""
+    for planned in plan.on_guests:
+        action = planned.action
+        if isinstance(action, CreateSnapshot) and expect.ORDER.is_in(planned):
+            order = _order_of(source, action)
+            if not order or not order.may_take(source.now) or order.id in source.history.restarted:
+                yield refused(planned, "snapshot", "takes a snapshot whose order has ended")
+        elif is_timed_deletion(planned):
+            assert isinstance(action, DeleteSnapshot)
+            if why := _why_kept(source, action):
+                yield refused(planned, "snapshot", f"deletes snapshot {action.snapshot}, {why}")
+
+
+def is_timed_deletion(planned: PlannedAction) -> bool:
+    """Return whether a deletion relies on an order, and not on an owner mark."""
+    return isinstance(planned.action, DeleteSnapshot) and expect.TAKEN_FOR.is_in(planned)
+
+
+def _order_of(source: PlanInput, action: CreateSnapshot | DeleteSnapshot) -> KeepSnapshot | None:
+    config = known_config(source.observed.guests.get(action.vmid))
+    for order in source.orders.snapshots.values():
+        is_named = order.vmid == action.vmid and order.snapshot == action.snapshot
+        if is_named and config is not None and config.hardware_id == order.hardware_id:
+            return order
+    return None
+
+
+def _why_kept(source: PlanInput, action: DeleteSnapshot) -> str:
+    order = _order_of(source, action)
+    if order is None:
+        return "which has no order"
+    listed = source.observed.guests[action.vmid].snapshots
+    snapshots = listed.value if isinstance(listed, Known) else ()
+    if (order.snapshot, order.first) not in {(seen.name, seen.order) for seen in snapshots}:
+        return "which qlop did not make"
+    if order.deletes:
+        return ""
+    if source.now < order.ends_at:
+        return "before its end"
+    health = source.observed.health.get(action.vmid)
+    if health is None or health.condition is not Condition.HEALTHY or not health.is_confirmed:
+        return "although no new health check has passed"
+    return ""
