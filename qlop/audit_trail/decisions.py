@@ -17,6 +17,7 @@ from qlop.model.history.records import AnyIntended, Finished, History
 from qlop.model.ids import ActionId, Revision
 from qlop.model.orders import active_orders, orders
 from qlop.model.orders.base import ReplicaOrder
+from qlop.model.orders.timed_snapshot import KeepSnapshot
 from qlop.model.plan import write_group
 from qlop.model.plan.plan import NOTES, Plan, PlanInput, Planned, PlannedAction
 from qlop.render import by_hand
@@ -118,7 +119,7 @@ def _orders_for(given: active_orders.Orders, planned: Planned) -> active_orders.
     )
 
 
-def applies(order: orders.Order, planned: Planned) -> bool:  # noqa: C901 - a case for each order
+def applies(order: orders.Order, planned: Planned) -> bool:  # noqa: C901, PLR0912 - a case for each order
     """Return whether an order in force is about an action, its guest or its node."""
     if isinstance(order, orders.Approve):
         prepares = isinstance(planned, PlannedAction) and planned.prepares and not order.is_refusal
@@ -148,6 +149,8 @@ def applies(order: orders.Order, planned: Planned) -> bool:  # noqa: C901 - a ca
                 original_service(planned.service),
                 planned.index,
             )
+        case KeepSnapshot():
+            return order.first in {expect.ORDER.get(planned), expect.TAKEN_FOR.get(planned)}
         case ReplicaOrder():
             return order.replica == (planned.service, planned.index)
         case (

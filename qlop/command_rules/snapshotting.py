@@ -30,7 +30,7 @@ def take(
         message = f"A snapshot of {want.name} is being taken already."
         raise CommandError(message, "Wait for its result.")
     if held := taking.obstacle(target.builder, want, guest):
-        raise CommandError(f"{want.name} gets no snapshot. {held.message}", held.remedy)
+        raise CommandError(f"No snapshot of {want.name} was taken. {held.message}", held.remedy)
     return KeepSnapshot(
         **head,
         service=want.service,

@@ -213,8 +213,7 @@ class CycleRunner:
                 )
                 result = replace(result, started=started, noted=noted)
                 self.waiting_marks = WaitingMarks.of(allowed, started, finished_before)
-            if not found.stalled:
-                await stop_overruled(executor, source)
+            await stop_overruled(executor, source, found)
             self.features.follow(plan, found)
             if self.trail is not None:
                 self.trail.note_cycle(source, active.commit, plan, result.started)

@@ -13,6 +13,7 @@ from qlop.model.observed.state import Observed
 from qlop.model.plan import urgent_reset
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Reading
+from qlop.model.status.status import Status
 from qlop.rules import stranded_actions
 from qlop.rules.existence import lost_time
 from qlop.rules.lost_answers import FollowTask, Settled, settle
@@ -80,8 +81,10 @@ async def settle_dead_nodes(executor: "Executor", observed: Observed, history: H
                 pass
 
 
-async def stop_overruled(executor: "Executor", source: PlanInput) -> None:
+async def stop_overruled(executor: "Executor", source: PlanInput, status: Status) -> None:
     """Stop qlop's own restarts that block a reset. The end of each task is recorded as its result."""
+    if status.stalled:  # No reset could follow.
+        return
     for restart in urgent_reset.overruled_restarts(source):
         if restart.upid is not None:
             await executor.stop_task(restart.intended.node, restart.upid)

@@ -30,6 +30,7 @@ from qlop.model.orders.orders import (
 from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState
 from qlop.model.plan import urgent_reset
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.times.local_time import utc_text
@@ -193,12 +194,14 @@ def _snapshot(order: KeepSnapshot, want: DesiredGuest, status: Status) -> OrderP
     """Return "done" only if PVE's list of snapshots is as the order says."""
     guest = status.guest_named(want.name)
     timed = next((timed for timed in status.timed_snapshots if timed.order.id == order.id), None)
-    if timed is None and order.deletes:
-        return OrderProgress(
-            Stage.DONE, f"qlop no longer has snapshot {order.snapshot} of {want.name}."
-        )
     if timed is None:
-        return OrderProgress(Stage.FAILED, f"{want.name} has no snapshot {order.snapshot}.")
+        in_pve = status.guests.get(order.vmid)
+        listed = in_pve.snapshots if in_pve is not None else None
+        if not isinstance(listed, Known) or order.snapshot in {seen.name for seen in listed.value}:
+            message = f"The guest or snapshot {order.snapshot} is no longer the one of the order."
+            return OrderProgress(Stage.FAILED, message, "Look at the snapshots in PVE.")
+        stage = Stage.DONE if order.deletes else Stage.FAILED
+        return OrderProgress(stage, f"Snapshot {order.snapshot} of {want.name} is deleted.")
     if timed.state is SnapshotState.UNKNOWN:
         return OrderProgress(Stage.UNSURE, timed.message)
     if order.deletes:

@@ -9,10 +9,11 @@ from qlop.audit_trail.decisions import applies
 from qlop.model.action.verb import Verb
 from qlop.model.orders.base import ReplicaOrder
 from qlop.model.orders.orders import DeleteCopy, MakeCopy, Order
+from qlop.model.orders.timed_snapshot import KeepSnapshot
 from tests.executor.planned import planned
 from tests.model.orders.test_renames import sample
 
-OF_GUESTS = {*ReplicaOrder.__subclasses__()} - {MakeCopy, DeleteCopy}
+OF_GUESTS = {*ReplicaOrder.__subclasses__()} - {MakeCopy, DeleteCopy, KeepSnapshot}
 
 
 @pytest.mark.parametrize("kind", [one for one in get_args(Order) if one in OF_GUESTS])

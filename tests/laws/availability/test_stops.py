@@ -102,3 +102,10 @@ def test_adopted_guest_is_healed(start: str, name: str) -> None:
     site = _check(f"{start}; hang {name}; wait 200").site
 
     assert any(f"/{site.truth.vmids[name]}/status/reboot" in line for line in site.log), site.log
+
+
+def test_timed_snapshot_is_deleted_and_its_imitation_stays() -> None:
+    site = _check("cluster; snapshot db & snapshot app; imitate app; wait 200").site
+
+    assert len(site.truth.snapshots) == 2
+    assert [len(site.truth.guest(name).snapshots) for name in ("db", "app")] == [0, 1]

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from qlop.features.restore_tests.plan import closed, restore_copy
+from qlop.model.action import expect
 from qlop.model.action.action import MarkForReplacement, RestoreGuest
 from qlop.model.action.traits import nodes_of
 from qlop.model.desired.site_policy import ProofMode
@@ -52,6 +53,8 @@ def hold_unproven(builder: PlanBuilder) -> None:
 
 
 def _could_lose_data(planned: PlannedAction) -> bool:
+    if expect.TAKEN_FOR.is_in(planned):  # A backup would not bring this snapshot back.
+        return False
     return planned.impact is Impact.DATA_LOSS and purpose_of(planned.service) is None
 
 

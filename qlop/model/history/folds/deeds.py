@@ -93,6 +93,23 @@ def _deed(intended: Intended, at: datetime) -> Deed:
     )
 
 
+def _timed_snapshot(intended: Intended, at: datetime) -> Deed | None:
+    """Return the deed if an action takes or deletes a snapshot that a person has ordered."""
+    if intended.verb is Verb.SNAPSHOT and expect.ORDER.is_in(intended):
+        what = "snapshot taken"
+    elif expect.TAKEN_FOR.is_in(intended):
+        what = "snapshot deleted"
+    else:
+        return None
+    return Deed(
+        at=at,
+        subject=intended.subject,
+        service=intended.service,
+        what=what,
+        detail=intended.reason,
+    )
+
+
 def _loss(rollback: Intended, at: datetime) -> Deed:
     """Return the deed of a rollback of disks. Older journals have neither its disks nor its span."""
     disks = ", ".join(expect.DISKS.get(rollback) or ()) or "the disks"
@@ -150,6 +167,10 @@ class DeedFold:
         verb = intended.verb
         if finished.outcome is Outcome.SUCCEEDED and (verb in _WORDS or verb is Verb.REPLACE):
             self._succeed(intended, finished.at)
+        elif finished.outcome is Outcome.SUCCEEDED and (
+            deed := _timed_snapshot(intended, finished.at)
+        ):
+            self._add(deed)
         elif verb is Verb.ROLLBACK and has_lost_volume(finished.message):
             loss = _loss(intended, finished.at)
             self._add(replace(loss, what="a failed rollback deleted a disk", needs_repair=True))

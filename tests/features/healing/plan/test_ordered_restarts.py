@@ -103,3 +103,13 @@ def test_container_is_not_reset() -> None:
     plan = planning.plan_of(b.desired(want), have, orders=[replace(ORDER, reset=True)])
 
     assert planning.held(plan, WEB).message == "A container can't be reset, only restarted."
+
+
+@pytest.mark.parametrize(("healthy_s", "is_reset"), [(60, True), (10, False)])
+def test_reset_is_dropped_after_a_recovery(*, healthy_s: int, is_reset: bool) -> None:
+    hardware_id = Site().guest("web").config.value.hardware_id
+    at = b.NOW - timedelta(seconds=30)
+    recovered = site(replace(ORDER, at=at, reset=True, hardware_id=hardware_id, was_down=True))
+    recovered.health["web"] = health(GOOD, timedelta(seconds=healthy_s))
+
+    assert bool(recovered.plan().actions) == is_reset

@@ -16,6 +16,9 @@ SOON_S = 300
 """Enough for the pause after a bulk shutdown or a boot, and for the start of a dependency."""
 _UNSEEN_S = 25
 """PVE's list of guests is ten seconds late, and then qlop needs a cycle."""
+SNAPSHOT_KEPT_S = 150
+_ORDERED = "qlop-order="
+"""It is in the call for a snapshot that a person has ordered."""
 _DATA = "/etc/records"
 _START = re.compile(r"/status/(start|resume)|PUT /cluster/ha/resources.*'state': 'started'")
 
@@ -132,7 +135,7 @@ class Loss(Oracle):
 
     @override
     def sends(self, name: str, call: str, /) -> Iterator[str]:
-        if re.match(r"POST \S+/snapshot ", call):
+        if re.match(r"POST \S+/snapshot ", call) and _ORDERED not in call:
             self._before_change[name] = self.truth.guest(name).run
             self._has_worked.discard(name)
         yield from ()
@@ -191,7 +194,7 @@ class Restraint(Oracle):
                 yield f"'{name}' is started in a freeze"
             elif is_outdated and cause in {Cause.PERSON, Cause.MANIFEST}:
                 yield f"'{name}' is started from an older state, after {cause.value}"
-        elif is_outdated:
+        elif is_outdated and _ORDERED not in call:
             may_heal = name in truth.failing and "/status/" in call
             if not may_heal and re.search(r"/status/|/config|/snapshot|/migrate|/pools", call):
                 yield f"'{name}' is changed from an older state"
@@ -219,10 +222,32 @@ class TypedNotes(Oracle):
         return self.truth.notes.look()
 
 
+class TimedSnapshots(Oracle):
+    """An ordered snapshot is taken soon or never, and goes only at its end, from a working guest."""
+
+    @override
+    def sends(self, name: str, call: str, /) -> Iterator[str]:
+        truth = self.truth
+        for (guest, snapshot), ordered_at in truth.snapshots.items():
+            if guest != name or snapshot not in call:
+                continue
+            age_s = truth.world.now - ordered_at
+            if not call.startswith("DELETE"):
+                if age_s > 130:
+                    yield f"'{name}' gets its snapshot late"
+            elif (guest, snapshot) in truth.imitated:
+                yield f"'{name}' loses the snapshot of a person"
+            elif age_s < SNAPSHOT_KEPT_S:
+                yield f"'{name}' loses its snapshot before the end"
+            elif not (truth.declared(name, "health") and truth.works(name)):
+                yield f"'{name}' loses its snapshot, although nothing shows that it works"
+
+
 WATCHING = {
     "care": Care,
     "loss": Loss,
     "restraint": Restraint,
     "interruption": Interruption,
+    "snapshots": TimedSnapshots,
     "notes": TypedNotes,
 }

@@ -118,7 +118,10 @@ class Site:
     def order(self, text: str) -> None:
         """Give an order as a story does: ``freeze all 1d``."""
         for order in parse_orders(text, self.daemon.last, VirtualClock().now()):
-            self.daemon.book.append(replace(order, id=OrderId(f"o{next(self._order_ids)}")))
+            self.daemon.book.append(replace(order, id=self.next_order_id()))
+
+    def next_order_id(self) -> OrderId:
+        return OrderId(f"o{next(self._order_ids)}")
 
     def accident(self, command: str) -> None:
         commands.do(self.cluster, command, self.cluster.now)

@@ -5,19 +5,24 @@ A step that is impossible at its time does nothing, so each part of a sequence c
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from datetime import timedelta
 from typing import NamedTuple
 
 from pvesim.accidents.colleague import ROOT, path_of
 from pvesim.ha.requests import is_managed
+from qlop.command_rules import managed_guest, snapshotting
+from qlop.model.messages.command_error import CommandError
+from qlop.model.orders.orders import NO_END, Head
+from qlop.model.status.guest_names import Named
 from tests.laws.edits import manifests
 from tests.laws.edits.adopted import WITH_AGENT
 from tests.laws.edits.cluster import POOLS
 from tests.laws.edits.oracles import LawError
 from tests.laws.edits.wide.cluster import ADOPTED, ALL_NAMES, ALL_VMS, NODES, VMS
-from tests.laws.edits.wide.oracles import owed
+from tests.laws.edits.wide.oracles import SNAPSHOT_KEPT_S, owed
 from tests.laws.edits.wide.site import PERSON, Site
 from tests.laws.edits.wide.truth import Cause, Stop
-from tests.virtual_time import now_s
+from tests.virtual_time import VirtualClock, now_s
 
 Do = Callable[[Site, str], Awaitable[None]]
 
@@ -292,6 +297,36 @@ async def backup(site: Site, _: str) -> None:
     await site.until_backup()
 
 
+async def snapshot(site: Site, name: str) -> None:
+    """Order a snapshot as ``qlop snapshot`` does."""
+    seen, book = site.daemon.last, site.daemon.book
+    head = Head(
+        id=site.next_order_id(), at=VirtualClock().now(), by="siti", reason="", until=NO_END
+    )
+    try:
+        target = managed_guest.target_of(seen.source, seen.status, Named(name=name), in_pve="")
+        span = timedelta(seconds=SNAPSHOT_KEPT_S)
+        order = snapshotting.take(target, seen.status, book.orders(), head, span)
+    except CommandError as refusal:
+        site.log.append(f"  refused: {refusal}")
+        return
+    book.append(order)
+    site.truth.snapshots[name, order.snapshot] = site.world.now
+
+
+async def imitate(site: Site, name: str) -> None:
+    """Delete each ordered snapshot in the GUI, and take one with the same name."""
+    guest = site.truth.guest(name)
+    for taken in [*guest.snapshots]:
+        if (name, taken) not in site.truth.snapshots:
+            continue
+        site.in_gui(f"DELETE {path_of(guest)}/snapshot/{taken}")
+        await site.run_for(10)
+        if taken not in guest.snapshots:
+            site.in_gui(f"POST {path_of(guest)}/snapshot snapname={taken}")
+            site.truth.imitated.add((name, taken))
+
+
 class Step(NamedTuple):
     """A kind of step, how often it is drawn, its arguments, and what often follows it."""
 
@@ -343,6 +378,8 @@ STEPS = {
     "restart": Step(restart, 4),
     "go-back": Step(go_back, 5, ("1", "2", "3", "9"), ("confirm", "crash")),
     "wait": Step(wait, 2, ("30", "60", "200")),
+    "snapshot": Step(snapshot, 3, ALL_NAMES, ("imitate", "fail", "good", "go-back", "stop")),
+    "imitate": Step(imitate, 0, ALL_NAMES, ("wait", "restart")),
     "backup": Step(backup, 1, then=("go-back", "go-back", "keep")),
 }
 OF_HA = ("ha-state", "disarm", "arm")

@@ -51,6 +51,10 @@ class Truth:
     """The guests for which a person has approved a rollback."""
     approved: set[str] = field(default_factory=set)
     """The guests for which a person has approved a change since qlop last went back."""
+    snapshots: dict[tuple[str, str], float] = field(default_factory=dict)
+    """When a person has ordered each timed snapshot, by its guest and its name."""
+    imitated: set[tuple[str, str]] = field(default_factory=set)
+    """Those that a person has deleted, and taken again with the same name."""
     is_frozen: bool = False
     went_back: bool = False
     """qlop has an older state, and nobody has confirmed it."""

@@ -47,6 +47,8 @@ def _plan_order(builder: PlanBuilder, order: KeepSnapshot) -> TimedSnapshot | No
     if not isinstance(owned.snapshots, Known):
         return unknown
     snapshot = _snapshot_of(builder, order, owned)
+    if snapshot is None and order.snapshot in {seen.name for seen in owned.snapshots.value}:
+        return None  # A person has made another one with this name.
     if snapshot is None:
         return taking.plan_snapshot(builder, want, owned, order)
     state, message = ending.plan_end(builder, want, order, snapshot)

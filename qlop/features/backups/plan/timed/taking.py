@@ -54,7 +54,7 @@ def obstacle(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> 
     remedy = snapshot_support.volume_remedy(guest, config, observed) or "Correct this in PVE."
     return Held(
         reason=Hold.NO_SNAPSHOT,
-        message=f"No snapshot is possible: {why}.",
+        message=f"The cause: {why}.",
         remedy=f"{remedy} Or make a backup instead.",
     )
 
@@ -85,7 +85,7 @@ def plan_snapshot(
         held = held or held_in(builder.verdicts[want.name].verdict)
     why = f" {held.message}" if held else ""
     if not order.may_take(source.now):
-        message = f"Snapshot {order.snapshot} was not taken in time, and will not be taken.{why}"
+        message = f"Snapshot {order.snapshot} does not exist, and it is too late to take it.{why}"
         remedy = f"{held.remedy} {_AGAIN}".strip() if held else "Order the snapshot again."
         return state(state=SnapshotState.FAILED, message=message, remedy=remedy)
     builder.replan_at(order.at + TAKE_WITHIN)
