@@ -3,9 +3,9 @@
 from datetime import datetime
 
 from qlop.model.messages.text import first_names
+from qlop.model.orders.timed_snapshot import OLD
 from qlop.model.status.guest_record import GuestRecords
 from qlop.model.status.status import Status
-from qlop.rules.changes.snapshot_support import OLD
 
 _NAMES_MAX = 3
 

@@ -1,30 +1,23 @@
 """Take the requests for a snapshot or a reset. The page and the commands use the same routes."""
 
 import asyncio
-from collections.abc import Callable, Sequence
 from datetime import datetime
 from functools import partial
 
 from aiohttp import web
 
-from qlop.command_rules import managed_guest, resetting, snapshotting
-from qlop.command_rules.managed_guest import Target
 from qlop.model.ids import OrderId
 from qlop.model.messages.command_error import CommandError
-from qlop.model.orders.active_orders import fold
 from qlop.model.orders.orders import (
     NO_END,
-    RESTART_WITHIN,
-    REVOKED_FOR,
     Head,
     Order,
-    Revoke,
     with_proven_user,
 )
 from qlop.model.status.status import Status
 from qlop.model.status.view import Control, View
-from qlop.model.units import parse_span
 from qlop.ports import PortError
+from qlop.render.order import subject_of
 from qlop.telemetry.clock import SystemIds
 from qlop.text.line import printable
 from qlop.text.route import NoAnswerError
@@ -32,8 +25,6 @@ from qlop.web import health, journal_threads, page, page_orders, queries
 from qlop.web.authorization import Caller, Right
 from qlop.web.bodies import document_answer, orders_answer
 from qlop.web.page_orders import Form
-
-_Rule = Callable[[Form, View, Status], Sequence[Order]]
 
 
 class GuestRequests:
@@ -48,8 +39,8 @@ class GuestRequests:
     def routes(self) -> list[web.RouteDef]:
         """Return the routes."""
         return [
-            web.post("/page/snapshot", partial(self._give, _snapshot_orders)),
-            web.post("/page/reset", partial(self._give, _reset_orders)),
+            web.post("/page/snapshot", partial(self._give, {})),
+            web.post("/page/reset", partial(self._give, {"step": "reset"})),
             web.get("/page/progress", self._progress),
         ]
 
@@ -59,12 +50,13 @@ class GuestRequests:
             raise web.HTTPForbidden(text="This requires a token that has a name and may operate.")
         return caller.name
 
-    async def _give(self, rule: _Rule, request: web.Request) -> web.Response:
+    async def _give(self, fixed: Form, request: web.Request) -> web.Response:
         by, form = await self._operator(request), await page.form_in(request)
         async with self._giving:
             view = self._control.view()
             try:
-                orders = [with_proven_user(order, by) for order in rule(form, view, _status(view))]
+                unsigned = _orders(self._control, {**form, **fixed}, view)
+                orders = [with_proven_user(order, by) for order in unsigned]
                 await self._control.give(orders)
             except CommandError as error:
                 self._control.trigger()  # The obstacle may have ended since the last cycle.
@@ -101,15 +93,6 @@ def _status(view: View) -> Status:
     return status
 
 
-def _target(form: Form, view: View, status: Status, in_pve: str) -> Target:
-    assert view.source is not None, "the cluster was read"
-    named = view.named(form.get("name", ""))
-    target = managed_guest.target_of(view.source, status, named, in_pve=in_pve)
-    if form.get("identity") not in {None, f"{target.guest.vmid}/{target.hardware_id}"}:
-        raise CommandError("This guest was replaced.", "Check it, then try again.")
-    return target
-
-
 def _head(form: Form, view: View, until: datetime) -> Head:
     return Head(
         id=OrderId(SystemIds().cycle_id()),
@@ -120,34 +103,10 @@ def _head(form: Form, view: View, until: datetime) -> Head:
     )
 
 
-def _reset_orders(form: Form, view: View, status: Status) -> list[Order]:
-    target = _target(form, view, status, resetting.IN_PVE)
-    head = _head(form, view, view.now + RESTART_WITHIN)
-    order = resetting.reset(target, status, fold(view.orders()), head)
-    if form.get("was_down") and not order.was_down:
-        raise CommandError(f"{order.name} is no longer down, so it was not reset.")
-    return [order]
-
-
-def _snapshot_orders(form: Form, view: View, status: Status) -> list[Order]:
-    target = _target(form, view, status, snapshotting.IN_PVE)
-    stored, head = fold(view.orders()), _head(form, view, NO_END)
-    if form.get("step") == "take":
-        taking = snapshotting.take(target, status, stored, head, parse_span(form.get("span", "")))
-        if not form.get("suspend"):
-            return [taking]
-        until = view.now + page_orders.suspended_for(form["suspend"])
-        return [taking, page_orders.suspension(target.want.name, status, _head(form, view, until))]
-
-    order = snapshotting.chosen(target, status, stored, form.get("snapshot", ""))
-    if form.get("order", order.id) != order.id:
-        raise CommandError(f"{order.by} has just changed the end of this snapshot.", "Look again.")
-    match form.get("step"):
-        case "extend":
-            return [snapshotting.extend(order, head, parse_span(form.get("span", "")))]
-        case "delete":
-            return [snapshotting.delete(order, head)]
-        case "keep":
-            return [Revoke(**_head(form, view, view.now + REVOKED_FOR), order=order.id)]
-        case _:
-            raise ValueError("This request is not valid. Reload the page.")
+def _orders(control: Control, form: Form, view: View) -> list[Order]:
+    status = _status(view)
+    order = control.guest_order(form, _head(form, view, NO_END))
+    if form.get("step") != "take" or not form.get("suspend"):
+        return [order]
+    until = view.now + page_orders.suspended_for(form["suspend"])
+    return [order, page_orders.suspension(subject_of(order), status, _head(form, view, until))]

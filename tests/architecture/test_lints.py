@@ -89,7 +89,7 @@ def test_every_hold_is_used():
 
 ONLY_GENERAL_RULES = {
     "RegenerateCloudInit": "it only applies options that were checked before",
-    "CreateSnapshot": "it loses nothing",
+    : "it loses nothing",
     "ProtectBackup": "the deletion of a backup has its own rule",
 }
 
@@ -123,6 +123,7 @@ def test_pauses_grow_in_one_place():
 
 
 FOR_PROGRAMS = {
+    "command_rules/snapshotting.py",
     "controller/early_warnings/policies.py",
     "model/times/local_time.py",
     "model/archives/retention.py",

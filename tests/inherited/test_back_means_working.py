@@ -31,7 +31,7 @@ def test_vm_that_hangs_at_its_boot_is_not_back(tmp_path, name):
 
         assert "0 of 1 services are back" in result
         assert not site.told("Resolved")
-        assert site.told(f"qm reset {guest.vmid}")
+        assert site.told("--reset`")
         assert backups_of(site, guest.vmid) == saved
 
 

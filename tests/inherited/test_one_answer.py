@@ -157,7 +157,7 @@ def test_crashed_vm_that_hangs_at_its_boot_is_never_resolved(enter):
         site.sleep_through(720)
 
         assert site.told("Resolved") == site.told("works again") == []
-        assert site.told("qm reset 104")
+        assert site.told("qm reset 104" if site.is_watched else "qlop restart erp-app --reset")
         assert down_s(site, "erp-app") > 850
 
 
@@ -170,7 +170,7 @@ def test_restored_vm_that_never_boots_is_not_back(tmp_path):
             site.wait(1)
         site.do(f"guest {new[0]} hang", wait_s=720)
 
-        assert site.told(f"qm reset {new[0]}")
+        assert site.told("qlop restart erp-app --reset")
 
 
 def test_damaged_pool_that_vanishes_is_not_resolved(enter):
@@ -286,7 +286,7 @@ def test_short_failure_of_a_check_is_told_and_its_removal_hides_no_hang(tmp_path
         site.sleep_through(600)
 
         assert site.told("Resolved") == []
-        assert site.told("qm reset 114")
+        assert site.told("qlop restart intranet --reset")
 
 
 def test_stopped_guest_that_a_person_starts_has_users(enter):
@@ -311,7 +311,7 @@ def test_hung_vm_with_a_check_is_still_down_after_a_restart_of_qlop(tmp_path):
         site.start_daemon()
         site.sleep_through(600)
 
-        assert site.told("qm reset 104")
+        assert site.told("qlop restart erp-app --reset")
         assert down_s(site, "erp-app") > 500
 
         site.type("qlop accept erp-app silent-agent -r removed")

@@ -240,10 +240,20 @@ def test_drains_of_0_2_are_read() -> None:
 
 
 def test_old_files_have_every_kind_of_record_and_order() -> None:
+    snapshot = order_json.decode((OLD_0_2.parent / "written_by_1_4/snapshot.jsonl").read_text())
     assert {
         type(one) for one in (*RECORDS, *NEW_IN_0_2, HOME, PROBED, RETENTION, *restores.RECORDS)
     } == set(JournalRecord.__args__)
     assert {
         kind_of(one)
-        for one in (*ORDERS, RESTART, BACK_UP, ACCEPT, *DEAD_NODE, *DRAINS, *restores.ORDERS)
+        for one in (
+            *ORDERS,
+            RESTART,
+            BACK_UP,
+            ACCEPT,
+            snapshot,
+            *DEAD_NODE,
+            *DRAINS,
+            *restores.ORDERS,
+        )
     } == set(OrderKind) - {OrderKind.REFUSE}  # It is stored as an approval.

@@ -15,6 +15,9 @@ from qlop.model.orders.base import ReplicaOrder
 TAKE_WITHIN = timedelta(minutes=2)
 """A later snapshot could contain half of the update."""
 
+OLD = timedelta(days=30)
+"""When a snapshot without an end is old. It keeps all data that was overwritten since then."""
+
 _MARK = re.compile(r"^qlop-order=(\S+)$", re.MULTILINE)
 
 

@@ -15,6 +15,7 @@ from qlop.model.reading import Known
 RESET_WITHIN = timedelta(minutes=2)
 """Later, the person may have repaired the VM in another way."""
 
+_SKEW = timedelta(seconds=30)
 _BOOTS = frozenset({"qmstart", "qmreset", "qmreboot", "qmrollback"})
 
 
@@ -27,10 +28,11 @@ def why_lapsed(order: Restart, source: PlanInput) -> str:
     if isinstance(config, Known) and config.value.hardware_id != order.hardware_id:
         return "Another guest has its VMID now."
     since = order.at + source.cluster_ahead
+    latest = source.cluster_now + _SKEW  # Later ends come from a wrong clock, and prove nothing.
     for task in source.observed.tasks:
         is_boot = task.vmid == order.vmid and task.verb in _BOOTS
         has_succeeded = task.exit_status.startswith(("OK", "WARNINGS"))
-        if is_boot and has_succeeded and task.ended_at and task.ended_at >= since:
+        if is_boot and has_succeeded and task.ended_at and since <= task.ended_at <= latest:
             return "It was restarted in the meantime."
     health = source.observed.health.get(order.vmid)
     is_healthy = health is not None and health.condition is Condition.HEALTHY

@@ -5,8 +5,8 @@ from dataclasses import replace
 from qlop.model.action.action_id import does
 from qlop.model.action.verb import Verb
 from qlop.model.features.oversight import TroubledGuest
-from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.health import AgentCheck, Condition, check_text
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import NodeName
 from qlop.model.status import trouble_text
@@ -49,7 +49,7 @@ def outage_of(
             remedy="No action needed.",
         )
     if declared is not None and declared.is_in_service:
-        return _with_manifest(outage, declared, troubled)
+        return _with_manifest(status, outage, declared, troubled)
     return outage
 
 
@@ -136,10 +136,12 @@ def _with_trouble(outage: Outage, guest: TroubledGuest, status: Status) -> Outag
     )
 
 
-def _with_manifest(outage: Outage, guest: SubjectStatus, troubled: TroubledGuest | None) -> Outage:
+def _with_manifest(
+    status: Status, outage: Outage, guest: SubjectStatus, troubled: TroubledGuest | None
+) -> Outage:
     """Add the failed checks, and what qlop does about the outage."""
-    is_free = troubled is not None and not (troubled.task or troubled.is_busy or troubled.lock)
-    if outage.cause is Cause.HUNG and is_free:
+    may_reset = seems_hung(status, guest, troubled) and not _blocks_reset(guest, troubled)
+    if may_reset and outage.cause is Cause.HUNG:
         outage = replace(outage, remedy=trouble_text.reset_remedy(guest.name))
     if outage.cause is Cause.HUNG and guest.health and guest.health.condition is Condition.UNKNOWN:
         return replace(
@@ -149,7 +151,9 @@ def _with_manifest(outage: Outage, guest: SubjectStatus, troubled: TroubledGuest
         return outage
     outage = replace(outage, follows_plan=True)
     held = held_in(guest.verdict)
-    if held is None:
+    if held is None and may_reset and outage.cause is Cause.UNHEALTHY:
+        outage = replace(outage, remedy=trouble_text.reset_remedy(guest.name))
+    elif held is None:
         outage = replace(outage, remedy=_remedy_without_hold(guest, outage.cause))
     else:
         detail = f"{outage.detail} {held.message}".strip()
@@ -163,6 +167,22 @@ def _with_manifest(outage: Outage, guest: SubjectStatus, troubled: TroubledGuest
             detail = f"It has failed a check, and its health is now unknown: {detail}"
         return replace(outage, detail=detail, since=guest.health.since)
     return outage
+
+
+def seems_hung(status: Status, guest: SubjectStatus, troubled: TroubledGuest | None) -> bool:
+    """Return whether a whole VM is silent. If only its application fails, a reset is too harsh."""
+    if guest.vmid in status.seen.silent or (troubled and troubled.trouble is Trouble.HUNG):
+        return True
+    checks = guest.health.checks if guest.health is not None else ()
+    failed = [state for state in checks if state.condition is Condition.UNHEALTHY]
+    is_silent = any(state.is_silent or state.check == check_text(AgentCheck()) for state in failed)
+    return guest.kind is GuestKind.VM and is_silent
+
+
+def _blocks_reset(guest: SubjectStatus, troubled: TroubledGuest | None) -> bool:
+    if troubled is None or (guest.inflight and guest.inflight.intended.verb is Verb.RESTART):
+        return False
+    return bool(troubled.task or troubled.is_busy or troubled.lock)
 
 
 def _is_left_to_people(outage: Outage, guest: SubjectStatus, troubled: TroubledGuest) -> bool:

@@ -3,6 +3,7 @@
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.orders.timed_snapshot import SnapshotState, TimedSnapshot
 from qlop.model.reading import Known
+from qlop.model.status.guest_outage import seems_hung
 from qlop.model.status.guest_record import GuestRecord, awaits_adoption
 from qlop.render.status.situation import Fields, Situation
 
@@ -25,6 +26,16 @@ def reset_target(situation: Situation, name: str) -> Fields | None:
     guest = situation.records.of(subject)
     target = snapshot_target(guest)
     return {**target, "was_down": "yes" if guest.outage else ""} if target else None
+
+
+def hung_target(situation: Situation, name: str) -> Fields | None:
+    """Return the same only for a VM that seems to hang."""
+    subject = situation.status.guest_named(name)
+    if subject is None:
+        return None
+    if seems_hung(situation.status, subject, situation.records.of(subject).troubled):
+        return reset_target(situation, name)
+    return None
 
 
 def decision_target(timed: TimedSnapshot | None) -> Fields | None:

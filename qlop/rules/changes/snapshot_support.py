@@ -6,7 +6,6 @@ and PVE/LXC/Config.pm), except drives with an ISO or cloud-init.
 """
 
 from collections import Counter
-from datetime import timedelta
 
 from qlop.model.archives.retention import is_scheduled
 from qlop.model.guest.device import is_local_path
@@ -14,6 +13,7 @@ from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import StorageId
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.orders.timed_snapshot import OLD
 from qlop.model.reading import Known
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import MIB, format_size
@@ -22,9 +22,6 @@ from qlop.rules.builder.capacity import Capacity, storage_on
 SNAPSHOTS_MAX = 20
 """How many snapshots a guest may have before qlop takes no more. PVE has no limit, but every
 further snapshot can make writes slower. Scheduled snapshots have a limit of their own."""
-
-OLD = timedelta(days=30)
-"""When a snapshot counts as old. It keeps all data that was overwritten since then."""
 
 STATE_EXTRA = 500 * MIB
 """The space that PVE needs for a snapshot with memory, besides twice the memory

@@ -1,9 +1,11 @@
 """Find the snapshot of each order, and plan its next step."""
 
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from qlop.features.backups.plan.timed import ending, taking
+from qlop.model.action.traits import TRAITS
+from qlop.model.action.verb import Verb
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState, TimedSnapshot
 from qlop.model.reading import Known
@@ -59,9 +61,24 @@ def _snapshot_of(
     builder: PlanBuilder, order: KeepSnapshot, guest: ObservedGuest
 ) -> ObservedSnapshot | None:
     assert isinstance(guest.snapshots, Known)
-    latest = order.first_at + builder.source.cluster_ahead + _TAKEN_WITHIN
     for snapshot in guest.snapshots.value:
         is_named = snapshot.name == order.snapshot and snapshot.order == order.first
-        if is_named and snapshot.taken_at is not None and snapshot.taken_at <= latest:
+        if (
+            is_named
+            and snapshot.taken_at is not None
+            and _is_own_time(builder, order, snapshot.taken_at)
+        ):
             return snapshot
     return None
+
+
+def _is_own_time(builder: PlanBuilder, order: KeepSnapshot, taken_at: datetime) -> bool:
+    source = builder.source
+    if taken_at <= order.first_at + source.cluster_ahead + _TAKEN_WITHIN:
+        return True
+    for task in source.observed.tasks:  # The clock of this node may be ahead.
+        is_own = task.vmid == order.vmid and task.user == source.caller
+        is_then = task.started_at <= taken_at <= (task.ended_at or taken_at)
+        if is_own and is_then and task.verb in TRAITS[Verb.SNAPSHOT].tasks:
+            return True
+    return False
