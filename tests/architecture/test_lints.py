@@ -89,7 +89,6 @@ def test_every_hold_is_used():
 
 ONLY_GENERAL_RULES = {
     "RegenerateCloudInit": "it only applies options that were checked before",
-    : "it loses nothing",
     "ProtectBackup": "the deletion of a backup has its own rule",
 }
 
