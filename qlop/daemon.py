@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import signal
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import structlog
 
 from qlop.audit_trail.writer import Trail
+from qlop.command_rules import guest_forms
 from qlop.controller import ended_acceptance, restore_orders
 from qlop.controller.accepted_causes import AcceptedCauses
 from qlop.controller.background import Tasks
@@ -389,6 +390,10 @@ class Daemon:
         if self._parts is not None:
             self._parts.triggers.request_cycle()
         await self._standby.confirm_orders()
+
+    def guest_order(self, form: Mapping[str, str], head: Head) -> Order:
+        """Return the order for a snapshot or a reset."""
+        return guest_forms.order_of(self.view(), form, head)
 
     def offer_restore(self, head: Head, name: GuestName) -> OfferedRestore:
         """Return the order that would restore a missing guest."""

@@ -20,6 +20,7 @@ from qlop.features.backups.plan import (
     restored_backup,
     routine_copies,
 )
+from qlop.features.backups.plan.timed import snapshots as timed_snapshots
 from qlop.features.balancer.plan import balancers
 from qlop.features.drain.plan import move_order, plan_moves, progress, rebalance
 from qlop.features.files.plan import guest_files
@@ -38,6 +39,7 @@ from qlop.model.features.drain import NodeDrain
 from qlop.model.features.firewall import AccessStatus
 from qlop.model.features.load_tests import LoadTests
 from qlop.model.ids import GuestName, ObjectId
+from qlop.model.orders.timed_snapshot import TimedSnapshot
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import FIRST
 from qlop.model.reading import Known
@@ -128,6 +130,7 @@ class _Cared:
     drains: tuple[NodeDrain, ...]
     balance: str
     rebalanced: GuestName | None
+    snapshots: tuple[TimedSnapshot, ...]
 
 
 def _propose(builder: PlanBuilder) -> _Proposed:
@@ -188,6 +191,8 @@ def _care(builder: PlanBuilder, proposed: _Proposed) -> _Cared:
     with _gated(builder, proposed):
         stopped_guest.start_as_they_are(builder)
     with _gated(builder, proposed):
+        snapshots = timed_snapshots.plan_snapshots(builder)
+    with _gated(builder, proposed):
         ordered_restarts.plan_restarts(builder)
         heal_guests.heal_guests(builder)
         predecessor.hold_unhealthy(builder)
@@ -200,7 +205,9 @@ def _care(builder: PlanBuilder, proposed: _Proposed) -> _Cared:
     drains = progress.drains(builder, moves)
     with failover_memory.kept_free(builder):
         balance, rebalanced = rebalance.plan_move(builder)
-    return _Cared(busy=busy, drains=drains, balance=balance, rebalanced=rebalanced)
+    return _Cared(
+        busy=busy, drains=drains, balance=balance, rebalanced=rebalanced, snapshots=snapshots
+    )
 
 
 @contextmanager
@@ -241,6 +248,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     return replace(
         _built(builder),
         load_tests=proposed.load_tests,
+        timed_snapshots=cared.snapshots,
         drains=cared.drains,
         balance=cared.balance,
         rebalanced=cared.rebalanced,

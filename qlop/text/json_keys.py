@@ -56,6 +56,7 @@ JSON_KEYS = {
     "DeleteCopy.id": "id at by reason until service index name",
     "Drain": "id at by reason until node unmanaged targets",
     "Freeze": "id at by reason until",
+    "KeepSnapshot": "id at by reason until service index name vmid snapshot ends_at deletes",
     "MakeCopy": """id at by reason until service index name purpose volume taken_at kept_until
         recoveries commit""",
     "NodeOff": "id at by reason until node",

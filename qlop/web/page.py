@@ -204,7 +204,7 @@ class Page:
         caller = await self._find_caller(request)
         if not isinstance(caller, Caller) or not caller.name:
             raise web.HTTPForbidden(text="Orders require a token with a name: `qlop token`.")
-        form, view = await _form_in(request), self._control.view()
+        form, view = await form_in(request), self._control.view()
         if view.status is None or health.why_not_alive(view):
             raise web.HTTPConflict(text=f"qlop can't take orders: {health.why_not_ready(view)}.")
         return caller.name, form, view
@@ -256,7 +256,8 @@ def _patch_offer(view: View, query: Mapping[str, str], caller: Caller | Refusal)
     }
 
 
-async def _form_in(request: web.Request) -> page_orders.Form:
+async def form_in(request: web.Request) -> page_orders.Form:
+    """Return the fields of a dialog. Any other body is refused."""
     if 0 < (request.content_length or 0) <= FORM_BYTES_MAX:
         try:
             form = json.loads(await request.read())

@@ -26,6 +26,7 @@ from qlop.web import (
 )
 from qlop.web.authorization import Caller, Refusal, Right
 from qlop.web.bodies import CONTROL, document_answer, sent_json, text_answer
+from qlop.web.guest_requests import GuestRequests
 from qlop.web.operations import Operations
 from qlop.web.tokens import Tokens
 
@@ -120,6 +121,7 @@ def _application(
             *Operations(
                 control=control, find_caller=find_caller, webhook_secret=webhook_secret
             ).routes({**queries.ROUTES, **routes}),
+            *GuestRequests(control, find_caller).routes(),
             *monitoring.routes(control.view),
             assistant.route(control, find_caller),
         ]

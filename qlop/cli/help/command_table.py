@@ -75,6 +75,7 @@ GROUPS = {
         "waf": ("features.gateways.waf", "Show what the web application firewall blocks"),
     },
     "recovery": {
+        "snapshot": ("features.backups.snapshot.snapshot", "Take a snapshot for some days, before an update"),
         "restart": ("features.healing.restart.restart", "Restart a guest or service"),
         "keep": ("orders.keep.keep", "Keep changes from the GUI, or a removed guest"),
         "recreate": ("recovery.recreate.recreate", "Create an empty guest for a missing one"),

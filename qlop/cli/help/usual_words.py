@@ -37,7 +37,8 @@ _ADVICE = {
         "For older data, see `qlop backups NAME` and `qlop restore --help`.",
         f"For a snapshot, see {_SNAPSHOT}.",
     ),
-    "snapshot snapshots": (
+    "snapshots": (
+        "Before an update: `qlop snapshot NAME --for 3d`.",
         "For regular snapshots, write `snapshots: {schedule: daily}` in the manifest.",
         f"`qlop explain NAME` then lists them. To go back to one, see {_SNAPSHOT}.",
     ),

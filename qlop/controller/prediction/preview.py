@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 
 from qlop.controller import features
 from qlop.controller.cycle import CycleResult, CycleRunner
-from qlop.controller.cycle_reads import wanted_reads
+from qlop.controller.cycle_reads import wanted_reads, with_own_snapshots
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.prediction import clone_wait
@@ -237,7 +237,7 @@ class _LastObservation:
     async def observe(self, wanted: WantedReads) -> Observed:
         """Return the last observation, if it has all data that is needed."""
         known = wanted_reads(self.source.desired)
-        leftovers = {service for service, _ in self.source.history.leftovers}
+        leftovers = with_own_snapshots(self.source.history, self.source.orders)
         is_known = wanted.snapshots_of <= known.snapshots_of | leftovers
         if wanted.cluster != known.cluster or not is_known:
             raise PortError(

@@ -26,6 +26,8 @@ from qlop.model.orders import orders as kind
 from qlop.model.orders.active_orders import in_force
 from qlop.model.orders.orders import Order, Restore, UndoRestore
 from qlop.model.orders.renames import former_names
+from qlop.model.orders.timed_snapshot import KeepSnapshot
+from qlop.model.plan import urgent_reset
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, PlannedObject
 from qlop.model.reading import Known
 from qlop.model.status import green_words
@@ -118,6 +120,10 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901, PLR0912 - 
             return True
         case kind.Adopt() | kind.Claim() | kind.Release():
             return _is_gone(order, source.observed) or _has_ordered_owner(order, source)
+        case KeepSnapshot():
+            return True  # The status has the snapshot itself, with its end.
+        case kind.Restart() if urgent_reset.why_lapsed(order, source):
+            return True
         case kind.Restart() | kind.BackUp():
             return order.id in history.restarted
         case kind.ConfirmMissing():

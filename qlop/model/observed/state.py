@@ -131,6 +131,8 @@ class ObservedSnapshot:
     ours: bool
     with_memory: bool
     stage: str = ""
+    order: str = field(default="", repr=False)
+    """The order that its description names. Such a timed snapshot is never ``ours``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

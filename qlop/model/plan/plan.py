@@ -38,6 +38,7 @@ from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.orders.active_orders import Orders
+from qlop.model.orders.timed_snapshot import TimedSnapshot
 from qlop.model.plan import questions
 from qlop.model.plan.keeping import Keeping, Writing
 from qlop.model.plan.questions import Questions
@@ -358,6 +359,7 @@ class Plan:
     such changes, so every cycle reads their configurations."""
     questions: Questions = questions.NONE
     """What the observer must read for this plan, beyond its usual reads."""
+    timed_snapshots: tuple[TimedSnapshot, ...] = field(default=(), repr=False)
     access: tuple[AccessStatus, ...] = ()
     load_tests: LoadTests = field(default_factory=LoadTests)
     drains: tuple[NodeDrain, ...] = ()
@@ -366,7 +368,7 @@ class Plan:
     rebalanced: GuestName | None = None
     """The guest that moves to balance the nodes."""
     recheck: frozenset[VmId] = frozenset()
-    """Guests with a healing step that is due. Only a check that begins after this allows it."""
+    """Guests with a healing step or a snapshot deletion that is due. Only a new check allows it."""
 
     @property
     def all_verdicts(self) -> tuple[SubjectVerdict, ...]:

@@ -30,6 +30,7 @@ from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.usage import Usage
 from qlop.model.orders.orders import Order
+from qlop.model.orders.timed_snapshot import TimedSnapshot
 from qlop.model.plan.keeping import Keeping
 from qlop.model.plan.plan import Planned, TrippedFuse
 from qlop.model.status.event import Event, EventKind
@@ -217,6 +218,7 @@ class Status:
     objects: tuple[ObjectStatus, ...] = ()
     unhealthy: frozenset[GuestName] = frozenset()
     """Guests that were reported as unhealthy, and have not been healthy since."""
+    timed_snapshots: tuple[TimedSnapshot, ...] = field(default=(), repr=False)
     access: tuple[AccessStatus, ...] = ()
     drains: tuple[NodeDrain, ...] = ()
     node_failures: tuple[NodeFailure, ...] = ()

@@ -6,7 +6,7 @@ plans and statuses, so they are imported where they are used.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Protocol
@@ -157,6 +157,13 @@ class Control(Protocol):
 
         Raises:
             PortError: if the manifests do not come from git.
+        """
+
+    def guest_order(self, form: Mapping[str, str], head: Head) -> Order:
+        """Return the order for a snapshot or a reset. It is not stored.
+
+        Raises:
+            CommandError: if it is not possible now.
         """
 
     async def usage_series(

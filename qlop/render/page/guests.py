@@ -27,7 +27,7 @@ from qlop.model.verdict import Converged, Held, held_in
 from qlop.render import history
 from qlop.render.guest_record import state_note
 from qlop.render.order import subject_of
-from qlop.render.page import uptime
+from qlop.render.page import guest_buttons, uptime
 from qlop.render.page.approvals import approval_rows, order_rows
 from qlop.render.status.situation import PROBLEMS, Fields, GuestState, Situation
 from qlop.text import line
@@ -130,6 +130,9 @@ def guest_view(view: View, situation: Situation, guest: GuestRecord) -> Fields:
             "may_restore": situation.may_restore(guest.name),
             "addresses": _addresses(view, guest),
             "pve_url": _pve_url(view, guest),
+            "snapshot": guest_buttons.snapshot_target(guest),
+            "reset": guest_buttons.reset_target(situation, guest.name),
+            "timed_snapshots": guest_buttons.timed_rows(guest),
         },
         "outage": guest.outage if guest.state is State.DOWN else None,
         "verdict": _verdict_card(declared) if declared else None,

@@ -16,6 +16,7 @@ from qlop.model.status.outage import CLUSTER, Cause
 from qlop.model.status.problem import Doubt
 from qlop.model.status.status import NodeStatus, Status
 from qlop.render.commit import commit_text, short_revision
+from qlop.render.page import guest_buttons
 from qlop.render.page.approvals import order_rows, tonight
 from qlop.render.page.guests import Filter, RatedGuest, by_urgency, guest_list
 from qlop.render.page.incidents import Incident, incidents_of
@@ -112,6 +113,7 @@ def _incident(situation: Situation, briefing: Briefing, incident: Incident) -> F
         "detail": outage.detail if outage else problem.message,
         "remedy": problem.remedy or details,
         "since": problem.since,
+        "reset": guest_buttons.hung_target(situation, name) if is_guest else None,
         "notes": notes_beside_outage(briefing, {name}) if outage else [],
         "notes_of_others": first_rows(notes_beside_outage(briefing, {*followers})),
         "risk": problem.risk if outage else "",

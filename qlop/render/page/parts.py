@@ -13,6 +13,7 @@ from qlop.model.messages.text import first_names, short
 from qlop.model.orders.orders import Accept
 from qlop.model.status.outage import CLUSTER
 from qlop.model.status.problem import Problem
+from qlop.render.page import guest_buttons
 from qlop.render.page.approvals import approval_rows
 from qlop.render.plan import MESSAGE_LENGTH_MAX
 from qlop.render.status.briefing.briefing import DONE_FOR, Briefing
@@ -94,6 +95,7 @@ def _note(note: Note, row: Row) -> Fields:
     return {
         "topic": note.topic,
         "hold": note.hold,
+        "snapshot": guest_buttons.decision_target(note.snapshot),
         "message": message,
         "remedy": note.remedy.splitlines(),
         "order": note.order,

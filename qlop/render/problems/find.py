@@ -30,6 +30,7 @@ from qlop.render.problems import (
     orders,
     own_work,
     requests,
+    snapshots,
     space,
     twins,
 )
@@ -71,6 +72,7 @@ def _of_facts(status: Status, now: datetime) -> Problems:
         yield from backups.problems(status)
         yield from survive.problems(status, now, down)
         yield from holds.problems(status, now, down)
+        yield from snapshots.problems(status)
         yield from guests.locks(status, records)
         yield from guests.differences(status)
         yield from guests.doubts(status, records, now)

@@ -4,6 +4,7 @@ import { Comparison } from "./comparison.js";
 import { Badge, Fact, Message, Meter, Reason, Remedy, Section, Spans, html, serviceLink } from "./elements.js";
 import { size, t, time } from "./format.js";
 import { backupAge } from "./guest_list.js";
+import { TimedSnapshots, WorkButton } from "./guest_work.js";
 import { Approvals, OrderButton, Orders } from "./orders.js";
 import { Patch } from "./patch.js";
 import { Plots } from "./plots.js";
@@ -30,6 +31,7 @@ export function Guest({ guest, outage, verdict, health, backup, snapshots, lock,
         ${guest.may_restore && html`<${OrderButton} kind="restore" target=${name} />`}
         ${guest.may_restart && html`<${OrderButton} kind="restart" target=${name} vmid=${vmid} />`}
         ${verdict && html`<${OrderButton} kind="suspend" target=${name} />`}
+        <${WorkButton} step="take" target=${guest.snapshot} /><${WorkButton} step="reset" target=${guest.reset} />
       </div>
     </div>
     <div class="grid">
@@ -37,6 +39,7 @@ export function Guest({ guest, outage, verdict, health, backup, snapshots, lock,
       ${node && snapshotCard(snapshots)}${lock.name && lockCard(lock)}${survive && surviveCard(survive, outage)}
     </div>
     <${Approvals} list=${approvals} />
+    <${TimedSnapshots} rows=${guest.timed_snapshots} />
     <${Orders} list=${orders} />
     ${patch && html`<${Patch} name=${name} isAsked=${approvals.rows.some((one) => one.undo)} ...${patch} />`}
     ${comparison && html`<${Comparison} ...${comparison} isWaiting=${["changing", "waiting"].includes(guest.state)} />`}

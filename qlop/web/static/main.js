@@ -28,7 +28,7 @@ function Page() {
       ${state.caller?.needs_token ? html`<${SignIn} language=${state.language} />` : view()}
       <div role="status" class="notice">${state.notice}</div>
     </main>
-    ${state.site && footer(state.site)} ${state.order && html`<${state.order.kind === "keep" ? KeepDialog : OrderDialog} order=${state.order} />`}
+    ${state.site && footer(state.site)} ${state.order && html`<${state.order.dialog ?? (state.order.kind === "keep" ? KeepDialog : OrderDialog)} order=${state.order} />`}
   `;
 }
 

@@ -2,6 +2,7 @@
 
 import { Icon, Message, Remedy, guestLink, html, moreText } from "./elements.js";
 import { number, t } from "./format.js";
+import { SnapshotButtons } from "./guest_work.js";
 import { OrderButton, approvalRow } from "./orders.js";
 import { KeepButton } from "./patch.js";
 import { filter, isCurrent, state } from "./state.js";
@@ -101,6 +102,7 @@ function topicOf(topic) {
     drift: t("Differs"),
     drain: t("In maintenance"),
     order: t("Order"),
+    snapshot: t("Snapshot"),
     changing: t("Changing"),
     backups: t("Backups"),
     restore: t("Restore tests"),
@@ -110,14 +112,15 @@ function topicOf(topic) {
   return word && state.language !== "en" && html`<span class="minor">${word}: </span>`;
 }
 
-export function note({ topic, hold, message, remedy, order, risk, subjects, changed = [] }, name = "", isUrgent = false) {
-  const hasButton = order && state.caller.may_order;
+export function note({ topic, hold, message, remedy, order, snapshot, risk, subjects, changed = [] }, name = "", isUrgent = false) {
+  const hasButton = (order || snapshot) && state.caller.may_order;
   const advice = (text, index) => html`<${Remedy} text=${text} isMinor=${!isUrgent || index > 0} />`;
   return html`<div class="note ${topic === "done" ? "brief" : ""}">
     <div>
       <p>${hold && state.language !== "en" ? `${t(hold)}. ` : topicOf(topic)}<${Message} text=${message} /></p>
       ${!hasButton && remedy.map(advice)}
     </div>
+    <${SnapshotButtons} target=${snapshot} />
     ${order && html`<${OrderButton} kind="revoke" target=${order} name=${`${name} ${message}`.trim()} />`}
     ${changed.map((guest) => html`<${KeepButton} name=${guest} isNamed=${changed.length > 1} />`)}
     ${risk && html`<${OrderButton} kind="accept" target=${subjects[0]} risk=${risk} subjects=${subjects} name=${message} />`}

@@ -3,6 +3,7 @@
 import { Chip, Icon, Message, Remedy, guestLink, html, moreText } from "./elements.js";
 import { number, t, time } from "./format.js";
 import { showGuests } from "./guest_list.js";
+import { WorkButton } from "./guest_work.js";
 import { OrderButton } from "./orders.js";
 import { note } from "./parts.js";
 import { isCurrent, state } from "./state.js";
@@ -138,6 +139,7 @@ function outageRow(outage) {
       ${rest(others)}
       ${warnings.rows.map((text) => html`<p class="minor"><${Message} text=${text} /></p>`)} ${rest(warnings)}
     </div>
+    <${WorkButton} step="reset" target=${outage.reset} />
     ${outage.risk && html`<${OrderButton} kind="accept" target=${outage.subject} risk=${outage.risk} subjects=${[outage.subject]} />`}
     ${outage.may_restore && html`<${OrderButton} kind="restore" target=${outage.subject} />`}
     ${outage.since && html`<span class="minor">${t("since {time}", { time: time(outage.since) })}</span>`}
