@@ -15,6 +15,7 @@ from qlop.model.orders.orders import Accept
 from qlop.model.plan.plan import Planned
 from qlop.model.status.outage import CLUSTER
 from qlop.model.status.problem import Problem, Proof
+from qlop.render.page import guest_buttons
 from qlop.render.page.approvals import approval_rows
 from qlop.render.plan import MESSAGE_LENGTH_MAX
 from qlop.render.status.briefing.briefing import DONE_FOR, Briefing
@@ -132,6 +133,7 @@ def _note(note: Note, row: Row) -> Fields:
     return {
         "topic": note.topic,
         "hold": note.hold,
+        "snapshot": guest_buttons.decision_target(note.snapshot),
         "message": message,
         "remedy": note.remedy.replace(SEE_COMMANDS, _SEE_REASONS).splitlines(),
         "order": note.order,

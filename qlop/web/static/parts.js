@@ -3,6 +3,7 @@
 import { Icon, Message, Remedy, guestLink, html } from "./elements.js";
 import { Folded } from "./folded.js";
 import { number, t } from "./format.js";
+import { SnapshotButtons } from "./guest_work.js";
 import { OrderButton, approvalRow } from "./orders.js";
 import { KeepButton } from "./patch.js";
 import { filter, isCurrent, state } from "./state.js";
@@ -91,6 +92,7 @@ function topicOf(topic) {
     drift: t("Differs"),
     drain: t("In maintenance"),
     order: t("Order"),
+    snapshot: t("Snapshot"),
     changing: t("Changing"),
     backups: t("Backups"),
     restore: t("Restore tests"),
@@ -100,8 +102,8 @@ function topicOf(topic) {
   return word && state.language !== "en" && html`<span class="minor">${word}: </span>`;
 }
 
-export function note({ topic, hold, message, remedy, steps, order, risk, subjects, changed = [] }, name = "", isUrgent = false) {
-  const hasButton = order && state.caller.may_order;
+export function note({ topic, hold, message, remedy, steps, order, snapshot, risk, subjects, changed = [] }, name = "", isUrgent = false) {
+  const hasButton = (order || snapshot) && state.caller.may_order;
   const advice = (text, index) => html`<${Remedy} text=${text} isMinor=${!isUrgent || index > 0} />`;
   return html`<div class="note ${topic === "done" ? "brief" : ""}">
     <div>
@@ -109,6 +111,7 @@ export function note({ topic, hold, message, remedy, steps, order, risk, subject
       ${!hasButton && remedy.map(advice)}
       ${steps && html`<${Folded} list=${steps} tag="p" shown=${steps.shown} row=${(text) => advice(text, 1)} />`}
     </div>
+    <${SnapshotButtons} target=${snapshot} />
     ${order && html`<${OrderButton} kind="revoke" target=${order} name=${`${name} ${message}`.trim()} />`}
     ${changed.map((guest) => html`<${KeepButton} name=${guest} isNamed=${changed.length > 1} />`)}
     ${risk && html`<${OrderButton} kind="accept" target=${subjects[0]} risk=${risk} subjects=${subjects} name=${message} />`}
