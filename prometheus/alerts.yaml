@@ -280,6 +280,7 @@ groups:
         expr: >-
           last_over_time(qlop_guest_held{reason="missing"}[10m])
           unless on (instance, guest) qlop_guest_info
+          unless on (instance, guest) last_over_time(qlop_guest_deleted_by_hand[10m])
         for: 1m
         labels: {severity: critical}
         annotations:

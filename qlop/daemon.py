@@ -79,7 +79,7 @@ from qlop.wiring import (
     watcher,
 )
 from qlop.wiring.components import Components
-from qlop.wiring.keep_requests import requests_for
+from qlop.wiring.keep_requests import ownership_for, requests_for
 from qlop.wiring.keeping import keeper_for
 from qlop.wiring.pull_requests import comments_for
 
@@ -144,6 +144,7 @@ class Daemon:
             settings, self._trail, lambda: self._last, self.manifests_at, self.trigger
         )
         self.edits = requests_for(self._trail, self.keeper, lambda: self._parts)
+        self.ownership = ownership_for(self.edits, lambda: self._parts, self.give, self._clock)
         self._planning = asyncio.Lock()
         self._last: CycleResult | None = None
         self._events: deque[Event] = deque(maxlen=EVENTS_KEPT)

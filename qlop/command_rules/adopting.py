@@ -2,17 +2,22 @@
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from typing import TypeVar
 
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.state import Observed
 from qlop.model.orders.active_orders import in_force
+from qlop.model.orders.orders import Adopt, Head
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.preview import AdoptionPreview
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership import ownership
 from qlop.rules.ownership.renames import Renames
+
+ORDERED_FOR = timedelta(hours=1)
+"""If a guest's node is offline for longer, the order has to be given again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,6 +48,13 @@ def choose(guests: Iterable[Guest], names: Sequence[str]) -> tuple[list[Guest], 
         if not names or own_names & {*names}:
             chosen.append(guest)
     return chosen, [name for name in names if name not in known]
+
+
+def order_for(preview: AdoptionPreview, head: Head) -> Adopt:
+    """Return the order that adopts a guest."""
+    return Adopt(
+        **head, vmid=preview.vmid, service=preview.service, index=preview.index, name=preview.name
+    )
 
 
 def managed_guests(source: PlanInput) -> list[ManagedGuest]:

@@ -1,18 +1,24 @@
 """Decide whether a person may say that a guest is, or is not, one of the manifests."""
 
 from collections.abc import Callable, Iterable, Sequence
+from datetime import timedelta
 
+from qlop.command_rules import missing
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.owner_mark import OwnerMark
+from qlop.model.guest.owner_mark import OwnerMark, signed_description
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders.orders import NO_END, Head, NotOurs, Order, Release
+from qlop.model.orders.orders import NO_END, Claim, Head, NotOurs, Order, Release
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.rules.adoption import claim as claims
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership import ownership
+from qlop.rules.ownership.marks import config_of
+
+CLAIMED_FOR = timedelta(days=1)
+"""The owner mark may have to wait for a backup that locks the guest, or for an offline node."""
 
 
 def claimed(source: PlanInput, name: str, vmid: int) -> tuple[DesiredGuest, ObservedGuest]:
@@ -39,6 +45,27 @@ def claimed(source: PlanInput, name: str, vmid: int) -> tuple[DesiredGuest, Obse
     if problem := why_not(builder, want, guest):
         raise CommandError(problem)
     return want, guest
+
+
+def claim_orders(
+    source: PlanInput, want: DesiredGuest, guest: ObservedGuest, new_head: Callable[[], Head]
+) -> list[Order]:
+    """Return the claim of a guest that is ``claimed``, and then the orders that go with it."""
+    order = Claim(
+        **new_head(),
+        vmid=guest.vmid,
+        hardware_id=hardware_id_of(guest),
+        service=want.service,
+        index=want.index,
+        name=want.name,
+    )
+    return [order, *missing.revocations(source, want, new_head())]
+
+
+def mark_line(source: PlanInput, want: DesiredGuest, guest: ObservedGuest) -> str:
+    """Return the owner mark that a claim writes into the notes."""
+    mark = claims.mark_for(PlanBuilder(source), want.replica, guest, config_of(guest))
+    return signed_description("", mark).strip().splitlines()[-1]
 
 
 def why_not(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> str:

@@ -3,10 +3,10 @@
 from dataclasses import dataclass
 
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.ids import GuestName
+from qlop.model.ids import GuestName, VmId
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.orders.orders import Head, Revoke
-from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.status.status import Status
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -22,6 +22,18 @@ def missing_guests(status: Status) -> dict[GuestName, Held]:
         for subject in status.subjects
         if (held := held_in(subject.verdict)) is not None and held.reason is Hold.MISSING
     }
+
+
+def question_about(source: PlanInput, plan: Plan, vmid: VmId) -> GuestName | None:
+    """Return the missing guest that an unmanaged one may be, or whose VMID it has."""
+    for want in source.desired.guests.values():
+        subject = plan.verdicts.get(want.name)
+        held = held_in(subject.verdict) if subject else None
+        if held is None:
+            continue
+        if vmid in held.to_claim or (held.reason is Hold.MISSING and want.vmid == vmid):
+            return want.name
+    return None
 
 
 def disappearance(source: PlanInput, want: DesiredGuest) -> VanishedGuest | None:

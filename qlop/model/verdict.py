@@ -192,6 +192,10 @@ class Held:
     """The disk, NIC or option that is held. It tells apart two holds with one reason."""
     is_complete: bool = field(default=False, compare=False, repr=False)
     """All settings of the guest were compared, so this hold hides no other one."""
+    to_claim: tuple[VmId, ...] = field(default=(), compare=False, repr=False)
+    """The guests for which the remedy offers ``qlop claim``."""
+    to_exclude: tuple[VmId, ...] = field(default=(), compare=False, repr=False)
+    """The guests for which the remedy offers ``qlop not-ours``."""
 
 
 def merged(*holds: Held | None) -> Held | None:

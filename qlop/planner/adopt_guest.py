@@ -15,7 +15,7 @@ from qlop.model.guest.guest import OptionValue, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OWN_TAG, OwnerMark, parse_mark, signed_description
 from qlop.model.history.records import History
-from qlop.model.ids import ClusterName, GuestName
+from qlop.model.ids import ClusterName, GuestName, VmId
 from qlop.model.messages.text import after_colon, sentence
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders.orders import Adopt
@@ -23,14 +23,15 @@ from qlop.model.plan import change_text
 from qlop.model.plan.plan import PlanInput, PlannedAction, ProposedAction
 from qlop.model.plan.preview import AdoptionPreview
 from qlop.model.reading import Known
-from qlop.model.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold, held_in
 from qlop.planner import existing_guest
 from qlop.rules.adoption import lost_mark, mark_write
 from qlop.rules.adoption.mark_write import guest_text, not_possible, option_text
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal
 from qlop.rules.config.config_diff import change_of
-from qlop.rules.existence import missing_guest, unreadable_guest
+from qlop.rules.existence import last_seen, missing_guest, possible_duplicate, unreadable_guest
+from qlop.rules.new_vmid import references
 from qlop.rules.ownership import left_vmid
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.reverts import recording
@@ -51,7 +52,9 @@ CHANGES_SHOWN = 6
 """How many differences a message names. ``qlop adopt --dry-run`` shows all."""
 
 
-def adoption_previews(source: PlanInput) -> Mapping[GuestName, AdoptionPreview]:
+def adoption_previews(
+    source: PlanInput, only: VmId | None = None
+) -> Mapping[GuestName, AdoptionPreview]:
     """Return the effects of adopting each unmanaged guest whose VMID is in a manifest.
 
     No order is necessary for this.
@@ -61,6 +64,7 @@ def adoption_previews(source: PlanInput) -> Mapping[GuestName, AdoptionPreview]:
         name: preview
         for name, want in sorted(source.desired.guests.items())
         if want.replica not in builder.ownership.owned
+        and only in {None, want.vmid}
         and (preview := preview_adoption(builder, want)) is not None
     }
 
@@ -101,10 +105,10 @@ def _plan_guest(builder: PlanBuilder, scratch: PlanBuilder, want: DesiredGuest) 
                 " qlop does not create it.",
                 f"Restore it with VMID {want.vmid}, or give the manifest another source.",
             )
-            builder.set_verdict(want.name, None, held)
+            _hold_missing(builder, want, held)
         return is_existing
     if is_existing and (shared := _shared_vmid_hold(builder, want, guest)):
-        builder.set_verdict(want.name, None, shared)
+        _hold_missing(builder, want, shared)
         return True
     return _plan_candidate(builder, scratch, want, guest)
 
@@ -125,7 +129,10 @@ def _plan_candidate(
         or missing_guest.reused_vmid_hold(builder, want, guest)
     ):
         builder.reread.add(guest.vmid)
-        builder.set_verdict(want.name, None if lost.reason is Hold.MISSING else guest.vmid, lost)
+        if lost.reason is Hold.MISSING:
+            _hold_missing(builder, want, lost)
+        else:
+            builder.set_verdict(want.name, guest.vmid, lost)
         return True
     if order is None and not isinstance(want.source, ExistingSource):
         return False
@@ -140,6 +147,20 @@ def _plan_candidate(
         steps = Proposal(steps=(replace(step, reason=reason),))
         builder.add_actions(want.name, guest.vmid, want.replica, steps)
     return True
+
+
+def _hold_missing(builder: PlanBuilder, want: DesiredGuest, held: Held) -> None:
+    builder.set_verdict(want.name, None, possible_duplicate.with_lookalikes(builder, want, held))
+
+
+def prepare_claims(builder: PlanBuilder) -> None:
+    """Ask for what a person must see who claims a missing guest under another VMID."""
+    for replica, gone in last_seen.vanished(builder).items():
+        want = builder.wanted.get(replica)
+        subject = builder.verdicts.get(want.name) if want else None
+        held = held_in(subject.verdict) if subject else None
+        if held is not None and {*held.to_claim} - {gone.guest.vmid}:
+            builder.ask(references.QUESTIONS)
 
 
 def _shared_vmid_hold(

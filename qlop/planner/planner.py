@@ -51,6 +51,7 @@ from qlop.rules.by_hand import detection, left_off, question
 from qlop.rules.creation import create_guest
 from qlop.rules.dead_node import moved_guest
 from qlop.rules.existence import (
+    deleted_by_hand,
     journal_gap,
     last_seen,
     missing_under_old_name,
@@ -286,6 +287,7 @@ def _plan_guests(builder: PlanBuilder) -> None:
             ):
                 create_guest.plan_guest(builder, following.with_version(builder, want))
     adopt_guest.suggest_adoption(builder, missing)
+    adopt_guest.prepare_claims(builder)
     bad_revision.hold_same_revision(builder)
     removed_guest.plan_removed_guests(builder)
     rename_check.hold_renamed(builder)
@@ -308,8 +310,9 @@ def _all_held(builder: PlanBuilder, held: Held) -> Plan:
 
 
 def _built(builder: PlanBuilder) -> Plan:
+    deleted = deleted_by_hand.find(builder)
     built = builder.build(unmanaged_guests.unmanaged(builder), unreadable_guest.unknown(builder))
-    return replace(built, left_off=left_off.find(builder))
+    return replace(built, left_off=left_off.find(builder), deleted_by_hand=deleted)
 
 
 def _cluster_hold(source: PlanInput) -> Held | None:

@@ -18,6 +18,7 @@ def offer_document(offer: Offer) -> Document:
         "problem": patch.problem,
         "lines": [*patch.lines],
         "notes": [*patch.notes],
+        "effects": [*patch.effects],
         "is_complete": patch.is_complete,
         "has_login": patch.has_login,
         "commit": patch.commit,

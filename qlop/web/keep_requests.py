@@ -1,58 +1,129 @@
-"""Let ``qlop keep`` and ``qlop adopt`` ask for edits of the manifests, on the Unix socket only."""
+"""Answer ``/keep``, where commands and buttons accept what people have done in PVE.
+
+A request names guests, and has no text for a file. Without ``write``, it is only a preview.
+"""
+
+from dataclasses import dataclass
 
 from aiohttp import web
 
-from qlop.model.desired.offer import Consent, Edits
+from qlop.model.desired.offer import Consent
 from qlop.model.desired.patch import Wishes
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.command_error import CommandError
+from qlop.model.status.ownership_answer import OwnershipOffer
+from qlop.model.status.status import ONLY_WATCHES
 from qlop.model.status.view import Control
+from qlop.ports import PortError
 from qlop.render.offer import offer_document
-from qlop.text.json_value import Document
+from qlop.render.page import answers
+from qlop.render.status.situation import situation_of
+from qlop.text.json_value import Document, json_value
+from qlop.web import health
 from qlop.web.authorization import Caller
 from qlop.web.bodies import document_answer, sent_json, text_answer
-from qlop.web.page import FindCaller
+from qlop.web.page import FindCaller, wishes_of_button
 from qlop.web.page_orders import reason_in
 
 
-def routes(control: Control, find_caller: FindCaller) -> list[web.RouteDef]:
-    """Return the routes. A request names guests, and has no text for a file."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeepRequests:
+    """The handlers for the port, or for the Unix socket."""
 
-    async def state(request: web.Request) -> web.Response:
-        return document_answer(request, {"refusal": control.edits.refusal}, [])
+    control: Control
+    find_caller: FindCaller
+    is_local: bool
+    """Only a command on this machine may write what nobody saw, or notes with a login."""
 
-    async def edit(request: web.Request) -> web.Response:
-        caller = await find_caller(request)
-        assert isinstance(caller, Caller), "the socket refuses nobody"
+    def routes(self) -> list[web.RouteDef]:
+        """Return the routes with their handlers."""
+        routes = [web.post("/keep", self._edit)]
+        if self.is_local:
+            routes.append(web.get("/keep", self._state))
+        return routes
+
+    async def _state(self, request: web.Request) -> web.Response:
+        return document_answer(request, {"refusal": self.control.edits.refusal}, [])
+
+    async def _edit(self, request: web.Request) -> web.Response:
+        caller = await self.find_caller(request)
+        if not isinstance(caller, Caller) or not caller.name:
+            return text_answer("This requires a token with a name: `qlop token`.\n", 403)
+        view = self.control.view()
+        if view.status is None or health.why_not_alive(view):
+            return text_answer(f"qlop can't do this now: {health.why_not_ready(view)}.\n", 409)
+        if view.status.only_watches:
+            return text_answer(ONLY_WATCHES, 403)
         try:
-            answer = await _answer(control.edits, await sent_json(request), caller.name)
+            sent = await sent_json(request)
+            answer = await self._answer(sent, self._consent_in(sent, caller.name))
         except ValueError as error:
             return text_answer(f"This request is not valid: {error}\n", 400)
         except CommandError as error:
-            answer = {"error": str(error), "remedy": error.remedy}
+            answer = {"error": view.local(str(error)), "remedy": error.remedy}
+        except PortError as error:
+            return text_answer(f"{error}\n", 409)
+        if isinstance(notes := answer.get("notes"), list):
+            answer["notes"] = [view.local(str(note)) for note in notes]
         return document_answer(request, answer, [])
 
-    return [web.get("/keep", state), web.post("/keep", edit)]
+    def _consent_in(self, sent: object, by: str) -> Consent | None:
+        match sent:
+            case {"write": True, "reason": str(reason), "seen": str(seen)} if (
+                seen or self.is_local
+            ):
+                reason = reason_in({"reason": reason}, is_required=False)
+                return Consent(by=by, reason=reason, seen=seen)
+            case {"write": True}:
+                raise ValueError("it does not say which edit was confirmed")
+            case _:
+                return None
 
+    async def _answer(self, sent: object, consent: Consent | None) -> Document:
+        edits = self.control.edits
+        match sent:
+            case {"choose": list(names)} if self.is_local:
+                return {"guests": [*await edits.choose([*map(str, names)])]}
+            case {"add": int(vmid)} if self.is_local:
+                return offer_document(await edits.add(VmId(vmid), consent))
+            case {"keep": str(name)}:
+                wishes = self._wishes_in(sent, name)
+                return offer_document(await edits.keep(GuestName(name), wishes, consent))
+            case {"forget": str(name)}:
+                return offer_document(await edits.forget(GuestName(name), consent))
+            case _:
+                return self._document(await self._of_ownership(sent, consent))
 
-async def _answer(edits: Edits, sent: object, by: str) -> Document:
-    consent = None
-    match sent:
-        case {"write": True, "reason": str(reason), "seen": str(seen)}:
-            reason = reason_in({"reason": reason}, is_required=False)
-            consent = Consent(by=by, reason=reason, seen=seen)
-        case _:
-            pass
-    match sent:
-        case {"choose": list(names)}:
-            return {"guests": [*await edits.choose([*map(str, names)])]}
-        case {"add": int(vmid)}:
-            return offer_document(await edits.add(VmId(vmid), consent))
-        case {"keep": str(name), "wishes": [bool(undone), bool(everything), bool(replicas)]}:
-            login = isinstance(sent, dict) and sent.get("login") is True
-            wishes = Wishes(
-                undone=undone, everything=everything, all_replicas=replicas, login=login
-            )
-            return offer_document(await edits.keep(GuestName(name), wishes, consent))
-        case _:
-            raise ValueError("it names no guest")
+    def _wishes_in(self, sent: object, name: str) -> Wishes:
+        assert isinstance(sent, dict), "the request names a guest"
+        match sent.get("wishes"):
+            case [bool(undone), bool(everything), bool(replicas)] if self.is_local:
+                login = sent.get("login") is True
+                return Wishes(
+                    undone=undone, everything=everything, all_replicas=replicas, login=login
+                )
+            case _:
+                return wishes_of_button(
+                    self.control.view(), name, undone=sent.get("undone") is True
+                )
+
+    async def _of_ownership(self, sent: object, consent: Consent | None) -> OwnershipOffer:
+        match sent:
+            case {"adopt": int(vmid)}:
+                return await self.control.ownership.adopt(VmId(vmid), consent)
+            case {"claim": int(vmid), "name": str(name)}:
+                return await self.control.ownership.claim(GuestName(name), VmId(vmid), consent)
+            case {"not-ours": int(vmid)}:
+                return await self.control.ownership.exclude(VmId(vmid), consent)
+            case _:
+                raise ValueError("it names no guest")
+
+    def _document(self, offer: OwnershipOffer) -> Document:
+        document = offer_document(offer.edit)
+        document["version"] = offer.version
+        document["is_ordered"] = offer.is_ordered
+        if offer.waits_for:
+            view = self.control.view()
+            situation = situation_of(view.status, view.source, now=view.now, is_old=False)
+            document["answers"] = json_value(answers.of_names(situation, [offer.waits_for]))
+        return document

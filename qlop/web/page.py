@@ -9,11 +9,9 @@ from pathlib import Path
 
 from aiohttp import web
 
-from qlop.model.desired.offer import Consent
 from qlop.model.desired.patch import Wishes
 from qlop.model.history.by_hand import HandState
 from qlop.model.ids import OrderId, ServiceName
-from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.usage import PERIODS
 from qlop.model.orders.orders import Head
 from qlop.model.reading import Known, Unknown
@@ -24,7 +22,7 @@ from qlop.model.status.view import Control, View
 from qlop.ports import PortError
 from qlop.render import event, history, plan
 from qlop.render.offer import offer_document
-from qlop.render.page import approvals, guests, overview, services
+from qlop.render.page import answers, approvals, guests, overview, services
 from qlop.render.status import fleet
 from qlop.render.status.situation import Fields, Situation, first_rows, situation_of
 from qlop.text import line
@@ -88,7 +86,6 @@ class Page:
             web.get("/page/plots", self._plots),
             web.get("/page/restore", self._restore),
             web.post("/page/orders", self._give),
-            web.post("/page/keep", self._keep),
         ]
 
     async def _file(self, request: web.Request) -> web.Response:
@@ -149,24 +146,10 @@ class Page:
         guest = _guest_in(view, request.query)
         if guest is None:
             raise web.HTTPNotFound
-        wishes = _wishes(view, guest, request.query)
+        wishes = wishes_of_button(view, guest.name, undone="undone" in request.query)
         return web.json_response(
             offer_document(await self._control.edits.keep(guest.name, wishes, None))
         )
-
-    async def _keep(self, request: web.Request) -> web.Response:
-        """Write the edit that the person has seen."""
-        by, form, view = await self._confirmed(request)
-        guest = _guest_in(view, form)
-        if guest is None or not form.get("seen"):
-            raise web.HTTPBadRequest(text="This request is not valid. Reload the page.")
-        try:
-            reason = page_orders.reason_in(form, is_required=False)
-            consent = Consent(by=by, reason=reason, seen=form["seen"])
-            found = await self._control.edits.keep(guest.name, _wishes(view, guest, form), consent)
-        except (ValueError, CommandError) as error:
-            raise web.HTTPConflict(text=str(error)) from None
-        return web.json_response(offer_document(found))
 
     async def _plots(self, request: web.Request) -> web.Response:
         view, period = self._control.view(), request.query.get("period", "")
@@ -232,11 +215,11 @@ def _may_read_files(caller: Caller | Refusal) -> bool:
     return isinstance(caller, Caller) and caller.right is Right.OPERATE
 
 
-def _wishes(view: View, guest: SubjectStatus, query: Mapping[str, str]) -> Wishes:
+def wishes_of_button(view: View, name: str, *, undone: bool) -> Wishes:
     """Return what the button Keep means. It shows its edit first, so that may have doubtful changes."""
     watched = view.status.by_hand if view.status is not None else ()
-    changes = (change for one in watched if one.name == guest.name for change in one.open)
-    return Wishes(undone="undone" in query, everything=not all(one.is_certain for one in changes))
+    changes = (change for one in watched if one.name == name for change in one.open)
+    return Wishes(undone=undone, everything=not all(one.is_certain for one in changes))
 
 
 def _patch_offer(view: View, query: Mapping[str, str], caller: Caller | Refusal) -> Fields | None:
@@ -302,7 +285,8 @@ def _filter_in(query: Mapping[str, str]) -> guests.Filter:
 def _overview(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:
     wanted = _filter_in(query)
     wanted = replace(wanted, search=_searched(view, wanted.search))
-    return overview.overview(situation, wanted, query.get("since", ""))
+    shown = overview.overview(situation, wanted, query.get("since", ""))
+    return {**shown, "without_manifest": answers.without_manifest(situation)}
 
 
 def _services(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:

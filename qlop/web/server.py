@@ -18,7 +18,6 @@ from qlop.text.route import Routes
 from qlop.web import (
     assistant,
     authorization,
-    keep_requests,
     local_socket,
     monitoring,
     page,
@@ -26,6 +25,7 @@ from qlop.web import (
 )
 from qlop.web.authorization import Caller, Refusal, Right
 from qlop.web.bodies import CONTROL, document_answer, sent_json, text_answer
+from qlop.web.keep_requests import KeepRequests
 from qlop.web.operations import Operations
 from qlop.web.tokens import Tokens
 
@@ -69,7 +69,9 @@ def network_application(
             tokens=tokens.valid(),
         )
 
-    return _application(control, routes, caller, webhook_secret)
+    app = _application(control, routes, caller, webhook_secret)
+    app.add_routes(KeepRequests(control=control, find_caller=caller, is_local=False).routes())
+    return app
 
 
 def local_application(
@@ -100,7 +102,7 @@ def local_application(
         return document_answer(request, answer, [*map(line.line, answer.splitlines())])
 
     app = _application(control, routes, caller)
-    app.add_routes(keep_requests.routes(control, caller))
+    app.add_routes(KeepRequests(control=control, find_caller=caller, is_local=True).routes())
     for name, command in (commands or {}).items():
         app.router.add_post(f"/{name}", partial(run, command))
     return app
@@ -135,7 +137,7 @@ def _guard(find_caller: page.FindCaller) -> Callable[..., Awaitable[web.StreamRe
         if caller is Refusal.TOKEN_NEEDED and not page.is_public(request):
             response = text_answer("A token is required: Authorization: Bearer TOKEN\n", 401)
             # With Basic, a browser asks for the token. The page has its own form.
-            scheme = "Bearer" if request.path.startswith("/page/") else "Basic"
+            scheme = "Bearer" if request.path.startswith(("/page/", "/keep")) else "Basic"
             response.headers["WWW-Authenticate"] = f'{scheme} realm="qlop", charset="UTF-8"'
         elif caller is Refusal.FORBIDDEN:
             response = text_answer(

@@ -1,14 +1,20 @@
 """Connect the requests of people with the keeper of the daemon."""
 
 import asyncio
-from collections.abc import Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from datetime import timedelta
 
 from qlop.audit_trail.writer import Trail
 from qlop.controller.keep.keeper import Keeper
+from qlop.controller.keep.ownership import OwnershipRequests
 from qlop.controller.keep.requests import Requests
 from qlop.model.desired.offer import Consent
-from qlop.model.ids import VmId
+from qlop.model.ids import OrderId, VmId
 from qlop.model.messages.command_error import CommandError
+from qlop.model.orders.orders import Head, Order
+from qlop.ports import Clock
+from qlop.telemetry.clock import SystemIds
+from qlop.wiring import manifest_sources
 from qlop.wiring.components import Components
 
 LOOK_S = 90.0
@@ -32,6 +38,27 @@ def requests_for(
         )
 
     return Requests(keeper=keeper, look=look, on_consent=record)
+
+
+def ownership_for(
+    edits: Requests,
+    components: Callable[[], Components | None],
+    give: Callable[[Sequence[Order]], Awaitable[None]],
+    clock: Clock,
+) -> OwnershipRequests:
+    """Return what adopts, claims and excludes guests for the page."""
+
+    def new_head(consent: Consent, lasts: timedelta) -> Head:
+        now = clock.now()
+        order = OrderId(SystemIds().cycle_id())
+        return Head(id=order, at=now, by=consent.by, reason=consent.reason, until=now + lasts)
+
+    return OwnershipRequests(
+        edits=edits,
+        load_manifests=lambda: manifest_sources.load_newest(components()),
+        new_head=new_head,
+        give=give,
+    )
 
 
 async def _look(parts: Components, keeper: Keeper, vmids: Collection[VmId]) -> None:

@@ -45,6 +45,10 @@ class DaemonEdits:
         answer = self._ask(keep=name, wishes=flags, login=wishes.login, write=write, seen=seen)
         return parse_offer(answer)
 
+    def forget(self, name: GuestName, *, seen: str = "") -> Offer:
+        """Return the removal of a deleted guest's manifest, and write it if it was ``seen``."""
+        return parse_offer(self._ask(forget=name, write=bool(seen), seen=seen))
+
     def add(self, vmid: VmId, *, write: bool) -> Offer:
         """Give an unmanaged guest a manifest."""
         return parse_offer(self._ask(add=vmid, write=write, seen=""))

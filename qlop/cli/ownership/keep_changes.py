@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 
 from qlop.cli import fresh_manifests, options, read_cluster, terminal
@@ -18,7 +18,7 @@ from qlop.controller.keep.edited_guest import deleted_guest
 from qlop.controller.keep.live_guest import live_guest
 from qlop.controller.keep.patch import patch_for
 from qlop.controller.prediction.preview import problem_of
-from qlop.model.desired.offer import Offer, as_seen, version_of
+from qlop.model.desired.offer import Offer, as_seen, not_deleted, version_of
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.ids import GuestName
 from qlop.model.plan.plan import Plan, PlanInput
@@ -66,8 +66,20 @@ class _OwnFiles:
             import_changes.replace_file(self.root, tree, patch.file, patch.content)
         return Offer(patch=patch, is_removal=deleted is not None)
 
+    def forget(self, name: GuestName, *, seen: str = "") -> Offer:
+        if deleted_guest(self._source, self._plan, name) is None:
+            return Offer(patch=not_deleted(name))
+        return self.keep(name, Wishes(), write=bool(seen), seen=seen)
 
-def run(names: Sequence[str], how: KeepOptions, given: OrderOptions, *, as_json: bool) -> int:
+
+def run(
+    names: Sequence[str],
+    how: KeepOptions,
+    given: OrderOptions,
+    *,
+    as_json: bool,
+    only_deleted: bool = False,
+) -> int:
     """Keep the changes of these guests, or of all, and return the exit code."""
     daemon = DaemonEdits(options.socket_of(given.config, given.overrides), given.reason)
     refusal = "" if how.checkout else daemon.refusal()
@@ -75,11 +87,12 @@ def run(names: Sequence[str], how: KeepOptions, given: OrderOptions, *, as_json:
     if own is None:
         fresh_manifests.refresh(daemon.socket)
     patches, documents = list[Patch](), list[Plain]()
+    edit = _forget if only_deleted else partial(_keep, is_named=bool(names))
     for name in (own or daemon).choose(names):
-        offer = _keep(own or daemon, name, how, is_named=bool(names))
+        offer = edit(own or daemon, name, how)
         if offer.refusal and offer.patch.problem:  # Only a push shows that a branch is protected.
             own = _OwnFiles(given, None, offer.refusal)
-            offer = _keep(own, name, how, is_named=bool(names))
+            offer = edit(own, name, how)
         patch, root = offer.patch, own.root if own else Path()
         patches.append(patch)
         is_written = _is_edit(patch) and not how.dry_run
@@ -125,8 +138,21 @@ def _keep(
         return offer
     if is_named and (how.yes or _is_confirmed(offer.patch)):
         return edits.keep(name, wishes, write=True, seen=version_of(offer.patch))
+    return _unconfirmed(offer)
+
+
+def _forget(edits: DaemonEdits | _OwnFiles, name: GuestName, how: KeepOptions) -> Offer:
+    offer = edits.forget(name)
+    if not _is_edit(offer.patch) or how.dry_run:
+        return offer
+    if how.yes or _is_confirmed(offer.patch):
+        return edits.forget(name, seen=version_of(offer.patch))
+    return _unconfirmed(offer)
+
+
+def _unconfirmed(removal: Offer) -> Offer:
     problem = "The guest was deleted, and the removal of its manifest was not confirmed."
-    return Offer(patch=replace(offer.patch, problem=problem))
+    return Offer(patch=replace(removal.patch, problem=problem))
 
 
 def _is_login_confirmed(patch: Patch) -> bool:

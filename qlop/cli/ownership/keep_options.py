@@ -8,12 +8,20 @@ import typer
 
 from qlop.cli import options
 
+DryRun = Annotated[bool, typer.Option("--dry-run", help="Only show the edits.")]
+Checkout = Annotated[
+    Path | None,
+    typer.Option(
+        "--checkout", metavar="DIR", help="Edit this clone of the manifests, and commit nothing."
+    ),
+]
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeepOptions:
     """What is written, and where."""
 
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show the edits.")] = False
+    dry_run: DryRun = False
     undone: Annotated[
         bool, typer.Option("--undone", help="Bring back the last change that qlop undid.")
     ] = False
@@ -29,12 +37,5 @@ class KeepOptions:
         bool,
         typer.Option("--all-replicas", help="Give the other replicas these values too."),
     ] = False
-    checkout: Annotated[
-        Path | None,
-        typer.Option(
-            "--checkout",
-            metavar="DIR",
-            help="Edit this clone of the manifests, and commit nothing.",
-        ),
-    ] = None
+    checkout: Checkout = None
     yes: options.Yes = False

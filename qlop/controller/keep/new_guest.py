@@ -12,6 +12,7 @@ from qlop.model.ids import VmId
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.plan.plan import PlanInput
 from qlop.model.secrets.masking import Masker
+from qlop.render import ownership_effects
 
 
 def manifest_for(tree: SourceTree, source: PlanInput, vmid: VmId, *, folder: str = "") -> Patch:
@@ -58,6 +59,7 @@ def manifest_for(tree: SourceTree, source: PlanInput, vmid: VmId, *, folder: str
         content=text.encode(),
         diff=diff_of(posixpath.normpath(posixpath.join(folder, file)), b"", text.encode()),
         summary=f"{file}: the new manifest of {name} ({vmid}).",
+        effects=ownership_effects.of_adoption(found.previews[name]),
         notes=(note,) if found.manifests[0].lacks_notes else (),
     )
 

@@ -8,7 +8,7 @@ from qlop.controller.keep.edited_guest import DeletedGuest, NewGuest, deleted_gu
 from qlop.controller.keep.keeper import Keeper, unwritten
 from qlop.model.desired.manifest_edit import ManifestEdit, WriteError
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.desired.offer import OUTDATED, Consent, Offer, as_seen
+from qlop.model.desired.offer import OUTDATED, Consent, Offer, as_seen, not_deleted
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.command_error import CommandError
@@ -31,25 +31,36 @@ class Requests:
 
     async def choose(self, names: Sequence[str]) -> Sequence[GuestName]:
         """Return the guests that a person means, who may have changed them a moment ago."""
-        await self.look(choice.vmids_of(*self._cycle(), names))
-        return choice.chosen(*self._cycle(), names)
+        await self.look(choice.vmids_of(*self.cycle(), names))
+        return choice.chosen(*self.cycle(), names)
 
     async def keep(self, name: GuestName, wishes: Wishes, consent: Consent | None) -> Offer:
         """Keep what people have done to a guest. A removal is only written if it was seen."""
-        if (deleted := self._deleted(name)) is not None:
-            return replace(await self._remove(deleted, consent), is_removal=True)
+        if self._deleted(name) is not None:
+            return await self.forget(name, consent)
         if consent is None:
             preview = _result(await self.keeper.patch(name, wishes))
             return replace(preview, refusal=preview.refusal or self.refusal)
         self.on_consent(name, consent)
         return _result(await self.keeper.keep(name, wishes, consent.by, consent.seen))
 
+    async def forget(self, name: GuestName, consent: Consent | None) -> Offer:
+        """Remove the manifest of a deleted guest. Any other guest is refused."""
+        deleted = self._deleted(name)
+        if deleted is None:
+            return Offer(patch=not_deleted(name))
+        return replace(await self._remove(deleted, consent), is_removal=True)
+
     async def add(self, vmid: VmId, consent: Consent | None) -> Offer:
         """Give an unmanaged guest a manifest."""
         await self.look([vmid])
+        return await self.add_as_read(vmid, consent)
+
+    async def add_as_read(self, vmid: VmId, consent: Consent | None) -> Offer:
+        """Give a manifest to a guest that the last cycle has read again."""
 
         async def make(tree: SourceTree | None) -> Patch:
-            guest = NewGuest(name=str(vmid), source=self._cycle()[0], vmid=vmid)
+            guest = NewGuest(name=str(vmid), source=self.cycle()[0], vmid=vmid)
             return await self.keeper.work.patch(tree, guest, Wishes())
 
         return await self._write(str(vmid), make, f"add guest {vmid}, created in PVE", consent)
@@ -101,7 +112,8 @@ class Requests:
             return _result(unwritten(name, error))
         return Offer(patch=replace(found, commit=commit))
 
-    def _cycle(self) -> tuple[PlanInput, Plan]:
+    def cycle(self) -> tuple[PlanInput, Plan]:
+        """Return the input and the plan of the last cycle."""
         last = self.keeper.last()
         if last is None or last.source is None or last.plan is None:
             raise CommandError("The daemon has not read the cluster.", "qlop status")
@@ -109,7 +121,7 @@ class Requests:
 
     def _deleted(self, name: GuestName) -> DeletedGuest | None:
         try:
-            return deleted_guest(*self._cycle(), name)
+            return deleted_guest(*self.cycle(), name)
         except CommandError:
             return None
 

@@ -276,7 +276,7 @@ def _subject(
     in_flight = history.inflight.get(name)
     service, index = want.replica if want is not None else _replica_of(name, guest)
     tests = history.restore_tests.get(want.replica, ()) if want is not None else ()
-    is_off = name in plan.left_off
+    is_off = name in plan.left_off or name in plan.deleted_by_hand
     should_run = want is not None and want.power is Power.RUNNING and not is_off
     is_in_service = want is not None and _is_in_service(want, guest, history) and not is_off
     found = SubjectStatus(
@@ -303,7 +303,8 @@ def _subject(
         is_in_service=is_in_service,
         awaits_start=should_run and not is_in_service,
         has_checks=want is not None and bool(desired.services[service].checks),
-        is_left_off=is_off,
+        is_left_off=name in plan.left_off,
+        is_deleted_by_hand=name in plan.deleted_by_hand,
         off_until=plan.left_off.get(name),
         was_deleted=want is not None and _was_deleted(want, guest, observed, history),
         is_interrupted=guest is not None

@@ -13,6 +13,13 @@ WRITE_S = 300.0
 OUTDATED = "The guest or its manifest has changed since you saw the edit. Check the new edit."
 
 
+def not_deleted(name: str) -> Patch:
+    """Return the refusal to forget a guest that may exist."""
+    return Patch(
+        guest=name, problem=f"qlop does not report {name} as deleted, so its manifest stays."
+    )
+
+
 def version_of(patch: Patch) -> str:
     """Return a short text that identifies what an edit changes."""
     return sha256(patch.diff.encode(errors="surrogatepass")).hexdigest()[:32]
@@ -62,6 +69,9 @@ class Edits(Protocol):
 
     async def keep(self, name: GuestName, wishes: Wishes, consent: Consent | None) -> Offer:
         """Keep what people have done to a managed guest."""
+
+    async def forget(self, name: GuestName, consent: Consent | None) -> Offer:
+        """Remove the manifest of a deleted guest. Any other guest is refused."""
 
     async def add(self, vmid: VmId, consent: Consent | None) -> Offer:
         """Give an unmanaged guest a manifest."""

@@ -160,6 +160,8 @@ class Deletion:
     vmid: VmId
     by: str = ""
     at: datetime | None = None
+    stopped_by: str = ""
+    """Who had stopped the guest. Empty unless people have both stopped and deleted it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -82,6 +82,8 @@ class SubjectStatus:
     """The manifest says that the guest runs, and it is not in service yet."""
     was_deleted: bool = False
     """The guest has run, and somebody has deleted it."""
+    is_deleted_by_hand: bool = field(default=False, repr=False)
+    """A person has stopped the guest and deleted it. That is a question, and no outage."""
     is_interrupted: bool = False
     """A backup or a change by qlop is under way, so the guest may be stopped for a short time."""
     is_kept: bool = False

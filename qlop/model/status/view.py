@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Protocol
 
+from qlop.model.status.ownership_answer import OwnershipAnswers
 from qlop.model.times.local_time import with_local_times
 
 if TYPE_CHECKING:
@@ -151,6 +152,10 @@ class Control(Protocol):
     @property
     def edits(self) -> Edits:
         """Return what edits the manifests for people."""
+
+    @property
+    def ownership(self) -> OwnershipAnswers:
+        """Return what adopts, claims and excludes guests for people."""
 
     async def manifests_at(self, revision: str) -> SourceTree:
         """Return the manifests of a branch, tag or commit. Empty means the newest commit.

@@ -13,6 +13,7 @@ from qlop.model.ids import GuestName
 from qlop.model.observed.usage import Load
 from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import PlanInput
+from qlop.model.status.guest_outage import is_missing
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import CLUSTER, Cause, Outage, offline_remedy
@@ -102,9 +103,10 @@ class Situation:
 
     def may_restore(self, name: str) -> bool:
         """Return whether a guest is missing, and no order restores it yet."""
-        outage = self.outages.get(name)
-        guest = self.status.guest_named(name) if outage and outage.cause is Cause.MISSING else None
-        return guest is not None and not any(
+        guest = self.status.guest_named(name)
+        if guest is None or not self.status.is_read or not is_missing(guest):
+            return False
+        return not any(
             isinstance(one, Restore) and one.replica == (guest.service, guest.index)
             for one in self.status.orders
         )

@@ -29,6 +29,7 @@ def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
             message=f"Guest {changed.vmid} has another {what} than {want.name} had, so it may be"
             " another guest. qlop does not change, start or heal it.",
             remedy=Remedy("If it is the same guest: ", claim, "."),
+            to_claim=(changed.vmid,),
         )
     guest = _find(builder, want)
     if guest is None:
@@ -40,6 +41,7 @@ def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
         " its notes. qlop does not change, start or heal it.",
         remedy=f"To manage it again: `qlop claim {want.name} {guest.vmid}`. Its manifest then"
         " applies again.",
+        to_claim=(guest.vmid,),
     )
 
 

@@ -34,6 +34,7 @@ from qlop.rules.existence import known_sources, passed_checks, restore_by_hand
 from qlop.rules.ownership import ha, ownership
 from qlop.rules.ownership.lineage import Generations
 from qlop.rules.ownership.marks import mark_of
+from qlop.rules.stops import power_tasks
 
 _DESTROY_TASKS = frozenset({"qmdestroy", "vzdestroy"})
 _TASKS_ON_EXISTING_GUESTS = frozenset(
@@ -107,18 +108,34 @@ def deletion_of(builder: PlanBuilder, gone: VanishedGuest) -> Deletion | None:
     vmid, observed = gone.guest.vmid, builder.source.observed
     archive = observed.guest_tasks.get(vmid)
     tasks = (*observed.tasks, *(archive.value if isinstance(archive, Known) else ()))
-    deletions = (
-        task
-        for task in tasks
-        if task.vmid == vmid and task.verb in _DESTROY_TASKS and task.exit_status
-    )
+    # The guest is gone a moment before its task ends.
+    deletions = (task for task in tasks if task.vmid == vmid and task.verb in _DESTROY_TASKS)
     newest = max(deletions, key=lambda task: (task.started_at, task.upid), default=None)
     # PVE offers a free VMID again at once, and the start of that new guest is not the old one's.
     if newest is not None and (
         _is_reused_after(builder, gone.guest, newest) or not _existed_after(newest, tasks)
     ):
-        return Deletion(vmid=vmid, by=newest.user, at=newest.started_at)
+        stopped_by = _stopped_by(builder, newest, tasks)
+        return Deletion(vmid=vmid, by=newest.user, at=newest.started_at, stopped_by=stopped_by)
     return Deletion(vmid=vmid) if isinstance(archive, Known) else None
+
+
+def _stopped_by(
+    builder: PlanBuilder, deletion: ObservedTask, tasks: Iterable[ObservedTask]
+) -> str:
+    """Return who had stopped a guest that a person deleted. After a crash, a start is the last task."""
+    has_failed = deletion.exit_status and not power_tasks.has_succeeded(deletion)
+    if has_failed or not power_tasks.is_person(builder, deletion.user):
+        return ""
+    earlier = [
+        task
+        for task in tasks
+        if task.vmid == deletion.vmid and task.started_at <= deletion.started_at
+    ]
+    last = power_tasks.ha_stop(earlier) or power_tasks.newest(earlier, power_tasks.SWITCHES)
+    if last is None or power_tasks.POWER_AFTER[last.verb] is not Power.STOPPED:
+        return ""
+    return last.user if power_tasks.is_person(builder, last.user) else ""
 
 
 def _is_reused_after(builder: PlanBuilder, lost: KnownGuest, deletion: ObservedTask) -> bool:

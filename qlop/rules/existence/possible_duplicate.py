@@ -5,8 +5,11 @@ it is. The hold names the guest, what both have in common, and the command for e
 """
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.ids import VmId
+from qlop.model.messages.remedy import Remedy
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
@@ -29,9 +32,7 @@ def why_it_may_exist(
     The possible guests are read in every cycle until a person has decided, because PVE does not
     log changes to the notes of a container.
     """
-    found = builder.lookalikes.of(want, generation=generation)
-    # PVE may still list the remains of a failed restore with the name of the deleted guest.
-    found = tuple(one for one in found if not _is_remains(builder, one.guest))[:NAMED_MAX]
+    found = _lookalikes(builder, want, generation)
     if not found:
         return None
     restoring = [builder.tasks.get(match.guest.vmid) for match in found]
@@ -45,10 +46,7 @@ def why_it_may_exist(
     builder.reread |= {match.guest.vmid for match in found}
     mismatched = builder.ownership.mismatched.get(want.replica)
     is_mismatch = any(match.guest is mismatched for match in found)
-    named = "; ".join(
-        f"{_text(match.guest)} may be {want.name} ({', '.join(match.reasons[:REASONS_MAX])})"
-        for match in found
-    )
+    named = _named(want, found)
     service = builder.source.desired.services.get(want.service)
     if service and service.backup and builder.source.observed.objects.get(SubjectKind.BACKUP_JOB):
         is_saved = any(match.guest.vmid in jobs_by_guest(builder) for match in found)
@@ -57,6 +55,54 @@ def why_it_may_exist(
         reason=Hold.IDENTITY_MISMATCH if is_mismatch else Hold.POSSIBLE_DUPLICATE,
         message=f"Not created, because the guest may exist already: {named}.",
         remedy=_remedy(builder, want, found),
+        to_claim=_claimable(builder, want, found),
+        to_exclude=tuple(match.guest.vmid for match in found),
+    )
+
+
+def with_lookalikes(builder: PlanBuilder, want: DesiredGuest, missing: Held) -> Held:
+    """Add to the hold of a missing, adopted guest that it may be back under another VMID."""
+    doubt = why_it_may_exist(builder, want)
+    if doubt is None or not doubt.to_claim:
+        return missing
+    return replace(
+        missing,
+        message=f"{missing.message} But {_named(want, _lookalikes(builder, want, 0))}.",
+        remedy=Remedy(doubt.remedy, " ", missing.remedy),
+        to_claim=doubt.to_claim,
+        to_exclude=doubt.to_exclude,
+    )
+
+
+def _lookalikes(builder: PlanBuilder, want: DesiredGuest, generation: int) -> Sequence[Lookalike]:
+    matches = builder.lookalikes.of(want, generation=generation)
+    # PVE may still list the remains of a failed restore with the name of the deleted guest.
+    return [match for match in matches if not _is_remains(builder, match.guest)][:NAMED_MAX]
+
+
+def _named(want: DesiredGuest, matches: Sequence[Lookalike]) -> str:
+    return "; ".join(
+        f"{_text(match.guest)} may be {want.name} ({', '.join(match.reasons[:REASONS_MAX])})"
+        for match in matches
+    )
+
+
+def _claimable(
+    builder: PlanBuilder, want: DesiredGuest, matches: Sequence[Lookalike]
+) -> tuple[VmId, ...]:
+    if any(match.cluster for match in matches) or _are_left_over(builder, want, matches):
+        return ()
+    guests = (match.guest for match in matches)
+    return tuple(guest.vmid for guest in guests if not guest.template and guest.kind is want.kind)
+
+
+def _are_left_over(builder: PlanBuilder, want: DesiredGuest, matches: Sequence[Lookalike]) -> bool:
+    """Return whether the guests can only be the remains of a replacement."""
+    if want.replica in builder.ownership.owned:
+        return True
+    line = builder.ownership.generations.get(want.replica)
+    return (
+        line is not None and line.is_in_doubt and all(_is_unused(match.guest) for match in matches)
     )
 
 
@@ -86,15 +132,9 @@ def _remedy(builder: PlanBuilder, want: DesiredGuest, found: Sequence[Lookalike]
     if cluster is not None:
         new = builder.source.desired.cluster.name
         return f"If the cluster was renamed: `qlop rename-cluster {cluster} {new}`. {not_ours}"
-    line = builder.ownership.generations.get(want.replica)
-    is_unused = line and line.is_in_doubt and all(_is_unused(match.guest) for match in found)
-    if want.replica in builder.ownership.owned or is_unused:
+    if _are_left_over(builder, want, found):
         return f"If it is left over from this replacement, destroy it in PVE. {not_ours}"
-    claims = [
-        f"`qlop claim {want.name} {match.guest.vmid}`"
-        for match in found
-        if not match.guest.template and match.guest.kind is want.kind
-    ]
+    claims = [f"`qlop claim {want.name} {vmid}`" for vmid in _claimable(builder, want, found)]
     if not claims:
         return f"To create {want.name} beside it: `qlop not-ours {vmids}`."
     return f"If this is {want.name}: {' or '.join(claims)}. {not_ours}"

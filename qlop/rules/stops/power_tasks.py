@@ -82,6 +82,12 @@ def newest(tasks: Iterable[ObservedTask], verbs: Collection[str]) -> ObservedTas
     return max(done, key=lambda task: (task.started_at, task.upid), default=None)
 
 
+def ha_stop(tasks: Iterable[ObservedTask]) -> ObservedTask | None:
+    """Return the request that PVE HA stops a guest, unless a start has followed."""
+    request = newest(tasks, STARTS | HA_REQUESTS)
+    return request if request is not None and request.verb == "hastop" else None
+
+
 def was_just_started(facts: PlanFacts, guest: ObservedGuest) -> bool:
     """Return whether PVE's list may still show the time before the last start."""
     start = newest(recent(facts, guest), STARTS)

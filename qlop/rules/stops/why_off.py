@@ -151,8 +151,7 @@ def _last_switch(builder: PlanBuilder, guest: ObservedGuest) -> ObservedTask | N
     tasks = power_tasks.known(builder, guest)
     if guest.power is not Power.STOPPED:
         return power_tasks.newest(tasks, SWITCHES)
-    request = power_tasks.newest(tasks, STARTS | power_tasks.HA_REQUESTS)
-    if request is not None and request.verb == "hastop":
+    if request := power_tasks.ha_stop(tasks):
         return request
     slow = power_tasks.slow_shutdown(builder, guest)
     return slow if slow and slow.verb in SHUTDOWNS else power_tasks.newest(tasks, SWITCHES)

@@ -23,6 +23,12 @@ def _down(status: Status) -> Series:
             yield (guest.name, guest.service), guest.name in down
 
 
+def _deleted_by_hand(status: Status) -> Series:
+    for guest in status.subjects:
+        if guest.is_deleted_by_hand:
+            yield (guest.name, guest.service), 1
+
+
 def _unseen(status: Status) -> Series:
     unseen = unseen_guests(status)
     return (((guest.name, guest.service), 1) for guest in status.subjects if guest.name in unseen)
@@ -138,6 +144,12 @@ GAUGES = (
         " while this is unknown.",
         GUEST,
         _down,
+    ),
+    StatusGauge(
+        "guest_deleted_by_hand",
+        "1 for each missing guest that a person has stopped and deleted. That is no outage.",
+        GUEST,
+        _deleted_by_hand,
     ),
     StatusGauge(
         "guest_unseen",

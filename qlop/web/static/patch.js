@@ -1,5 +1,6 @@
-// Keep the changes that people have made in PVE: qlop commits the edit, or offers it as a patch.
+// Accept what people have done in PVE: qlop commits the edit, or offers it as a patch.
 
+import { Answers } from "./answers.js";
 import { Message, Section, html } from "./elements.js";
 import { t } from "./format.js";
 import { Refusal, announce, ask, state, update } from "./state.js";
@@ -32,36 +33,58 @@ export function Patch({ name, isAsked, is_open: isOpen, is_undone: isUndone, may
   <//>`;
 }
 
+function failure(error) {
+  return { problem: error instanceof Refusal ? error.message : t("qlop does not answer") };
+}
+
 export class KeepDialog extends Component {
   dialog = createRef();
   close = () => this.dialog.current?.close();
-  wanted = { name: this.props.order.name, ...(this.props.order.isUndone && { undone: "1" }) };
 
   componentDidMount() {
     this.dialog.current.showModal();
     this.load();
   }
 
+  // A dialog can lead to the question that has to be answered first.
+  componentDidUpdate(before) {
+    if (before.order === this.props.order) return;
+    this.setState({ patch: null, error: "" });
+    this.load();
+  }
+
+  // Send a request to the route of the commands.
+  async send(confirmation) {
+    const { name, isUndone, request = { keep: name, undone: isUndone } } = this.props.order;
+    const answer = await ask("../keep", { body: { ...request, ...confirmation }, waitMs: WRITE_MS }).catch(failure);
+    return answer.error ? { problem: `${answer.error} ${answer.remedy}` } : answer;
+  }
+
+  // Without a token of their own, people can still read the patch of a change.
+  readPatch() {
+    const { name, isUndone } = this.props.order;
+    return ask(`patch?${new URLSearchParams({ name, ...(isUndone && { undone: "1" }) })}`, { waitMs: ANSWER_MS }).catch(failure);
+  }
+
   async load() {
-    const query = new URLSearchParams(this.wanted);
-    const patch = await ask(`patch?${query}`, { waitMs: ANSWER_MS }).catch(() => ({ problem: t("qlop does not answer") }));
+    const patch = await (state.caller.may_order ? this.send() : this.readPatch());
     this.setState({ patch, isSent: false });
   }
 
   submit = async (event) => {
     event.preventDefault();
-    const body = { ...this.wanted, seen: this.state.patch.version, ...Object.fromEntries(new FormData(event.target)) };
+    const confirmation = { write: true, seen: this.state.patch.version, ...Object.fromEntries(new FormData(event.target)) };
     this.setState({ isSent: true, error: "" });
-    const { problem, refusal, commit } = await ask("keep", { body, waitMs: WRITE_MS })
-      .catch((error) => ({ problem: error instanceof Refusal ? error.message : t("qlop does not answer") }));
+    const { problem, refusal, commit, is_ordered: isOrdered } = await this.send(confirmation);
     if (refusal) return this.setState({ patch: { ...this.state.patch, refusal } });
     if (problem) {
       this.setState({ error: problem });
       return this.load();
     }
-    if (commit === null) return this.load(); // Nothing was left to write, and the dialog says why.
+    if (commit === null && !isOrdered) return this.load(); // Nothing was left to write, and the dialog says why.
     this.close();
-    announce(commit ? t("The change is kept in the commit {commit}.", { commit: commit.slice(0, 10) }) : t("The change is kept."));
+    const kept = commit ? t("The change is kept in the commit {commit}.", { commit: commit.slice(0, 10) }) : t("The change is kept.");
+    announce(this.props.order.notice ?? kept);
   };
 
   async copy(diff) {
@@ -88,28 +111,31 @@ export class KeepDialog extends Component {
     `;
   }
 
-  render({ order: { name, isUndone } }, { patch, isSent, error }) {
-    const { diff, summary, problem, refusal, is_removal: isRemoval, notes = [], lines = [] } = patch ?? {};
-    const mayWrite = Boolean(diff) && !refusal && !isRemoval && state.caller.may_order;
+  render({ order: { name, isUndone, request, action = labelFor(isUndone) } }, { patch, isSent, error }) {
+    const { diff, summary, problem, refusal, is_removal: isRemoval, answers, effects = [], notes = [], lines = [] } = patch ?? {};
+    const isMeant = !isRemoval || request?.forget; // The guest was deleted while its button said Keep.
+    const mayWrite = Boolean(diff || effects.length) && !refusal && isMeant && state.caller.may_order;
     const row = (text) => html`<span class=${TONES[text[0]]}>${`${text}\n`}</span>`;
     return html`<dialog ref=${this.dialog} class="card" aria-labelledby="order" onClose=${() => update({ order: null })}>
       <form onSubmit=${this.submit}>
-        <h2 id="order">${labelFor(isUndone)}: ${name}</h2>
+        <h2 id="order">${action}: ${name}</h2>
         <div class="patch">
-          ${!patch && html`<p class="minor" role="status">${t("Preparing the edit of the manifest…")}</p>`}
-          ${[problem, summary, ...notes].filter(Boolean).map((text) => html`<p><${Message} text=${text} /></p>`)}
+          ${!patch && html`<p class="minor" role="status">${request ? t("Checking the guest…") : t("Preparing the edit of the manifest…")}</p>`}
+          ${[problem, summary, ...effects, ...notes].filter(Boolean).map((text) => html`<p><${Message} text=${text} /></p>`)}
           ${lines.length > 0 && html`<pre lang="en">${lines.join("\n")}</pre>`}
           ${diff && html`<pre lang="en">${diff.trimEnd().split(/\r?\n/).map(row)}</pre>`}
           ${diff && !mayWrite && this.forCheckout(patch)}
+          ${diff && !mayWrite && request?.adopt && html`<p>${t("After the push, press Adopt again.")}</p>`}
+          <${Answers} of=${answers?.filter(({ kind }) => kind !== "restore")} isNamed />
         </div>
         ${mayWrite && html`
           <label>${t("Reason (optional)")}<input name="reason" maxlength="200" autocomplete="off" /></label>
-          <p class="minor">${t("qlop writes this edit, and records it under the name {name}.", { name: state.caller.name })}</p>
+          <p class="minor">${diff ? t("qlop writes this edit, and records it under the name {name}.", { name: state.caller.name }) : t("The order is recorded under the name {name}.", { name: state.caller.name })}</p>
         `}
         ${error && html`<p role="alert" class="text bad"><${Message} text=${error} /></p>`}
         <div class="buttons">
           <button type="button" onClick=${this.close}>${t("Cancel")}</button>
-          ${mayWrite && html`<button class="primary" disabled=${isSent}>${labelFor(isUndone)}</button>`}
+          ${mayWrite && html`<button class="primary" disabled=${isSent}>${action}</button>`}
         </div>
       </form>
     </dialog>`;

@@ -1,7 +1,6 @@
 """``qlop adopt`` and ``qlop release``: start and stop managing existing guests."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import timedelta
 from typing import Annotated
 
 import typer
@@ -12,12 +11,12 @@ from qlop.cli.ownership import leave, new_manifests, run_adoption
 from qlop.cli.ownership.run_adoption import MarkOrder
 from qlop.cli.terminal import CommandError
 from qlop.command_rules import adopting
-from qlop.command_rules.adopting import Guest
+from qlop.command_rules.adopting import ORDERED_FOR, Guest
 from qlop.controller.cycle import CycleResult
 from qlop.model.history.records import OURS, UNMANAGED
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.text import first_names
-from qlop.model.orders.orders import Adopt, Order, Release
+from qlop.model.orders.orders import Order, Release
 from qlop.model.plan.preview import AdoptionPreview
 from qlop.model.verdict import held_in
 from qlop.observer.observer import ObserverCache
@@ -25,9 +24,6 @@ from qlop.planner import adopt_guest
 from qlop.render.preview import adoption_document, adoption_lines
 from qlop.settings.settings import Settings
 from qlop.text.line import Line, Span, Tone, line
-
-ORDERED_FOR = timedelta(hours=1)
-"""If a guest's node is offline for longer, the order has to be given again."""
 
 Names = Annotated[
     list[str] | None,
@@ -84,13 +80,7 @@ def adopt(
     if dry_run or not fitting:
         return outcome
     orders = [
-        Adopt(
-            **order_options.head(given, end, default=ORDERED_FOR),
-            vmid=preview.vmid,
-            service=preview.service,
-            index=preview.index,
-            name=preview.name,
-        )
+        adopting.order_for(preview, order_options.head(given, end, default=ORDERED_FOR))
         for preview in fitting
     ]
     order_options.deliver(orders, given)

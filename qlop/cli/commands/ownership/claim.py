@@ -1,6 +1,5 @@
 """``qlop claim`` and ``qlop not-ours``: say which existing guest is which."""
 
-from datetime import timedelta
 from functools import partial
 from typing import Annotated
 
@@ -9,11 +8,8 @@ import typer
 from qlop.cli import arguments, options, order_options, read_cluster, terminal
 from qlop.cli.commands.ownership import adopt
 from qlop.cli.order_options import OrderOptions
-from qlop.command_rules import claiming, missing, new_identity
-from qlop.model.orders.orders import Claim
-
-CLAIMED_FOR = timedelta(days=1)
-"""The owner mark may have to wait for a backup that locks the guest, or for an offline node."""
+from qlop.command_rules import claiming, new_identity
+from qlop.command_rules.claiming import CLAIMED_FOR
 
 Name = Annotated[
     str, typer.Argument(help="The name of the guest in the manifests (web-2), or its service.")
@@ -43,18 +39,11 @@ def claim(name: Name, vmid: Vmid, *, given: OrderOptions) -> int:
     name = arguments.guest_in(seen, name)
     want, guest = claiming.claimed(source, name, vmid)
     terminal.show_on_stderr(new_identity.other_vmid(source, want, guest.vmid))
-    order = Claim(
-        **order_options.head(given, default=CLAIMED_FOR),
-        vmid=guest.vmid,
-        hardware_id=claiming.hardware_id_of(guest),
-        service=want.service,
-        index=want.index,
-        name=want.name,
-    )
-    ends = missing.revocations(source, want, order_options.head(given, default=CLAIMED_FOR))
-    order_options.give([order, *ends], given, as_json=False)
+    new_head = partial(order_options.head, given, default=CLAIMED_FOR)
+    orders = claiming.claim_orders(source, want, guest, new_head)
+    order_options.give(orders, given, as_json=False)
     verb = ("claiming", "claimed")
-    waiting = adopt.await_marks(settings, {guest.vmid: want.name}, order, cache, verb)
+    waiting = adopt.await_marks(settings, {guest.vmid: want.name}, orders[0], cache, verb)
     return options.HELD if waiting else options.CONVERGED
 
 

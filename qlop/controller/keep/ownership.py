@@ -1,0 +1,144 @@
+"""Adopt, claim or exclude one guest for a person, who has seen what that does.
+
+``command_rules`` has the checks and the orders, because the commands also work without a daemon.
+"""
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, replace
+from datetime import timedelta
+from functools import partial
+from hashlib import sha256
+
+from qlop.command_rules import adopting, claiming, missing, new_identity
+from qlop.controller.keep.requests import Requests
+from qlop.model.desired.offer import OUTDATED, Consent, Offer, version_of
+from qlop.model.desired.patch import Patch
+from qlop.model.ids import GuestName, VmId
+from qlop.model.messages.command_error import CommandError
+from qlop.model.orders.orders import Head, Order
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.preview import AdoptionPreview
+from qlop.model.reading import Known
+from qlop.model.status.ownership_answer import OwnershipOffer
+from qlop.planner import adopt_guest
+from qlop.render import ownership_effects
+from qlop.text import line
+
+_NOBODY = Consent(by="")
+"""The author of orders that are only checked."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OwnershipRequests:
+    """The ``OwnershipAnswers`` of the daemon."""
+
+    edits: Requests
+    load_manifests: Callable[[], Awaitable[object]]
+    new_head: Callable[[Consent, timedelta], Head]
+    give: Callable[[Sequence[Order]], Awaitable[None]]
+
+    async def adopt(self, vmid: VmId, consent: Consent | None) -> OwnershipOffer:
+        """Manage an existing guest, with a new manifest if it has none."""
+        source = await self._read(vmid)
+        identity = _identity(source, vmid)
+        if name := missing.question_about(*self.edits.cycle(), vmid):
+            problem = ownership_effects.decide_first(name, vmid)
+            return OwnershipOffer(
+                edit=Offer(patch=Patch(guest=name, problem=problem)), waits_for=name
+            )
+        preview = _fitting(source, vmid)
+        if preview is None:
+            return await self._adopt_new(vmid, identity, consent)
+        shown = Patch(guest=preview.name, effects=ownership_effects.of_adoption(preview))
+        head = self.new_head(consent or _NOBODY, adopting.ORDERED_FOR)
+        return await self._order([adopting.order_for(preview, head)], shown, identity, consent)
+
+    async def claim(self, name: GuestName, vmid: VmId, consent: Consent | None) -> OwnershipOffer:
+        """Give an existing guest the owner mark of a missing one."""
+        source = await self._read(vmid)
+        want, guest = claiming.claimed(source, name, vmid)
+        new_head = partial(self.new_head, consent or _NOBODY, claiming.CLAIMED_FOR)
+        references = line.plain(new_identity.other_vmid(source, want, vmid))
+        shown = Patch(
+            guest=name,
+            effects=ownership_effects.of_claim(want, guest),
+            notes=tuple(references.strip().splitlines()),
+            lines=(claiming.mark_line(source, want, guest),),
+        )
+        orders = claiming.claim_orders(source, want, guest, new_head)
+        return await self._order(orders, shown, _identity(source, vmid), consent)
+
+    async def exclude(self, vmid: VmId, consent: Consent | None) -> OwnershipOffer:
+        """Record that an existing guest is no missing one."""
+        source = await self._read(vmid)
+        new_head = partial(self.new_head, consent or _NOBODY, claiming.CLAIMED_FOR)
+        orders = claiming.exclusions(source, [vmid], None, new_head)
+        effects = ownership_effects.of_exclusion(source.observed.guests[vmid])
+        shown = Patch(guest=str(vmid), effects=effects)
+        return await self._order(orders, shown, _identity(source, vmid), consent)
+
+    async def _adopt_new(
+        self, vmid: VmId, identity: str, consent: Consent | None
+    ) -> OwnershipOffer:
+        if consent is None:
+            edit = await self.edits.add_as_read(vmid, None)
+            return OwnershipOffer(edit=edit, version=f"{identity}/{version_of(edit.patch)}")
+        seen_identity, _, seen_edit = consent.seen.partition("/")
+        if seen_identity != identity or not seen_edit:
+            raise CommandError(OUTDATED)
+        edit = await self.edits.add_as_read(vmid, replace(consent, seen=seen_edit))
+        if edit.patch.commit is None:
+            return OwnershipOffer(edit=edit)
+        await self.load_manifests()
+        source, _ = self.edits.cycle()
+        preview = _fitting(source, vmid)
+        if preview is None:
+            raise CommandError("The new manifest is written, but is not in force yet. Try again.")
+        if _identity(source, vmid) != identity:  # A push can take minutes.
+            raise CommandError(OUTDATED)
+        await self.give(
+            [adopting.order_for(preview, self.new_head(consent, adopting.ORDERED_FOR))]
+        )
+        return OwnershipOffer(edit=edit, is_ordered=True)
+
+    async def _order(
+        self, orders: Sequence[Order], shown: Patch, identity: str, consent: Consent | None
+    ) -> OwnershipOffer:
+        version = _digest(identity, shown.guest, *shown.effects)
+        if consent is not None:
+            if consent.seen != version:
+                raise CommandError(OUTDATED)
+            await self.give(orders)
+        return OwnershipOffer(
+            edit=Offer(patch=shown), version=version, is_ordered=consent is not None
+        )
+
+    async def _read(self, vmid: VmId) -> PlanInput:
+        await self.edits.look([vmid])
+        source, _ = self.edits.cycle()
+        if not source.observed.complete:
+            raise CommandError("qlop can't read the whole cluster now. Try again later.")
+        return source
+
+
+def _fitting(source: PlanInput, vmid: VmId) -> AdoptionPreview | None:
+    """Return the adoption of a guest that matches its manifest, None if it has no manifest."""
+    for preview in adopt_guest.adoption_previews(source, only=vmid).values():
+        if preview.held is not None:
+            raise CommandError(preview.held.message, preview.held.remedy)
+        return preview
+    return None
+
+
+def _identity(source: PlanInput, vmid: VmId) -> str:
+    """Return what tells a guest from the next one with its VMID."""
+    guest = source.observed.guests.get(vmid)
+    if guest is None:
+        raise CommandError(f"Guest {vmid} no longer exists.")
+    if not isinstance(guest.config, Known):
+        raise CommandError(f"The configuration of guest {vmid} on {guest.node} can't be read.")
+    return _digest(str(vmid), guest.config.value.hardware_id)
+
+
+def _digest(*texts: str) -> str:
+    return sha256("\n".join(texts).encode(errors="surrogatepass")).hexdigest()[:32]

@@ -1,0 +1,30 @@
+"""Find the guests that a person has stopped and then deleted. Each is a question, and no outage."""
+
+from qlop.model.ids import GuestName
+from qlop.model.plan.questions import Questions
+from qlop.model.verdict import Held
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.existence import last_seen, missing_guest
+
+
+def find(builder: PlanBuilder) -> frozenset[GuestName]:
+    """Return these guests, as long as nobody has ordered them back."""
+    names = set()
+    for replica, gone in last_seen.vanished(builder).items():
+        want = builder.wanted.get(replica)
+        subject = builder.verdicts.get(want.name) if want else None
+        if want is None or subject is None or not isinstance(subject.verdict, Held):
+            continue
+        listed = builder.source.observed.guests.get(subject.vmid) if subject.vmid else None
+        if listed is not None and listed.lock != "destroyed":
+            continue  # It is back, without its owner mark.
+        if replica in builder.orders.restores or missing_guest.recreation(builder, want):
+            continue  # Somebody needs the guest, so a restore that fails is an outage.
+        deletion = gone.deletion or last_seen.deletion_of(builder, gone)
+        if deletion is None or deletion.at is None:
+            continue
+        if gone.deletion is None:  # The stop may be older than the recent tasks.
+            builder.ask(Questions(deleted=frozenset({gone.guest.vmid})))
+        if deletion.stopped_by and want.has_data:
+            names.add(want.name)
+    return frozenset(names)

@@ -1,0 +1,53 @@
+// The buttons of a guest that is new, deleted, or without its owner mark. The daemon chooses them.
+
+import { Section, guestLink, html, moreText } from "./elements.js";
+import { t } from "./format.js";
+import { OrderButton } from "./orders.js";
+import { state, update } from "./state.js";
+
+const UNFOLDED = 3;
+
+// Return the label of an answer, its request, and the notice afterwards.
+function editFor({ kind, name, vmid }) {
+  const [action, request, notice] = {
+    adopt: [t("Adopt"), { adopt: vmid }, t("qlop adopts the guest now.")],
+    forget: [t("Deleted on purpose"), { forget: name }, t("The manifest is removed. The backups stay.")],
+    claim: [t("Claim {vmid}", { vmid: String(vmid) }), { claim: vmid, name }, t("qlop writes its owner mark now.")],
+    "not-ours": [t("Not ours: {vmid}", { vmid: String(vmid) }), { "not-ours": vmid }, t("The order is stored.")],
+  }[kind];
+  return { action, request, notice };
+}
+
+export function Answers({ of: answers = [], isNamed = answers.some(({ name }) => name !== answers[0].name) }) {
+  const button = (answer) => {
+    if (answer.kind === "restore") return html`<${OrderButton} kind="restore" target=${answer.name} name=${answer.label} />`;
+    const edit = editFor(answer);
+    const title = `${edit.action}: ${answer.label}`;
+    return html`<button type="button" disabled=${state.isLost} aria-label=${title}
+      onClick=${() => update({ order: { kind: "keep", name: answer.label, ...edit }, notice: "" })}>${isNamed ? title : edit.action}</button>`;
+  };
+  return hasButtons(answers) && html`<span class="buttons">${answers.map(button)}</span>`;
+}
+
+const hasButtons = (answers) => state.caller.may_order && answers?.length > 0;
+
+// Beside buttons, the commands that do the same are folded.
+export function besideAnswers(answers, remedy) {
+  return hasButtons(answers) ? html`<details><summary>${t("Other ways")}</summary>${remedy}</details>` : remedy;
+}
+
+export function WithoutManifest({ list }) {
+  if (!state.caller.may_order || !list.total) return null;
+  const row = ({ name, answers }) => html`<li key=${name}><div><a href=${guestLink(name)}>${name}</a></div><${Answers} of=${answers} /></li>`;
+  const first = { rows: list.rows.slice(0, UNFOLDED), total: list.total };
+  return html`<${Section} title=${t("Not adopted yet")} count=${list.total}>
+    <ul class="card rows">
+      ${first.rows.map(row)}
+      ${list.total > UNFOLDED && html`<li key="more"><div><details>
+        <summary>${moreText(first)}</summary>
+        <ul class="rows">${list.rows.slice(UNFOLDED).map(row)}</ul>
+        ${list.total > list.rows.length && html`<p class="minor">${t("To adopt another guest, open it in the list of guests.")}</p>`}
+      </details></div></li>`}
+    </ul>
+  <//>`;
+}

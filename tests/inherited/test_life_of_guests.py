@@ -1,0 +1,194 @@
+"""The buttons for a guest that people create, delete or restore in the GUI, through their route."""
+
+import pytest
+
+from pvesim.accidents import colleague
+from pvesim.accidents.colleague import Step
+from qlop.cli import daemon_client, options
+from qlop.model.desired.offer import OUTDATED
+from qlop.render.page import guests, overview
+from qlop.render.status.situation import situation_of
+from tests.inherited.answers import probe
+from tests.inherited.restores import backups_of
+from tests.inherited.site import adopted
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
+
+
+def send(site, request, shown=None):
+    """Open a dialog, or confirm the one that was ``shown``."""
+    if shown is not None:
+        assert not shown.get("error") and not shown["problem"], shown  # noqa: PT018
+        request = {**request, "write": True, "reason": "", "seen": shown["version"]}
+    socket = options.socket_of(site.root / "qlop.yaml", None)
+    return daemon_client.send(socket, request, "keep", timeout_s=300).document
+
+
+def press(site, request):
+    shown = send(site, request)
+    done = send(site, request, shown)
+    assert done.get("problem") == "", done
+    site.sleep_through(30)
+    return shown
+
+
+def page(site):
+    view = site.view()
+    situation = situation_of(view.status, view.source, now=view.now, is_old=False)
+    return overview.overview(situation, guests.Filter())
+
+
+def questions(site):
+    rows = page(site)["parts"]["needs_you"]["rows"]
+    return [note["message"] for row in rows for note in row["notes"]]
+
+
+def buttons(site):
+    rows = page(site)["parts"]["needs_you"]["rows"]
+    return [(answer["kind"].value, answer["name"]) for row in rows for answer in row["answers"]]
+
+
+def stays_calm(site, seconds):
+    for _ in range(seconds // 2):
+        site.sleep_through(2)
+        assert not probe(site)
+        assert page(site)["outages"]["rows"] == []
+
+
+def clone(site, source, vmid, name):
+    site.in_gui(source, "POST", "/clone", newid=str(vmid), name=name, full="1")
+    while site.cluster.world.guests[vmid].config.get("lock"):
+        site.sleep_through(30)
+
+
+@pytest.mark.parametrize(
+    ("name", "purge", "pace"),
+    [
+        ("erp-db", "1", "slow"),
+        ("erp-app", "0", "at once"),
+        ("pacs", "1", "unseen"),
+        ("proxy", "1", "at once"),
+    ],
+)
+def test_deletion_after_a_shutdown_is_one_question(tmp_path, name, purge, pace):
+    with adopted(tmp_path, name, "dns", keeps=True) as site:
+        site.in_gui(name, "PUT", "/config", protection="0") if site.guest(name).config.get(
+            "protection"
+        ) else None
+        vmid, path = site.guest(name).vmid, colleague.path_of(site.guest(name))
+        backups, before = backups_of(site, vmid), questions(site)
+        steps = [
+            Step(method="POST", path=f"{path}/status/shutdown"),
+            Step(method="DELETE", path=path, params={"purge": purge}),
+        ]
+        if pace == "unseen":
+            site.stop_daemon()
+        for part in [steps] if pace == "at once" else [steps[:1], steps[1:]]:
+            colleague.act(site.cluster, "budi@pve", part)
+            if pace == "unseen":
+                site.wait(90)
+            else:
+                stays_calm(site, 90)
+        if pace != "unseen":
+            site.stop_daemon()
+        site.start_daemon()
+        site.sleep_through(400)
+        stays_calm(site, 2)
+
+        assert vmid not in site.cluster.world.guests
+        assert len({*questions(site)} - {*before}) == 1, questions(site)
+        assert buttons(site) == [("restore", name), ("forget", name)]
+        assert not any(day.down for day in site.view().uptime.of([name], site.now(), "UTC"))
+        assert site.told("is missing") == site.told("is not running") == []
+        assert len(site.told("budi@pve deleted it")) == 1
+
+        shown = press(site, {"forget": name})
+        site.sleep_through(400)
+        print(shown["notes"], site.sent, site.type("qlop status"))  # DBG
+
+        assert "no backup is deleted" in shown["summary"]
+        site.type("git pull -q")
+        assert not site.manifest(name).exists()
+        assert {*questions(site)} <= {*before}
+        assert name not in str(page(site)["parts"]["needs_you"])
+        assert backups_of(site, vmid) == backups != []
+
+
+def test_guest_that_no_person_has_stopped_is_an_outage(tmp_path):
+    with adopted(tmp_path, "erp-app", "wiki", "dns", keeps=True) as site:
+        site.stop_daemon()
+        site.do("guest 104 crash")
+        site.in_gui("erp-app", "DELETE")
+        site.in_gui("wiki", "POST", "/status/stop")
+        site.do("guest 121 forget")
+        site.start_daemon()
+        site.sleep_through(60)
+
+        assert [row["subject"] for row in page(site)["outages"]["rows"]] == ["erp-app", "wiki"]
+        assert "may still exist" in send(site, {"forget": "wiki"})["problem"]
+        assert "not report dns as deleted" in site.type("qlop forget dns --yes", fails=True)
+        assert [*site.cluster.world.guests] == [120]
+
+
+def test_adoption_is_of_the_guest_that_was_shown(tmp_path):
+    with adopted(tmp_path, "erp-app", "debian-12-cloud", keeps=True) as site:
+        clone(site, "debian-12-cloud", 130, "shop")
+        shown = send(site, {"adopt": 130})
+        site.in_gui("shop", "DELETE")
+        clone(site, "erp-app", 130, "shop")
+        assert "service=erp-app" in site.guest("shop").config["description"]
+        assert send(site, {"adopt": 130}, shown)["error"] == OUTDATED
+
+        press(site, {"adopt": 130})
+
+        assert "service=shop" in site.guest("shop").config["description"]
+        assert "service=erp-app" not in site.guest("shop").config["description"]
+
+        site.do("guest 104 reuse crm by budi@pve", wait_s=90)
+        offered = send(site, {"adopt": 104})["answers"]
+        assert [answer["kind"] for answer in offered] == ["restore", "forget"]
+        site.type("qlop forget erp-app", "erp-app")
+        press(site, {"adopt": 104})
+        assert "service=crm" in site.guest("crm").config["description"]
+
+
+def test_adoption_offers_its_patch_if_qlop_may_not_write(tmp_path):
+    with adopted(tmp_path, "dns") as site:
+        site.in_gui("dns", "POST", "/snapshot", snapname="base")
+        site.in_gui("dns", "POST", "/clone", newid="130", hostname="dns2", snapname="base")
+        site.sleep_through(120)
+        site.in_gui("dns2", "PUT", "/config", net0="name=eth0,bridge=vmbr0,ip=dhcp")
+        shown = send(site, {"adopt": 130})
+        refused = send(site, {"adopt": 130}, shown)
+        assert (bool(refused["refusal"]), refused["is_ordered"]) == (True, False)
+
+        (tmp_path / "patch").write_text(shown["diff"])
+        site.type(f"git apply {tmp_path}/patch")
+        site.push("Add dns2")
+        site.sleep_through(30)
+        assert buttons(site) == [("adopt", "dns2")]
+        press(site, {"adopt": 130})
+
+        assert "service=dns2" in site.guest("dns2").config["description"]
+
+
+@pytest.mark.parametrize("name", ["erp-app", "wiki"])
+def test_guest_that_is_restored_under_another_vmid_can_be_claimed(tmp_path, name):
+    with adopted(tmp_path, name) as site:
+        old = site.guest(name).vmid
+        site.do(f"guest {old} delete by budi@pve", wait_s=60)
+        for vmid in (130, 131):
+            site.do(f"restore {old} as {vmid} by budi@pve", wait_s=200)
+        press(site, {"not-ours": 131})
+        assert [kind for kind, _ in buttons(site)] == ["claim", "not-ours", "restore", "forget"]
+
+        shown = press(site, {"claim": 130, "name": name})
+        site.sleep_through(60)
+        print(shown, site.type("qlop status"))  # DBG
+
+        restored = site.cluster.world.guests
+        assert shown["lines"][0] in restored[130].config["description"]
+        assert "service=" not in restored[131].config.get("description", "")
+        assert f"lists guest {old}" in str(shown["notes"])
+        assert "can't tell" not in str(shown["notes"])
+        assert buttons(site) == []
