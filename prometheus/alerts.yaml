@@ -289,6 +289,16 @@ groups:
             Run `qlop explain {{ $labels.guest }}`. This shows who deleted the guest, and the
             command that restores its newest backup.
 
+      - alert: QlopGuestDeleted
+        expr: qlop_guest_deleted_by_hand
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A person has stopped and deleted guest {{ $labels.guest }}.
+          description: >-
+            If that was intended, run `qlop forget {{ $labels.guest }}`. Otherwise run
+            `qlop restore {{ $labels.guest }}`. The page has both buttons.
+
       - alert: QlopGuestNotHealed
         expr: qlop_guest_held{reason="unhealthy"}
         for: 1m

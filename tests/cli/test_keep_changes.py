@@ -61,7 +61,7 @@ def test_deletion_is_kept_only_by_name_and_confirmation_and_the_backups_stay(sit
     assert "not confirmed" in site.qlop("keep db", 1)
     assert site.text() == first
 
-    site.follow(site.qlop("explain db", None), "keep db", "--yes")
+    site.follow(site.qlop("explain db", None), "forget db", "--yes")
 
     assert site.text() == first.replace(DB, "")
     site.qlop("apply")
@@ -74,7 +74,7 @@ def test_guest_that_may_still_exist_keeps_its_manifest(site):
     first = site.text()
     del site.world.guests[site.vmid("db")]
     assert "may still exist" in site.qlop("keep db --yes", 1)
-    assert "qlop keep" not in site.qlop("explain db", None)
+    assert "qlop forget" not in site.qlop("explain db", None)
 
     site.do(f"node {site.world.guests[site.vmid('web')].node} down")
     site.qlop("keep web --yes", 1)
@@ -129,7 +129,7 @@ def test_one_command_ends_an_adopted_guest_whose_vmid_is_still_in_use(tmp_path, 
         site.call("POST", "/nodes/pve1/qemu", vmid=str(OLD), name="other")
     before = site.world.guests[OLD].text()
 
-    site.follow(site.qlop("status", None), "keep db", "--yes")
+    site.follow(site.qlop("status", None), "forget db", "--yes")
     site.qlop("apply", None)
 
     assert "Nothing is down. NEEDS YOU (0)" in site.qlop("status", None)

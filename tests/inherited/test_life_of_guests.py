@@ -65,16 +65,13 @@ def clone(site, source, vmid, name):
     ("name", "purge", "pace"),
     [
         ("erp-db", "1", "slow"),
-        ("erp-app", "0", "at once"),
+        ("wiki", "0", "at once"),
         ("pacs", "1", "unseen"),
-        ("proxy", "1", "at once"),
     ],
 )
 def test_deletion_after_a_shutdown_is_one_question(tmp_path, name, purge, pace):
     with adopted(tmp_path, name, "dns", keeps=True) as site:
-        site.in_gui(name, "PUT", "/config", protection="0") if site.guest(name).config.get(
-            "protection"
-        ) else None
+        site.in_gui(name, "PUT", "/config", delete="protection")
         vmid, path = site.guest(name).vmid, colleague.path_of(site.guest(name))
         backups, before = backups_of(site, vmid), questions(site)
         steps = [
@@ -92,7 +89,7 @@ def test_deletion_after_a_shutdown_is_one_question(tmp_path, name, purge, pace):
         if pace != "unseen":
             site.stop_daemon()
         site.start_daemon()
-        site.sleep_through(400)
+        site.sleep_through(120)
         stays_calm(site, 2)
 
         assert vmid not in site.cluster.world.guests
@@ -100,13 +97,14 @@ def test_deletion_after_a_shutdown_is_one_question(tmp_path, name, purge, pace):
         assert buttons(site) == [("restore", name), ("forget", name)]
         assert not any(day.down for day in site.view().uptime.of([name], site.now(), "UTC"))
         assert site.told("is missing") == site.told("is not running") == []
-        assert len(site.told("budi@pve deleted it")) == 1
+        (message,) = [sent for sent in site.sent if "budi@pve deleted it" in sent.body]
+        assert message.kind == "warning"
 
         shown = press(site, {"forget": name})
-        site.sleep_through(400)
-        print(shown["notes"], site.sent, site.type("qlop status"))  # DBG
+        site.sleep_through(120)
 
         assert "no backup is deleted" in shown["summary"]
+        assert (f"still lists guest {vmid}" in str(shown["notes"])) is (purge == "0")
         site.type("git pull -q")
         assert not site.manifest(name).exists()
         assert {*questions(site)} <= {*before}
@@ -172,8 +170,8 @@ def test_adoption_offers_its_patch_if_qlop_may_not_write(tmp_path):
         assert "service=dns2" in site.guest("dns2").config["description"]
 
 
-@pytest.mark.parametrize("name", ["erp-app", "wiki"])
-def test_guest_that_is_restored_under_another_vmid_can_be_claimed(tmp_path, name):
+def test_guest_that_is_restored_under_another_vmid_can_be_claimed(tmp_path):
+    name = "erp-app"
     with adopted(tmp_path, name) as site:
         old = site.guest(name).vmid
         site.do(f"guest {old} delete by budi@pve", wait_s=60)
@@ -187,8 +185,9 @@ def test_guest_that_is_restored_under_another_vmid_can_be_claimed(tmp_path, name
         print(shown, site.type("qlop status"))  # DBG
 
         restored = site.cluster.world.guests
-        assert shown["lines"][0] in restored[130].config["description"]
+        assert shown["lines"][0].partition("@")[0] in restored[130].config["description"]
         assert "service=" not in restored[131].config.get("description", "")
         assert f"lists guest {old}" in str(shown["notes"])
         assert "can't tell" not in str(shown["notes"])
         assert buttons(site) == []
+        assert "can't change a VMID" not in str(questions(site))

@@ -26,7 +26,7 @@ def test_deleted_guest_is_missing_and_the_new_one_can_be_adopted(tmp_path):
 
         shown = " ".join(site.type("qlop explain erp-app").split())
         assert "no longer exists. budi@pve deleted it" in shown
-        assert "qlop keep erp-app" in shown
+        assert "qlop forget erp-app" in shown
 
         site.type("qlop keep erp-app", "erp-app")
         site.type("qlop adopt shop", "y")

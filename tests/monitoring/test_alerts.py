@@ -100,9 +100,16 @@ async def test_lock_of_a_backup_does_not_hide_an_outage_for_long(tmp_path: Path)
     )
 
 
+async def test_guest_that_a_person_has_stopped_and_deleted_is_no_outage(tmp_path: Path) -> None:
+    async with small_site() as site:
+        await site.after(10, f"guest {WEB} delete")
+
+    check(tmp_path, case(site.scrapes, expect(13, ["GuestDeleted guest=web"])))
+
+
 async def test_outages_have_names_and_last_while_the_cluster_is_unknown(tmp_path: Path) -> None:
     async with small_site() as site:
-        await site.after(1, f"lock {LAB} backup", f"guest {WEB} delete")
+        await site.after(1, f"lock {LAB} backup", f"guest {WEB} destroy")
         await site.after(9, "node pve3 down")
         await site.after(4, "quorum lose")
         await site.after(6, "quorum restore", "node pve3 up", f"unlock {LAB}")

@@ -45,7 +45,7 @@ def test_keep_commits_only_the_edit_that_was_shown_and_undo_commits_nothing(tmp_
             keep.click()
             expect(dialog).to_contain_text("memory: 3GiB", timeout=WAIT_MS)
             expect(dialog).to_contain_text("has changed since you saw")
-            address = f"http://127.0.0.1:{daemon.port}/page/keep"
+            address = f"http://127.0.0.1:{daemon.port}/keep"
             for token, status in ((reader, 403), ("wrong", 401), (operator, 400)):
                 headers = {"Authorization": f"Bearer {token}"}
                 assert (

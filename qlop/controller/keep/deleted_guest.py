@@ -45,6 +45,7 @@ def removal_for(tree: SourceTree, guest: DeletedGuest, *, folder: str = "") -> P
     content, blanked = versions
     if problem := _other_effect(tree, loaded, blanked, service):
         return replace(found, problem=f"Without the manifest of {name}, {problem}. {_BY_HAND}")
+    notes = (guest.facts, *guest.chores)
     state = "a template" if guest.is_template else "deleted"
     path = posixpath.normpath(posixpath.join(folder, file.path))
     return replace(
@@ -54,7 +55,7 @@ def removal_for(tree: SourceTree, guest: DeletedGuest, *, folder: str = "") -> P
         diff=diff_of(path, file.content, content),
         summary=f"{file.path}: without the manifest of {name}. The guest stays {state}, and no"
         " backup is deleted.",
-        notes=(guest.facts, _JOB) if service.backup else (guest.facts,),
+        notes=(*notes, _JOB) if service.backup else notes,
     )
 
 

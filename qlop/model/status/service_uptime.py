@@ -68,7 +68,7 @@ def service_states(
             for guest in serving
             if guest.is_in_service or guest.name in down
         }
-        off = {guest.name for guest in serving if guest.is_left_off}
+        off = {guest.name for guest in serving if guest.is_left_off or guest.is_deleted_by_hand}
         is_wanted = any(
             desired.guests[one].power is Power.RUNNING for one in service.guests if one not in off
         )

@@ -12,7 +12,7 @@ from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import title_of
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.outage import Cause
-from qlop.model.status.problem import DOWN, Problem, Problems, Proof
+from qlop.model.status.problem import DOWN, Delay, Problem, Problems, Proof
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.status.waits import OneHold, backup_keys, holds_of, key_of, need_in, since_in
 from qlop.model.subject import SubjectKind
@@ -75,6 +75,8 @@ def _hold(status: Status, hold: OneHold, *, is_down: bool) -> Problem:
         and _is_about_backup(held, status, subject.vmid)
     ):
         part_of += backup_causes(status.protections).get(subject.vmid, ())
+    # No outage tells of this deletion, and it may have hit the wrong guest.
+    is_deleted = isinstance(subject, SubjectStatus) and subject.is_deleted_by_hand
     # A backup or a dead node may hide the hold that an earlier release has sent.
     may_have_been_sent = need is Need.PERSON and held.reason not in _ONE_ROW
     return Problem(
@@ -89,6 +91,7 @@ def _hold(status: Status, hold: OneHold, *, is_down: bool) -> Problem:
         message=message,
         remedy=held.remedy,
         since=since,
+        delay=Delay.SHORT if is_deleted else Delay.SLOW,
         proof=Proof.COPY if purpose else Proof.VERDICT,
         part_of=(f"{DOWN}{subject.name}",) if is_down else part_of,
         has_own_row=not (is_down or held.repeats_request or held.reason in _ONE_ROW),

@@ -8,8 +8,8 @@ the usual approvals.
 
 from collections.abc import Iterable
 
-from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.lineage import extended
+from qlop.model.desired.state import DesiredGuest, ExistingSource
+from qlop.model.guest.lineage import Lineage, Turn, extended
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.value_record import record_in
 from qlop.model.ids import ReplicaId
@@ -104,6 +104,8 @@ def mark_for(
     line = found.lineage if found is not None else ()
     if found is None and is_same and old is not None and old.vmid == guest.vmid:
         line = old.line
+    if found is None and not line:
+        line = _line_of_adopted(builder, replica, guest)
     if line and line[-1].vmid != guest.vmid:
         generation = found.next_generation if found is not None else line[-1].generation + 1
         line = extended(line, generation, guest.vmid, builder.source.cluster_now)
@@ -120,6 +122,19 @@ def mark_for(
         if is_same or old is None
         else "",
     )
+
+
+def _line_of_adopted(builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest) -> Lineage:
+    """Return the lineage of an adopted guest that a person has restored under another VMID.
+
+    Without it, the ``vmid`` of the manifest would be a difference that nobody can apply.
+    """
+    want, gone = builder.wanted.get(replica), last_seen.vanished(builder).get(replica)
+    if want is None or gone is None or not isinstance(want.source, ExistingSource):
+        return ()
+    if guest.vmid == want.vmid:
+        return ()
+    return gone.guest.line or (Turn(generation=gone.guest.generation, vmid=gone.guest.vmid),)
 
 
 def _last_build(builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest) -> str:

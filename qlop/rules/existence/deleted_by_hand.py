@@ -1,10 +1,12 @@
 """Find the guests that a person has stopped and then deleted. Each is a question, and no outage."""
 
+from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName
 from qlop.model.plan.questions import Questions
 from qlop.model.verdict import Held
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.existence import last_seen, missing_guest
+from qlop.rules.stops import power_tasks
 
 
 def find(builder: PlanBuilder) -> frozenset[GuestName]:
@@ -25,6 +27,7 @@ def find(builder: PlanBuilder) -> frozenset[GuestName]:
             continue
         if gone.deletion is None:  # The stop may be older than the recent tasks.
             builder.ask(Questions(deleted=frozenset({gone.guest.vmid})))
-        if deletion.stopped_by and want.has_data:
+        was_meant_off = want.power is Power.STOPPED and power_tasks.is_person(builder, deletion.by)
+        if want.has_data and (deletion.stopped_by or was_meant_off):
             names.add(want.name)
     return frozenset(names)

@@ -46,7 +46,7 @@ def keep(
 
     With the setting `keep.write`, the daemon commits them, and --reason goes to the audit trail
     only. Otherwise the command edits your own files.
-    If a guest was deleted in PVE, the command asks, and removes its manifest.
+    For a guest that was deleted in PVE, the command does what `qlop forget` does.
 
     For a guest that was removed from the manifests, the command cancels the removal and starts the
     guest again. qlop keeps it for a week, or as --for says. Put its manifest back within that time.

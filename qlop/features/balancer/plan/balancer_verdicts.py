@@ -27,6 +27,7 @@ from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.by_hand import left_off
+from qlop.rules.existence import deleted_by_hand
 from qlop.rules.preconditions.readiness import condition_of, readiness_of
 
 DISAGREEMENT_S = 60
@@ -167,12 +168,15 @@ def _no_server(
     if not wants:
         remedy = "Write `power: running` in the service, or remove publish."
         return Held(reason=Hold.LOAD_BALANCER, message=message, remedy=remedy, is_intended=True)
+    ended_by_people = left_off.find(builder).keys() | deleted_by_hand.find(builder)
+    is_intended = {want.name for want in wants} <= ended_by_people
+    has_guest = any(want.replica in builder.ownership.owned for want in wants)
     return Held(
         reason=Hold.LOAD_BALANCER,
         message=message,
         remedy=f"See `qlop explain {wants[0].name}`.",
-        is_outage=not any(want.replica in builder.ownership.owned for want in wants),
-        is_intended={want.name for want in wants} <= left_off.find(builder).keys(),
+        is_outage=not (has_guest or is_intended),
+        is_intended=is_intended,
     )
 
 

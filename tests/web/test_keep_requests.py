@@ -1,0 +1,45 @@
+"""Who may use ``/keep`` on the port. The daemon of these tests would fail at any edit."""
+
+from dataclasses import replace
+
+import pytest
+import requests
+
+from qlop.web.authorization import Right
+from qlop.web.tokens import line_of
+from tests.page.fixed_daemon import QUIET, serving
+from tests.web.views import VIEW, Obedient
+
+pytestmark = pytest.mark.real
+
+PREVIEWS = [
+    {"keep": "db"},
+    {"forget": "db"},
+    {"adopt": 130},
+    {"claim": 130, "name": "db"},
+    {"not-ours": 130},
+]
+WRITES = [{**preview, "write": True, "reason": "", "seen": "1"} for preview in PREVIEWS]
+UNSEEN = [{**write, "seen": ""} for write in WRITES]
+
+
+@pytest.mark.parametrize(
+    ("right", "watches", "bodies", "code"),
+    [
+        pytest.param(Right.READ, False, PREVIEWS + WRITES, 403, id="reader"),
+        pytest.param(None, False, PREVIEWS + WRITES, 403, id="no-name"),
+        pytest.param(Right.OPERATE, True, PREVIEWS + WRITES, 403, id="watcher"),
+        pytest.param(Right.OPERATE, False, [*UNSEEN, [], {"adopt": "x"}], 400, id="invalid"),
+    ],
+)
+def test_request_is_refused(tmp_path, right, watches, bodies, code):
+    tokens = tmp_path / "tokens"
+    if right is not None:
+        tokens.mkdir()
+        (tokens / "ani").write_text(line_of("word", right))
+    daemon = Obedient(seen=replace(VIEW, status=replace(QUIET, only_watches=watches)))
+    with serving(daemon, tokens) as address, requests.Session() as session:
+        session.trust_env = False
+        session.headers["Authorization"] = "Bearer word"
+
+        assert {session.post(f"{address}keep", json=body).status_code for body in bodies} == {code}
