@@ -182,7 +182,6 @@ def test_guest_that_is_restored_under_another_vmid_can_be_claimed(tmp_path):
 
         shown = press(site, {"claim": 130, "name": name})
         site.sleep_through(60)
-        print(shown, site.type("qlop status"))  # DBG
 
         restored = site.cluster.world.guests
         assert shown["lines"][0].partition("@")[0] in restored[130].config["description"]
@@ -191,3 +190,18 @@ def test_guest_that_is_restored_under_another_vmid_can_be_claimed(tmp_path):
         assert "can't tell" not in str(shown["notes"])
         assert buttons(site) == []
         assert "can't change a VMID" not in str(questions(site))
+
+
+def test_backup_from_before_the_adoption_is_claimed_only_as_it_was_shown(tmp_path):
+    with adopted(tmp_path, "wiki") as site:
+        site.do("restore 121 by budi@pve", wait_s=200)
+        assert "'claim'" in str(page(site))
+        claim = {"claim": 121, "name": "wiki"}
+        shown = send(site, claim)
+        site.in_gui("wiki", "PUT", "/config", net0="name=eth0,bridge=vmbr0,ip=dhcp")
+        assert send(site, claim, shown)["error"] == OUTDATED
+        assert "service=" not in site.guest("wiki").config.get("description", "")
+
+        press(site, claim)
+
+        assert "service=wiki" in site.guest("wiki").config["description"]

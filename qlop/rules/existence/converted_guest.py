@@ -19,9 +19,9 @@ def hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held
     )
     if isinstance(want.source, ExistingSource):
         remedy = "To get the guest back, make a full clone of the template, and adopt that."
-    keep = command("qlop", "forget", want.name)
+    forget = command("qlop", "forget", want.name)
     if not why_manifest_stays(builder, want):
-        remedy = Remedy(remedy, " If it was converted on purpose: ", keep, ".")
+        remedy = Remedy(remedy, " If it was converted on purpose: ", forget, ".")
     return availability.new_clone_hold(builder, guest, "The guest") or Held(
         reason=Hold.IS_TEMPLATE, message="The guest was converted to a template.", remedy=remedy
     )

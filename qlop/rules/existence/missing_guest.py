@@ -136,11 +136,11 @@ def _reported_missing(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGu
     dumps, with_dumps = _dump_texts(builder, want, newest)
     restore = _restore_text(observed, want, guest, newest) + with_dumps
     remedy = f"{restore} {'' if doubt else recreate}".rstrip()
-    keep = Remedy(" If it was deleted on purpose: ", command("qlop", "forget", want.name), ".")
+    forget = Remedy(" If it was deleted on purpose: ", command("qlop", "forget", want.name), ".")
     return Held(
         reason=Hold.MISSING,
         message=f"{message} {_backup_text(data, newest)}{dumps} {remains.lstrip()}".rstrip(),
-        remedy=remedy if why_manifest_stays(builder, want) else Remedy(remedy, keep),
+        remedy=remedy if why_manifest_stays(builder, want) else Remedy(remedy, forget),
     )
 
 
