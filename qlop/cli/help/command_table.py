@@ -38,6 +38,7 @@ GROUPS = {
         "import": ("ownership.import_.import_guests", "Write manifests for guests, or keep a change from the GUI"),
         "adopt": ("ownership.adopt.adopt", "Manage existing guests that match their manifests"),
         "release": ("ownership.adopt.release", "Stop managing guests"),
+        "forget": ("ownership.forget.forget", "Say that a guest was deleted on purpose"),
         "claim": ("ownership.claim.claim", "Say that an existing guest is the missing one"),
         "not-ours": ("ownership.claim.not_ours", "Say that guests are not the missing ones"),
         "rename": ("ownership.rename.rename", "Keep the guests of a renamed service"),

@@ -62,7 +62,7 @@ _ADVICE = {
     "cancel abort continue unapprove uncordon unfreeze unpause unsuspend": (
         "`qlop revoke NAME` ends an approval, a suspension or a drain. `qlop status --all` lists them.",
     ),
-    "forget unadopt unmanage": ("`qlop release NAME` stops managing a guest.",),
+    "unadopt unmanage": ("`qlop release NAME` stops managing a guest.",),
     "export": ("`qlop import --all` writes manifests for existing guests.",),
     "update upgrade patch": (
         "For guests, see osUpdates in docs/software.md. For nodes: `qlop maintain --help`",

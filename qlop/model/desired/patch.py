@@ -32,6 +32,8 @@ class Patch:
     """The keys below ``spec`` that a person can write in spite of the problem."""
     notes: tuple[str, ...] = ()
     """What was left out and why, and what else is possible."""
+    effects: tuple[str, ...] = ()
+    """What happens in PVE when a person confirms."""
     is_complete: bool = True
     """False if a change that was, or may have been, made by hand is left out."""
     left_out: Mapping[str, str] = field(default_factory=dict)

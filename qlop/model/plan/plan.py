@@ -329,6 +329,8 @@ class Plan:
     """What happens to their changes."""
     left_off: Mapping[GuestName, datetime | None] = field(default_factory=dict)
     """The guests that people have shut down on purpose, each with the end of its suspension."""
+    deleted_by_hand: frozenset[GuestName] = field(default=frozenset(), repr=False)
+    """The guests that people have stopped and deleted, and that nobody has ordered back."""
     built_at: Mapping[ObjectId, datetime] = field(default_factory=dict)
     """When the current version of each template was built."""
     unmanaged: tuple[Unmanaged, ...] = ()

@@ -27,7 +27,7 @@ from qlop.model.verdict import Converged, Held, held_in
 from qlop.render import history
 from qlop.render.guest_record import state_note
 from qlop.render.order import subject_of
-from qlop.render.page import uptime
+from qlop.render.page import answers, uptime
 from qlop.render.page.approvals import approval_rows, order_rows
 from qlop.render.status.situation import PROBLEMS, Fields, GuestState, Situation
 from qlop.text import line
@@ -127,7 +127,7 @@ def guest_view(view: View, situation: Situation, guest: GuestRecord) -> Fields:
             **guest_row(situation, guest),
             "service": declared.service if declared else None,
             "may_restart": declared is not None and guest.power is Power.RUNNING,
-            "may_restore": situation.may_restore(guest.name),
+            "answers": answers.of_guest(situation, guest),
             "addresses": _addresses(view, guest),
             "pve_url": _pve_url(view, guest),
         },

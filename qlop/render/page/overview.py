@@ -16,6 +16,7 @@ from qlop.model.status.outage import CLUSTER, Cause
 from qlop.model.status.problem import Doubt
 from qlop.model.status.status import NodeStatus, Status
 from qlop.render.commit import commit_text, short_revision
+from qlop.render.page import answers
 from qlop.render.page.approvals import order_rows, tonight
 from qlop.render.page.guests import Filter, RatedGuest, by_urgency, guest_list
 from qlop.render.page.incidents import Incident, incidents_of
@@ -115,7 +116,7 @@ def _incident(situation: Situation, briefing: Briefing, incident: Incident) -> F
         "notes": notes_beside_outage(briefing, {name}) if outage else [],
         "notes_of_others": first_rows(notes_beside_outage(briefing, {*followers})),
         "risk": problem.risk if outage else "",
-        "may_restore": is_guest and situation.may_restore(name),
+        "answers": answers.of_names(situation, [name] if is_guest else []),
         "guests": first_rows(guests),
         "groups": first_rows(
             [*groups.items()], lambda one: {"remedy": one[0], "guests": first_rows(one[1])}

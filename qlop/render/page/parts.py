@@ -13,6 +13,7 @@ from qlop.model.messages.text import first_names, short
 from qlop.model.orders.orders import Accept
 from qlop.model.status.outage import CLUSTER
 from qlop.model.status.problem import Problem
+from qlop.render.page import answers
 from qlop.render.page.approvals import approval_rows
 from qlop.render.plan import MESSAGE_LENGTH_MAX
 from qlop.render.status.briefing.briefing import DONE_FOR, Briefing
@@ -35,7 +36,7 @@ def four_parts(situation: Situation, briefing: Briefing) -> Fields:
     asked = {one.action.subject for one in waiting}.difference(*(row.names for row in needed))
 
     def listed(rows: Sequence[Row]) -> Fields:
-        shown = first_rows(_each_kind_first(rows), lambda row: _row(row, guests))
+        shown = first_rows(_each_kind_first(rows), lambda row: _row(situation, row, guests))
         return {**shown, "count": _count(rows)}
 
     risks = status.risks.risks if status.risks is not None else ()
@@ -81,8 +82,10 @@ def _each_kind_first(rows: Sequence[Row]) -> list[Row]:
     return first + rest if len(rows) > ROWS_MAX else [*rows]
 
 
-def _row(row: Row, guests: Collection[str]) -> Fields:
+def _row(situation: Situation, row: Row, guests: Collection[str]) -> Fields:
+    is_held = any(note.hold for note in row.notes)
     return {
+        "answers": answers.of_names(situation, row.names[:NAMES_SHOWN] if is_held else ()),
         "names": first_rows(row.names, lambda name: (name, name in guests), NAMES_SHOWN),
         "notes": [_note(note, row) for note in row.notes[:ROWS_MAX]],
     }

@@ -1,5 +1,6 @@
 // Show one guest: its outage, verdict, health, backup, snapshots, uptime, plots and last changes.
 
+import { Answers, besideAnswers } from "./answers.js";
 import { Comparison } from "./comparison.js";
 import { Badge, Fact, Message, Meter, Reason, Remedy, Section, Spans, html, serviceLink } from "./elements.js";
 import { size, t, time } from "./format.js";
@@ -27,7 +28,7 @@ export function Guest({ guest, outage, verdict, health, backup, snapshots, lock,
       </div>
       <div class="buttons">
         ${guest.pve_url && html`<a class="button" href=${guest.pve_url} target="_blank" rel="noreferrer">${t("Open in PVE")}</a>`}
-        ${guest.may_restore && html`<${OrderButton} kind="restore" target=${name} />`}
+        <${Answers} of=${guest.answers} />
         ${guest.may_restart && html`<${OrderButton} kind="restart" target=${name} vmid=${vmid} />`}
         ${verdict && html`<${OrderButton} kind="suspend" target=${name} />`}
       </div>
@@ -76,7 +77,7 @@ function verdictCard(guest, { messages, remedy }, outage) {
   }[guest.verdict];
   return card(t("Verdict"), ...words, html`
     ${messages.map((text, index) => html`<p><${Reason} hold=${index ? null : guest.hold} text=${text} /></p>`)}
-    ${!outage?.remedy && html`<${Remedy} text=${remedy} />`}
+    ${!outage?.remedy && besideAnswers(guest.answers, html`<${Remedy} text=${remedy} />`)}
   `);
 }
 

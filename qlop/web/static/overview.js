@@ -1,5 +1,6 @@
 // Show the whole cluster: what is down, the four parts of the status, the nodes and the guests.
 
+import { WithoutManifest } from "./answers.js";
 import { Badge, Chip, ListSection, Message, Meter, Section, Spans, html, moreText } from "./elements.js";
 import { size, t } from "./format.js";
 import { GuestList, showGuests } from "./guest_list.js";
@@ -8,11 +9,12 @@ import { OpenParts, ReportParts } from "./parts.js";
 import { isCurrent } from "./state.js";
 import { Summary, headline } from "./summary.js";
 
-export function Overview({ outages, totals, parts, orders, nodes, storages, guests, dumps, gateways }) {
+export function Overview({ outages, totals, parts, orders, nodes, storages, guests, dumps, gateways, without_manifest: withoutManifest }) {
   return html`
     <${Summary} outages=${outages} totals=${totals} />
     <${OpenParts} ...${parts} isCalm=${headline().tone === "good"} />
     <${Orders} title=${t("Other orders in force")} list=${orders} />
+    <${WithoutManifest} list=${withoutManifest} />
     <${Section} title=${t("Nodes")} count=${nodes.length}>
       <div class="grid ${nodes.length > 6 ? "dense" : ""}">${nodes.map(nodeCard)}</div>
     <//>

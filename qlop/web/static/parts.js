@@ -1,5 +1,6 @@
 // Show the four parts of `qlop status`: what needs a person, what waits, what was done, and whether data is safe.
 
+import { Answers, besideAnswers } from "./answers.js";
 import { Icon, Message, Remedy, guestLink, html, moreText } from "./elements.js";
 import { number, t } from "./format.js";
 import { OrderButton, approvalRow } from "./orders.js";
@@ -74,7 +75,7 @@ function rows(list, { command = SHOW_ALL, isUrgent = false } = {}) {
   return html`
     ${list.rows.map((row, index) => html`<li key=${row.notes.find((one) => one.order)?.order ?? index}>
       ${row.names.total > 0 && names(row.names)}
-      <div>${row.notes.map((one) => note(one, row.names.rows[0]?.[0], isUrgent))}</div>
+      <div>${row.notes.map((one) => note(one, row.names.rows[0]?.[0], isUrgent, row.answers))}<${Answers} of=${row.answers} /></div>
     </li>`)}
     ${more(list, command)}
   `;
@@ -110,13 +111,13 @@ function topicOf(topic) {
   return word && state.language !== "en" && html`<span class="minor">${word}: </span>`;
 }
 
-export function note({ topic, hold, message, remedy, order, risk, subjects, changed = [] }, name = "", isUrgent = false) {
+export function note({ topic, hold, message, remedy, order, risk, subjects, changed = [] }, name = "", isUrgent = false, answers = []) {
   const hasButton = order && state.caller.may_order;
   const advice = (text, index) => html`<${Remedy} text=${text} isMinor=${!isUrgent || index > 0} />`;
   return html`<div class="note ${topic === "done" ? "brief" : ""}">
     <div>
       <p>${hold && state.language !== "en" ? `${t(hold)}. ` : topicOf(topic)}<${Message} text=${message} /></p>
-      ${!hasButton && remedy.map(advice)}
+      ${!hasButton && besideAnswers(hold && answers, remedy.map(advice))}
     </div>
     ${order && html`<${OrderButton} kind="revoke" target=${order} name=${`${name} ${message}`.trim()} />`}
     ${changed.map((guest) => html`<${KeepButton} name=${guest} isNamed=${changed.length > 1} />`)}

@@ -1,5 +1,6 @@
 // Say at the top of the page what is down, and why.
 
+import { Answers, besideAnswers } from "./answers.js";
 import { Chip, Icon, Message, Remedy, guestLink, html, moreText } from "./elements.js";
 import { number, t, time } from "./format.js";
 import { showGuests } from "./guest_list.js";
@@ -129,7 +130,7 @@ function outageRow(outage) {
     <div>
       ${title !== headline().title && html`<h2>${isGuest ? html`<a href=${guestLink(outage.subject)}>${title}</a>` : title}</h2>`}
       ${outage.detail && html`<p><${Message} text=${outage.detail} /></p>`}
-      <${Remedy} text=${remedy} lang=${remedy === outage.remedy ? "en" : state.language} isMinor=${headline().remedy} />
+      ${besideAnswers(outage.cause === "missing" && outage.answers, html`<${Remedy} text=${remedy} lang=${remedy === outage.remedy ? "en" : state.language} isMinor=${headline().remedy} />`)}
       ${outage.notes.map((one) => note(one, outage.subject))}
       ${groups.rows.map((group) => guestGroup(group, outage.node))}
       ${groups.total > groups.rows.length && html`<button class="chip" onClick=${() => showGuests({ node: outage.node })}>${moreText(groups)}</button>`}
@@ -139,7 +140,7 @@ function outageRow(outage) {
       ${warnings.rows.map((text) => html`<p class="minor"><${Message} text=${text} /></p>`)} ${rest(warnings)}
     </div>
     ${outage.risk && html`<${OrderButton} kind="accept" target=${outage.subject} risk=${outage.risk} subjects=${[outage.subject]} />`}
-    ${outage.may_restore && html`<${OrderButton} kind="restore" target=${outage.subject} />`}
+    <${Answers} of=${outage.answers} />
     ${outage.since && html`<span class="minor">${t("since {time}", { time: time(outage.since) })}</span>`}
   </li>`;
 }
