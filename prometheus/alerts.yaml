@@ -280,6 +280,7 @@ groups:
         expr: >-
           last_over_time(qlop_guest_held{reason="missing"}[10m])
           unless on (instance, guest) qlop_guest_info
+          unless on (instance, guest) last_over_time(qlop_guest_deleted_by_hand[10m])
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -287,6 +288,16 @@ groups:
           description: >-
             Run `qlop explain {{ $labels.guest }}`. This shows who deleted the guest, and the
             command that restores its newest backup.
+
+      - alert: QlopGuestDeleted
+        expr: qlop_guest_deleted_by_hand
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A person has stopped and deleted guest {{ $labels.guest }}.
+          description: >-
+            If that was intended, run `qlop forget {{ $labels.guest }}`. Otherwise run
+            `qlop restore {{ $labels.guest }}`. The page has both buttons.
 
       - alert: QlopGuestNotHealed
         expr: qlop_guest_held{reason="unhealthy"}

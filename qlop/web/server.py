@@ -18,7 +18,6 @@ from qlop.text.route import Routes
 from qlop.web import (
     assistant,
     authorization,
-    keep_requests,
     local_socket,
     monitoring,
     page,
@@ -27,6 +26,7 @@ from qlop.web import (
 from qlop.web.authorization import Caller, Refusal, Right
 from qlop.web.bodies import CONTROL, document_answer, sent_json, text_answer
 from qlop.web.guest_requests import GuestRequests
+from qlop.web.keep_requests import KeepRequests
 from qlop.web.operations import Operations
 from qlop.web.tokens import Tokens
 
@@ -111,8 +111,7 @@ def local_application(
             return text_answer(f"{error}\n", 409)
         return document_answer(request, answer, [*map(line.line, answer.splitlines())])
 
-    app = _application(control, routes, caller)
-    app.add_routes(keep_requests.routes(control, caller))
+    app = _application(control, routes, caller, is_local=True)
     for name, command in (commands or {}).items():
         app.router.add_post(f"/{name}", partial(run, command))
     return app
@@ -123,6 +122,8 @@ def _application(
     routes: Routes,
     find_caller: page.FindCaller,
     webhook_secret: SecretStr | None = None,
+    *,
+    is_local: bool = False,
 ) -> web.Application:
     app = web.Application(middlewares=[_guard(find_caller)], client_max_size=BODY_BYTES_MAX)
     app[CONTROL] = control
@@ -133,6 +134,7 @@ def _application(
                 control=control, find_caller=find_caller, webhook_secret=webhook_secret
             ).routes({**queries.ROUTES, **routes}),
             *GuestRequests(control, find_caller).routes(),
+            *KeepRequests(control=control, find_caller=find_caller, is_local=is_local).routes(),
             *monitoring.routes(control.view),
             assistant.route(control, find_caller),
         ]
@@ -148,7 +150,7 @@ def _guard(find_caller: page.FindCaller) -> Callable[..., Awaitable[web.StreamRe
         if caller is Refusal.TOKEN_NEEDED and not page.is_public(request):
             response = text_answer("A token is required: Authorization: Bearer TOKEN\n", 401)
             # With Basic, a browser asks for the token. The page has its own form.
-            scheme = "Bearer" if request.path.startswith("/page/") else "Basic"
+            scheme = "Bearer" if request.path.startswith(("/page/", "/keep")) else "Basic"
             response.headers["WWW-Authenticate"] = f'{scheme} realm="qlop", charset="UTF-8"'
         elif caller is Refusal.FORBIDDEN:
             response = text_answer(

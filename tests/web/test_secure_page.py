@@ -10,7 +10,8 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.web import connections, secure_port
+from qlop.settings.values import Address
+from qlop.web import connections, secure_port, server
 from qlop.web.authorization import OPEN_PATHS, Right
 from qlop.web.secure_page import SecurePage
 from qlop.web.tokens import Tokens, line_of
@@ -172,3 +173,16 @@ def test_taken_port_is_a_warning_and_no_address(served):
 
     assert address.urls() == []
     assert address.warnings[0].message.endswith(f"{taken.port}: Address already in use")
+
+
+def test_https_has_each_route_of_http(tmp_path):
+    daemon, tokens = Obedient(seen=VIEW), Tokens(directory=tmp_path, common=None, now=float)
+    listen = Address(host="127.0.0.1", port=0)
+    plain = server.network_application(daemon, features.ROUTES, listen=listen, tokens=tokens)
+    secure = server.secure_application(daemon, features.ROUTES, tokens)
+
+    def routes(application):
+        return {(route.method, route.resource.canonical) for route in application.router.routes()}
+
+    assert ("POST", "/keep") in routes(secure)
+    assert routes(secure) == routes(plain)

@@ -15,7 +15,7 @@ from qlop.model.orders.orders import Accept
 from qlop.model.plan.plan import Planned
 from qlop.model.status.outage import CLUSTER
 from qlop.model.status.problem import Problem, Proof
-from qlop.render.page import guest_buttons
+from qlop.render.page import answers, guest_buttons
 from qlop.render.page.approvals import approval_rows
 from qlop.render.plan import MESSAGE_LENGTH_MAX
 from qlop.render.status.briefing.briefing import DONE_FOR, Briefing
@@ -106,7 +106,9 @@ def _each_kind_first(rows: Sequence[Row]) -> list[Row]:
 
 
 def _row(situation: Situation, row: Row, guests: Collection[str]) -> Fields:
+    is_held = any(note.hold for note in row.notes)
     return {
+        "answers": answers.of_names(situation, row.names[:NAMES_SHOWN] if is_held else ()),
         "names": situation.folded(row.names, lambda name: (name, name in guests), NAMES_SHOWN),
         "notes": [
             {**_note(note, row), "steps": _steps(situation, note)} for note in row.notes[:ROWS_MAX]

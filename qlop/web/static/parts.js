@@ -1,5 +1,6 @@
 // Show the four parts of `qlop status`: what needs a person, what waits, what was done, and whether data is safe.
 
+import { Answers, besideAnswers } from "./answers.js";
 import { Icon, Message, Remedy, guestLink, html } from "./elements.js";
 import { Folded } from "./folded.js";
 import { number, t } from "./format.js";
@@ -66,7 +67,7 @@ function periods(since) {
 function rows(list, { shown, isUrgent = false } = {}) {
   const item = (row, index) => html`<li key=${row.notes.find((one) => one.order)?.order ?? index}>
     ${row.names.total > 0 && names(row.names)}
-    <div>${row.notes.map((one) => note(one, row.names.rows[0]?.[0], isUrgent))}</div>
+    <div>${row.notes.map((one) => note(one, row.names.rows[0]?.[0], isUrgent, row.answers))}<${Answers} of=${row.answers} /></div>
   </li>`;
   return html`<${Folded} list=${list} row=${item} shown=${shown} onPhone=${isUrgent ? URGENT_ON_PHONE : OTHERS_ON_PHONE} />`;
 }
@@ -102,13 +103,13 @@ function topicOf(topic) {
   return word && state.language !== "en" && html`<span class="minor">${word}: </span>`;
 }
 
-export function note({ topic, hold, message, remedy, steps, order, snapshot, risk, subjects, changed = [] }, name = "", isUrgent = false) {
+export function note({ topic, hold, message, remedy, steps, order, snapshot, risk, subjects, changed = [] }, name = "", isUrgent = false, answers = []) {
   const hasButton = (order || snapshot) && state.caller.may_order;
   const advice = (text, index) => html`<${Remedy} text=${text} isMinor=${!isUrgent || index > 0} />`;
   return html`<div class="note ${topic === "done" ? "brief" : ""}">
     <div>
       <p>${hold && state.language !== "en" ? `${t(hold)}. ` : topicOf(topic)}<${Message} text=${message} /></p>
-      ${!hasButton && remedy.map(advice)}
+      ${!hasButton && besideAnswers(hold && answers, remedy.map(advice))}
       ${steps && html`<${Folded} list=${steps} tag="p" shown=${steps.shown} row=${(text) => advice(text, 1)} />`}
     </div>
     <${SnapshotButtons} target=${snapshot} />

@@ -1,0 +1,64 @@
+"""Who may use ``/keep`` on the port. The daemon of these tests would fail at any edit."""
+
+from dataclasses import replace
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+import requests
+
+from qlop.model.desired.offer import Consent, Offer
+from qlop.model.desired.patch import Patch, Wishes
+from qlop.web.authorization import Right
+from qlop.web.tokens import line_of
+from tests.page.fixed_daemon import QUIET, serving
+from tests.web.views import VIEW, Obedient
+
+pytestmark = pytest.mark.real
+
+PREVIEWS = [
+    {"keep": "db"},
+    {"forget": "db"},
+    {"adopt": 130},
+    {"claim": 130, "name": "db"},
+    {"not-ours": 130},
+]
+WRITES = [{**preview, "write": True, "reason": "", "seen": "1"} for preview in PREVIEWS]
+UNSEEN = [{**write, "seen": ""} for write in WRITES]
+
+
+@pytest.mark.parametrize(
+    ("right", "watches", "bodies", "code"),
+    [
+        pytest.param(Right.READ, False, PREVIEWS + WRITES, 403, id="reader"),
+        pytest.param(None, False, PREVIEWS + WRITES, 403, id="no-name"),
+        pytest.param(Right.OPERATE, True, PREVIEWS + WRITES, 403, id="watcher"),
+        pytest.param(Right.OPERATE, False, [*UNSEEN, [], {"adopt": "x"}], 400, id="invalid"),
+    ],
+)
+def test_request_is_refused(tmp_path, right, watches, bodies, code):
+    tokens = tmp_path / "tokens"
+    if right is not None:
+        tokens.mkdir()
+        (tokens / "ani").write_text(line_of("word", right))
+    daemon = Obedient(seen=replace(VIEW, status=replace(QUIET, only_watches=watches)))
+    with serving(daemon, tokens) as address, requests.Session() as session:
+        session.trust_env = False
+        session.headers["Authorization"] = "Bearer word"
+
+        assert {session.post(f"{address}keep", json=body).status_code for body in bodies} == {code}
+
+
+def test_form_of_earlier_releases_keeps_the_edit_that_was_seen(tmp_path, monkeypatch):
+    (tmp_path / "ani").write_text(line_of("word", Right.OPERATE))
+    edits = Mock(keep=AsyncMock(return_value=Offer(patch=Patch(guest="db"))))
+    monkeypatch.setattr(Obedient, "edits", edits, raising=False)
+    daemon = Obedient(seen=replace(VIEW, status=QUIET))
+    with serving(daemon, tmp_path) as address, requests.Session() as session:
+        session.trust_env = False
+        session.headers["Authorization"] = "Bearer word"
+
+        unseen = session.post(f"{address}page/keep", json={"name": "db"})
+        seen = session.post(f"{address}page/keep", json={"name": "db", "seen": "1"})
+
+    assert (unseen.status_code, seen.status_code) == (400, 200)
+    edits.keep.assert_awaited_once_with("db", Wishes(), Consent(by="ani", seen="1"))
