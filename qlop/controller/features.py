@@ -177,6 +177,7 @@ class CycleFeatures:
             status,
             access=plan.access,
             drains=plan.drains,
+            patching=plan.patching,
             node_failures=failures,
             survive=self.outlook.current(source, plan, failures),
             balance=plan.balance,

@@ -135,7 +135,7 @@ def _service(
         backup=backups.backup_policy(spec, cluster) if is_valid else None,
         survive=survival(spec) if is_valid else None,
         files=files,
-        os_updates=software.os_updates(spec, *_cluster_windows(cluster))
+        os_updates=software.os_updates(origins, spec, *_cluster_windows(cluster))
         if is_valid and spec.os_updates
         else None,
         fingerprint=health_and_updates.fingerprint(spec, {**secret_options, **with_secrets}),

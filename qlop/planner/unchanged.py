@@ -31,7 +31,7 @@ _work = _all_but(
     # These only describe the input:
     *("revision", "verdicts", "object_verdicts", "unmanaged", "unknown"),
     *("awaiting_approval", "fuses", "access", "built_at", "stray_changes", "by_hand"),
-    *("left_behind", "old_disks", "left_off", "keeping"),
+    *("left_behind", "old_disks", "left_off", "keeping", "patching"),
 )
 _input = _all_but(
     PlanInput,

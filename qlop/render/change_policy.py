@@ -41,7 +41,8 @@ def _times_text(window: Window) -> str:
         case CronWindow():
             return f"{window.cron.text} for {format_span(window.duration)}"
         case CalendarWindow():
-            days = " ".join(WEEKDAYS[day] for day in sorted(window.weekdays))
+            weekdays = [WEEKDAYS[day] for day in sorted(window.weekdays)]
+            days = " ".join([*weekdays, *sorted(window.monthly_days)])
             shown = "daily" if len(window.weekdays) == len(WEEKDAYS) else days
             return f"{shown} {window.start:%H:%M}-{window.end:%H:%M}"
         case _ as never:

@@ -54,6 +54,7 @@ def explanation_lines(found: Explanation, *, now: datetime) -> list[Line]:
         ],
         outlook_lines(found.survive, now),
         _section("What will change", changes),
+        _section("Patching", [line("    ", found.patching)] if found.patching else []),
         _manifest_lines(found),
         _observed_lines(found),
         _section("Health", _health_rows(found.health, now=now)),

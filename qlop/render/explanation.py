@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
+from qlop.features.software.show import patching
 from qlop.model.cluster.cluster_object import DesiredObject
 from qlop.model.desired.state import (
     DesiredGuest,
@@ -61,6 +62,8 @@ class Explanation:
     """The declaration of an object of the cluster."""
     built_from: str = ""
     """The version of the guest's template, if qlop builds that."""
+    patching: str = ""
+    """What the round of patching does with the guest, and when."""
     survive: tuple[SurviveStatus, ...] = ()
     record: GuestRecord | None = None
     """None for an object or a template."""
@@ -133,6 +136,7 @@ def _as_in(status: Status, found: Explanation) -> Explanation:
         return found
     return replace(
         found,
+        patching=patching.guest_text(status.patching, found.name) or found.patching,
         health=shown.health or found.health,
         survive=tuple(one for one in status.survive if one.guest == found.name),
         record=records.of(shown),
@@ -202,11 +206,17 @@ def _explain_in_guest(
     if verdict is None:
         return ()
     want = given.desired.guests[GuestName(subject.name.partition("/")[0])]
+    is_update = subject.kind is SubjectKind.OS_UPDATES
     declared = DesiredObject(subject=subject, options={"guest": want.name}, origin=want.origin)
     actions = tuple(planned for planned in plan.on_guests if planned.action.subject == want.name)
     return (
         Explanation(
-            name=verdict.subject, verdict=verdict, actions=actions, entries=(), declared=declared
+            name=verdict.subject,
+            verdict=verdict,
+            actions=actions,
+            entries=(),
+            declared=declared,
+            patching=patching.guest_text(plan.patching, want.name) if is_update else "",
         ),
     )
 
@@ -243,6 +253,7 @@ def _explain_guest(
         want=want,
         service=given.desired.services.get(want.service) if want else None,
         have=have,
+        patching=patching.guest_text(plan.patching, name),
         built_from=built_from_text(given, have),
         health=given.observed.health.get(have.vmid) if have is not None else None,
         actions=tuple(planned for planned in plan.on_guests if planned.action.subject == name),

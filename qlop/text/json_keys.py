@@ -88,7 +88,7 @@ JSON_KEYS = {
     "BackupStatus": """guest state message newest_at storage size_bytes usual_bytes left_out
         needs_root data_loss_max is_guest_missing needs_qlop""",
     "Briefing": "headline tone is_current down needs_you waits done done_since safe",
-    "CalendarWindow": "name weekdays start end zone",
+    "CalendarWindow": "name weekdays start end zone monthly_days?",
     "Cause": "service rule count at",
     "Change": "field old new impact",
     "ChangePolicy": "none hot reboot disconnect downtime data_loss fields",

@@ -32,6 +32,7 @@ from qlop.features.protections.plan.all_checks import new_checks
 from qlop.features.protections.run.report_file import ReportFile
 from qlop.features.protections.run.watch import ProtectionWatch
 from qlop.features.restore_tests.show import in_daemon as restore_tests
+from qlop.features.software.run import round_file
 from qlop.features.software.show import in_daemon as software
 from qlop.features.survive.show import in_daemon as survive
 from qlop.features.templates.show import in_daemon as templates
@@ -121,6 +122,14 @@ def _firewall(parts: Components) -> Iterator[Task]:
     yield Silent(partial(proof.run_probes, access, cycles.history, prober, parts.clock, note))
 
 
+def _software(parts: Components) -> Iterator[Task]:
+    if parts.cycle_runner.watching is None:
+        path = parts.settings.journal.with_name(round_file.NAME)
+        file = round_file.RoundFile(path, saves=parts.executor is not None)
+        parts.additions.append(file.added_to)
+    yield from ()
+
+
 def _oversight(parts: Components) -> Iterator[Task]:
     watches = parts.cycle_runner.watching is not None
     path = state_file(parts.settings, "guests.json", watches=watches)
@@ -157,7 +166,7 @@ FEATURES = (
     Feature("firewall", firewall.GAUGES, {}, _firewall),
     Feature("drain", drain.GAUGES, {}, None),
     Feature("balancer", balancer.GAUGES, {}, None),
-    Feature("software", software.GAUGES, {}, None),
+    Feature("software", software.GAUGES, software.ROUTES, _software),
     Feature("templates", templates.GAUGES, {}, None),
     Feature("survive", survive.GAUGES, {}, None),
     Feature("healing", (), healing.ROUTES, None),

@@ -94,7 +94,9 @@ def _needs(desired: Desired, observed: Observed) -> dict[VmId, frozenset[str]]:
 
 def _commands(service: DesiredService, guest: ObservedGuest) -> frozenset[str]:
     """Return the commands for files, runs and health. A run over SSH reads the host key."""
-    has_runs = bool(service.provision or service.os_updates)
+    # A round leaves out the guests without an agent, and its table names them.
+    has_updates = service.os_updates is not None and not service.os_updates.is_in_round
+    has_runs = bool(service.provision) or has_updates
     over_ssh = service.provision is not None and service.provision.over_ssh
     has_agent = isinstance(guest.config, Known) and guest.config.value.has_agent
     steps = {step.kind for rule in service.healing for step in rule.steps}

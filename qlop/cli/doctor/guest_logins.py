@@ -38,5 +38,5 @@ def _keys_over_ssh(service: DesiredService, guest: DesiredGuest) -> Iterator[str
         yield "restartUnit"
     if service.provision is not None and (is_container or service.provision.over_ssh):
         yield "provision"
-    if is_container and service.os_updates is not None:
+    if is_container and service.os_updates is not None and not service.os_updates.is_in_round:
         yield "osUpdates"

@@ -318,6 +318,9 @@ def check_read(needed: Questions, asked: Questions, observed: Observed) -> None:
         guest_runs=frozenset(
             one for one in needed.guest_runs if one.vmid not in observed.guest_runs
         ),
+        guest_systems=frozenset(
+            place for place in needed.guest_systems if place.vmid not in observed.guest_systems
+        ),
         images=needed.images if observed.images is None else "",
         boots=frozenset(one for one in needed.boots if one.vmid not in observed.boots),
         load_balancers=frozenset(

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from qlop.manifest.inherit.patch_round import is_in_round
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
@@ -14,6 +15,7 @@ def check_linux_only(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Findi
     if not is_windows(spec.os_type):
         return
     updates = spec.os_updates is not None and spec.os_updates.enabled is not False
+    updates = updates and not is_in_round(origins)
     keys = {"files": spec.files, "provision": spec.provision, "osUpdates": updates}
     paths: list[Path] = [(key,) for key, value in keys.items() if value]
     paths += [

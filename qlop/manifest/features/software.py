@@ -8,6 +8,7 @@ from hashlib import sha256
 
 from qlop.manifest.checks.changes import check_window
 from qlop.manifest.convert import secrets
+from qlop.manifest.inherit.patch_round import is_in_round
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema import maintenance_windows, suggestions
 from qlop.manifest.schema.documents import ClusterSpec
@@ -80,7 +81,9 @@ def provision(
     )
 
 
-def os_updates(spec: ServiceSpec, known: Mapping[str, Window], zone: str) -> OsUpdates | None:
+def os_updates(
+    origins: ValueOrigins, spec: ServiceSpec, known: Mapping[str, Window], zone: str
+) -> OsUpdates | None:
     """Return the updates of a valid service. ``known`` are the windows of the cluster."""
     part = spec.os_updates
     if part is None or part.enabled is False or part.window is None:
@@ -90,6 +93,7 @@ def os_updates(spec: ServiceSpec, known: Mapping[str, Window], zone: str) -> OsU
         takes_snapshot=part.snapshot is not False,
         rolls_back=part.rollback == "auto",
         may_reboot=part.reboot is not False,
+        is_in_round=is_in_round(origins),
     )
 
 
@@ -125,7 +129,8 @@ def check_software(
         yield origins.warning(_AT, "no-effect", message, "if this is intended: playbooks: []")
     if updates is not None and updates.enabled is not False:
         yield from _check_updates(origins, updates, cluster)
-        yield from _check_connection(origins, spec, ("osUpdates",), over_ssh=over_ssh)
+        if not is_in_round(origins):
+            yield from _check_connection(origins, spec, ("osUpdates",), over_ssh=over_ssh)
 
 
 def _check_keys(origins: ValueOrigins, spec: ServiceSpec, part: Provision) -> Iterator[Finding]:

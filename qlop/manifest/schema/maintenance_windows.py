@@ -41,7 +41,8 @@ class Window(ManifestModel):
     days: list[field_types.Weekdays] | None = Field(
         None,
         min_length=1,
-        description="Weekdays (`[sat, mon-wed]`); every day by default.",
+        description="Weekdays (`[sat, mon-wed]`); every day by default. `tue#2` is the second"
+        " Tuesday of each month, and `tue#last` the last one.",
     )
     start: field_types.TimeOfDay | None = Field(None, description='Opening time: `"22:00"`.')
     end: field_types.TimeOfDay | None = Field(
@@ -136,10 +137,11 @@ def _lowered(part: Window, zone: str) -> windows.Window:
         return windows.CronWindow(name=name, cron=cron, duration=part.duration, zone=where)
     assert part.start is not None, "a window without cron and start has a problem"
     assert part.end is not None, "a window without cron and end has a problem"
-    days = [windows.parse_weekdays(text) for text in part.days or ["mon-sun"]]
+    weekdays, monthly_days = windows.parse_days(*(part.days or ["mon-sun"]))
     return windows.CalendarWindow(
         name=name,
-        weekdays=frozenset().union(*days),
+        weekdays=weekdays,
+        monthly_days=monthly_days,
         start=windows.parse_time(part.start),
         end=windows.parse_time(part.end),
         zone=where,

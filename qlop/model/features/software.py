@@ -2,9 +2,10 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import timedelta
+from datetime import datetime, timedelta
 from enum import Enum
 
+from qlop.model.ids import GuestName, VmId
 from qlop.model.secrets.secret import SecretRef
 from qlop.model.times.windows import Window
 
@@ -52,3 +53,56 @@ class OsUpdates:
     takes_snapshot: bool = True
     rolls_back: bool = False
     may_reboot: bool = True
+    is_in_round: bool = False
+    """The window is that of the defaults. A guest that can't be patched is then only left out."""
+
+
+class PatchState(Enum):
+    """What a round of patching has done with a guest, in the order of its table."""
+
+    FAILED = "failed"
+    NOT_REACHED = "not-reached"
+    RUNNING = "running"
+    UPDATED = "updated"
+    CURRENT = "up-to-date"
+    PLANNED = "planned"
+    UNKNOWN = "unknown"
+    LEFT_OUT = "left-out"
+
+
+class PatchSetup(Enum):
+    """What a person sets up once, for many guests."""
+
+    PRIVILEGE = "privilege"
+    SSH = "ssh"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PatchedGuest:
+    """A row in the table of a round."""
+
+    name: GuestName
+    vmid: VmId | None
+    state: PatchState
+    packages: int = 0
+    kept_back: int = 0
+    needs_reboot: bool | None = None
+    """None if the guest was not read."""
+    reason: str = ""
+    remedy: str = ""
+    lacks: PatchSetup | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PatchRound:
+    """The last opening of the window in the defaults. Times are by the clock of the cluster."""
+
+    opened_at: datetime | None = None
+    """None before the first round."""
+    is_open: bool = False
+    next_at: datetime | None = None
+    guests: tuple[PatchedGuest, ...] = ()
+    closed_at: datetime | None = None
+    """When the daemon first saw that the window had closed."""
+    ended_at: datetime | None = None
+    """When the daemon had all results."""

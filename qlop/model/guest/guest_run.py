@@ -60,6 +60,8 @@ class GuestRun:
     pid: int = 0
     changes: int = 0
     """The number of tasks or packages that were changed, or would be changed."""
+    kept_back: int = 0
+    """The number of updates that apt does not install."""
     needs_reboot: bool = False
     error: str = ""
     was_interrupted: bool = False
@@ -72,6 +74,16 @@ class GuestRun:
 
 
 GuestRuns = Mapping[RunKind, GuestRun]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GuestSystem:
+    """The operating system of a guest. ``name`` is empty if the guest does not tell it."""
+
+    name: str
+    has_apt: bool
+    booted_at: datetime | None = None
+    """By the clock of qlop. It is read only if a run has asked for a reboot."""
 
 
 def run_fingerprint(kind: RunKind, basis: str = "") -> str:

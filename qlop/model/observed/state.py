@@ -23,7 +23,7 @@ from qlop.model.features.risks import HiddenBackups
 from qlop.model.features.templates import BootReport
 from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.guest import Disk, FileLocation, GuestKind, Nic, OptionValue, Power
-from qlop.model.guest.guest_run import GuestRuns
+from qlop.model.guest.guest_run import GuestRuns, GuestSystem
 from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import NodeName, PoolId, ServiceName, StorageId, Upid, VmId
@@ -315,6 +315,7 @@ class Observed:
     firewalls: Mapping[ServiceName, FirewallReading] = field(default_factory=dict)
     objects: Mapping[SubjectKind, ObservedObjects] = field(default_factory=dict)
     """Objects of the cluster, for the kinds that were read. Backup jobs are always read."""
+    guest_systems: Mapping[VmId, Reading[GuestSystem]] = field(default_factory=dict)
     guest_runs: Mapping[VmId, Reading[GuestRuns]] = field(default_factory=dict)
     """The last runs in the guests that a plan has asked for."""
     boots: Mapping[VmId, Reading[BootReport]] = field(default_factory=dict)

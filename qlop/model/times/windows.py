@@ -68,6 +68,18 @@ class CalendarWindow:
     start: time
     end: time
     zone: str
+    monthly_days: frozenset[str] = frozenset()
+    """More days, which come once a month: ``tue#2`` is the second Tuesday, ``fri#last`` the last Friday."""
+
+    def opens_on(self, day: date) -> bool:
+        """Return whether the window opens on this day."""
+        if day.weekday() in self.weekdays:
+            return True
+        weekday = WEEKDAYS[day.weekday()]
+        is_last = (day + timedelta(weeks=1)).month != day.month
+        if is_last and f"{weekday}#last" in self.monthly_days:
+            return True
+        return f"{weekday}#{(day.day + 6) // 7}" in self.monthly_days
 
 
 Window = CronWindow | CalendarWindow
@@ -100,6 +112,10 @@ def parse_cron(text: str) -> Cron:
     """
     if len(text) > CRON_CHARS_MAX:
         raise ValueError(f"a cron line may have at most {CRON_CHARS_MAX} characters")
+    if "#" in text:
+        raise ValueError(
+            "a cron line can't have #; in a window, write days: [tue#2] with start and end"
+        )
     parts = text.lower().split()
     if len(parts) != 5:
         raise ValueError(
@@ -169,6 +185,29 @@ def parse_weekdays(text: str) -> frozenset[int]:
         )
     begin, end = WEEKDAYS.index(first), WEEKDAYS.index(last or first)
     return frozenset((begin + step) % 7 for step in range((end - begin) % 7 + 1))
+
+
+def parse_days(*texts: str) -> tuple[frozenset[int], frozenset[str]]:
+    """Return the weekdays of a window, and its days that come once a month.
+
+    Raises:
+        ValueError: if a text is neither. The message is for people.
+    """
+    weekdays: set[int] = set()
+    monthly_days: set[str] = set()
+    for text in texts:
+        weekday, mark, week = text.lower().partition("#")
+        if not mark:
+            weekdays |= parse_weekdays(text)
+        elif weekday not in WEEKDAYS:
+            raise ValueError(f"{text!r} needs one weekday before the #, such as tue")
+        elif week == "5":
+            raise ValueError(f"most months have no {text!r}; write {weekday}#last")
+        elif week not in {"1", "2", "3", "4", "last"}:
+            raise ValueError(f"{text!r} needs 1, 2, 3, 4 or last after the #")
+        else:
+            monthly_days.add(text.lower())
+    return frozenset(weekdays), frozenset(monthly_days)
 
 
 def _named(text: str, names: tuple[str, ...], first: int) -> str:
@@ -254,6 +293,37 @@ def next_opening(window: Window, blackouts: Iterable[Blackout], now: datetime) -
     return Opening(name=window.name, since=since, until=until)
 
 
+def spans_around(
+    window: Window, blackouts: Iterable[Blackout], now: datetime
+) -> tuple[Span | None, Span | None]:
+    """Return the last opening that has begun within a year, and the next one.
+
+    Openings that touch each other stay apart. Those that black-outs cover are left out.
+    """
+    closed = sorted(map(_blackout_span, blackouts))
+    zone = ZoneInfo(window.zone)
+    today = now.astimezone(zone).date()
+
+    def spans(days: range) -> Iterator[Span]:
+        for offset in days:
+            of_day = sorted(_spans_on(window, today + offset * _DAY, zone), reverse=days.step < 0)
+            for start, end in of_day:
+                if (opens_at := _after_blackouts(start, closed)) < end:
+                    yield opens_at, end
+
+    begun = (span for span in spans(range(0, -367, -1)) if span[0] <= now)
+    # A black-out delays an opening of the last days that lasts beyond it.
+    coming = (span for span in spans(range(-7, HORIZON.days)) if span[0] > now)
+    return next(begun, None), next(coming, None)
+
+
+def _after_blackouts(at: datetime, closed: Iterable[Span]) -> datetime:
+    for start, end in closed:
+        if start <= at < end:
+            at = end
+    return at
+
+
 @lru_cache(maxsize=1024)
 def instant(local: datetime, zone: ZoneInfo) -> datetime:
     """Return in UTC when the clocks of a zone first show the time ``local``, or a later one."""
@@ -311,7 +381,7 @@ def _spans_on(window: Window, day: date, zone: ZoneInfo) -> Iterator[Span]:
                     start = instant(datetime.combine(day, time(hour, minute)), zone)
                     yield start, start + duration
         case CalendarWindow():
-            if day.weekday() not in window.weekdays:
+            if not window.opens_on(day):
                 return
             last = day if window.end > window.start else day + _DAY
             start = instant(datetime.combine(day, window.start), zone)

@@ -15,6 +15,7 @@ from qlop.features.images.run.read_images import ImageReader
 from qlop.features.objects.run.read_objects import ObjectReader
 from qlop.features.risks.run.read_hidden import HiddenBackupReader
 from qlop.features.risks.run.read_servers import ServerReader
+from qlop.features.software.run.guest_system import SystemReader
 from qlop.features.software.run.run_records import RunReader
 from qlop.features.survive.run.read_ceph_risks import CephRiskReader
 from qlop.features.survive.run.read_ha_services import HaServiceReader
@@ -59,6 +60,8 @@ class AnswerReader:
             RunReader(api, logins).runs,
             is_busy=lambda runs: any(run.state is RunState.RUNNING for run in runs.values()),
         )
+        self._systems = SystemReader(RunReader(api, logins), clock, lambda: self._guest_runs.found)
+        self._guest_systems = InGuestReader(self._systems.read, is_busy=lambda _: False)
         self._boots = InGuestReader(partial(read_boot, api, clock), is_busy=lambda _: True)
         self._images = ImageReader(api)
         self._guest_tasks = GuestTaskReader(api)
@@ -101,6 +104,7 @@ class AnswerReader:
         """Read the files of a guest again in the next observation."""
         self.guest_files.forget(vmid)
         self._guest_runs.forget(vmid)
+        self._guest_systems.forget(vmid)
         self._boots.forget(vmid)
 
     def forget_objects(self) -> None:
@@ -186,6 +190,7 @@ class AnswerReader:
         )
         await self._backup_contents.read_due(now, asked.backup_contents, overview)
         await self._guest_runs.read_due(now, asked.guest_runs)
+        await self._guest_systems.read_due(now, self._systems.answering(asked.guest_systems))
         await self._boots.read_due(now, asked.boots)
         await self._images.read_due(now, asked, overview)
         await self.guest_files.read_due(now, asked.guest_files)
@@ -295,6 +300,7 @@ class AnswerReader:
             listed_backups=self._archives.listed,
             disabled_storages=self._disabled.found,
             guest_runs=self._guest_runs.found,
+            guest_systems=self._guest_systems.found,
             boots=self._boots.found,
             images=self._images.found,
             guest_files=self.guest_files.found,

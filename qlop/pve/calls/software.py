@@ -38,6 +38,10 @@ _MASK = """NR == FNR { secrets[++count] = $0; next }
     $0 = done $0
   }
   print }"""
+_APT_CAUSE = "^ .* script subprocess |^E: (Failed to fetch|Could not get lock) "
+"""The last error of apt names neither the package, nor the repository, nor the other program."""
+_SAME_KERNEL = """if grep -q "^Inst linux-image-$(uname -r) " "$1/updates"; then touch /run/reboot-required; fi"""
+"""Debian may replace a kernel under its old name, and writes this file only with an optional hook."""
 _NEEDS_REBOOT = """if test -e /run/reboot-required; then echo 1 > "$1/reboot"; fi
 if test -e "/boot/vmlinuz-$(uname -r)"; then
   test "$(ls -v /boot/vmlinuz-* | tail -n 1)" = "/boot/vmlinuz-$(uname -r)" || echo 1 > "$1/reboot"
@@ -93,6 +97,12 @@ def run(action: RunAction, heading: str) -> str:
     """Return the script that records a run, at most once. Its record begins with ``heading``."""
     log, raw = log_path(action.run), f"{HOME}/output"
 
+    cause = f"grep -a -E '^(TASK|RUNNING HANDLER|fatal:|failed:) ' {log} | grep -a -B1 '^fa' | tail -n 2 | tr '\\n' ' '"
+    summary = ""
+    if action.run in {RunKind.UPDATE, RunKind.UPDATE_CHECK}:
+        cause = f"grep -a -E '{_APT_CAUSE}' {log} | head -n 1"
+        summary = """$(grep -a ' not upgraded' "$1/updates" | head -n 1)"""
+
     def record(rest: str) -> str:
         others = f"grep -a -v '^{action.run.value} ' {RECORDS}"
         line = f"printf '%s %s\\n' {shlex.quote(heading)} \"$$ {rest}\""
@@ -113,10 +123,10 @@ if test $status = 0 && test -e "$1/has-plays"; then
 fi
 if test -s "$1/masks"; then awk '{_MASK}' "$1/masks" {raw}; else cat {raw}; fi | tail -c {LOG_BYTES_MAX} > {log}
 state=succeeded
-error=
+error={summary}
 if test $status != 0; then
   state=failed
-  error=$(grep -a -E '^(TASK|RUNNING HANDLER|fatal:|failed:) ' {log} | grep -a -B1 '^fa' | tail -n 2 | tr '\\n' ' ')
+  error=$({cause})
   test -n "$error" || error=$(grep -a -E '^(ERROR!|.ERROR.:|E:)' {log} | tail -n 1)
   test -n "$error" || error="exit status $status: $(tail -n 1 {log})"
   test $status != 124 || error='it did not end within {action.timeout_s} s'
@@ -130,7 +140,9 @@ rm -rf "$1" {raw} {_TEMPORARY}
 def update_job(kind: RunKind) -> str:
     """Return the script that counts the updates of packages, and installs them unless it only checks."""
     keep = "-o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold"
-    install = f"{_APT} {keep} {_UPGRADE} || exit 1" if kind is RunKind.UPDATE else ""
+    install = (
+        f"{_APT} {keep} {_UPGRADE} || exit 1\n{_SAME_KERNEL}" if kind is RunKind.UPDATE else ""
+    )
     return f"""umask 022
 {wait_for_cloud_init()}
 {_APT} -o APT::Update::Error-Mode=any update || exit 1

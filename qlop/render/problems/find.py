@@ -12,6 +12,7 @@ from qlop.features.oversight.show import in_daemon as oversight
 from qlop.features.protections.show import in_daemon as protections
 from qlop.features.protections.show import replica_starts
 from qlop.features.risks.show import in_daemon as risks
+from qlop.features.software.show import round_news
 from qlop.features.survive.show import in_daemon as survive
 from qlop.model.messages.finding import Severity
 from qlop.model.status.guest_record import GuestRecords
@@ -83,6 +84,7 @@ def _of_facts(status: Status, now: datetime) -> Problems:
     yield from requests.approvals(status)
     yield from requests.changes_by_hand(status)
     yield from boots_and_gaps.news(status)
+    yield from round_news.problems(status)
     yield from lost_data.rollbacks(status)
     yield from risks.problems(status)
 

@@ -177,6 +177,62 @@ def test_update_keeps_changed_configuration_and_notices_a_new_kernel(machine: Ma
     assert machine.sh(version) == "Version: 2\nmine\n"
 
 
+def offer(machine: Machine, edit: str) -> None:
+    """Build the newer package again after an edit, and publish it."""
+    index = REPOSITORY[REPOSITORY.index("{ cat app") : REPOSITORY.index("rm -rf")]
+    machine.sh(f"cd /srv; {edit}; dpkg-deb -Znone -b app apt/2.deb\n{index}")
+
+
+def test_package_that_apt_keeps_back_is_counted(machine: Machine) -> None:
+    with_real_apt(machine)
+    offer(machine, "echo 'Depends: missing' >> app/DEBIAN/control")
+
+    update = run(machine, replace(RUN, run=RunKind.UPDATE))
+
+    assert (update.state, update.changes, update.kept_back) == (RunState.SUCCEEDED, 0, 1)
+    assert machine.sh("grep ^Version /var/lib/dpkg/status") == "Version: 1\n"
+
+
+def test_failed_maintainer_script_is_named_and_a_new_attempt_finishes(machine: Machine) -> None:
+    with_real_apt(machine)
+    postinst = "app/DEBIAN/postinst"
+    offer(machine, f"printf '#!/bin/sh\\ntest -e /srv/ok\\n' > {postinst}; chmod 755 {postinst}")
+
+    failed = run(machine, replace(RUN, run=RunKind.UPDATE))
+    assert failed.state is RunState.FAILED
+    assert "app package post" in failed.error
+
+    machine.sh("touch /srv/ok")
+    assert run(machine, replace(RUN, run=RunKind.UPDATE)).state is RunState.SUCCEEDED
+    assert machine.sh("grep ^Status /var/lib/dpkg/status") == "Status: install ok installed\n"
+    check = run(machine, replace(RUN, run=RunKind.UPDATE_CHECK))
+    assert (check.state, check.changes, check.kept_back) == (RunState.SUCCEEDED, 0, 0)
+
+
+def test_unreachable_repository_is_a_failure_although_apt_only_warns(machine: Machine) -> None:
+    with_real_apt(machine)
+    machine.sh("echo 'deb [trusted=yes] http://10.10.20.11:81/ ./' > /etc/apt/sources.list")
+    settings = 'Acquire::Retries "0"; APT::Sandbox::User "root";'
+    machine.sh(f"echo '{settings}' > /etc/apt/apt.conf")
+    assert machine.run(["/usr/local/sbin/apt-get", "update"]).status == 0
+
+    check = run(machine, replace(RUN, run=RunKind.UPDATE_CHECK))
+
+    assert check.state is RunState.FAILED
+    assert "Failed to fetch http://10.10.20.11:81" in check.error
+
+
+def test_kernel_that_is_replaced_under_its_name_needs_a_reboot(machine: Machine) -> None:
+    with_real_apt(machine)
+    machine.sh("cd /usr/local/sbin; printf '#!/bin/sh\\necho 6.1\\n' > uname; chmod +x uname")
+    machine.sh("dpkg -P app; mkdir -p /boot; touch /boot/vmlinuz-6.1")
+    machine.sh(REPOSITORY.replace("Package: app", "Package: linux-image-6.1"))
+
+    update = run(machine, replace(RUN, run=RunKind.UPDATE))
+
+    assert (update.error, update.changes, update.needs_reboot) == ("", 1, True)
+
+
 @pytest.mark.parametrize("lock", ["/var/lib/apt/lists/lock", "/var/cache/apt/archives/lock"])
 def test_update_waits_for_cloud_init_and_the_locks_of_apt(machine: Machine, lock: str) -> None:
     as_at_first_boot(machine, lock)

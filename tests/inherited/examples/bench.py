@@ -159,12 +159,17 @@ class Bench:
         path = self.site.root / "state" / "qlop.sock"
         return json.loads(local_socket.request(path, f"GET {route}", b"", 10)[1])
 
-    def skip_to(self, day: str, hour: int, minute: int = 0) -> None:
-        """Stop the daemon until the next such time in UTC, because its cycles are costly."""
+    def skip_to(self, day: str, hour: int, minute: int = 0, *, week: int = 0) -> None:
+        """Stop the daemon until the next such time in UTC, because its cycles are costly.
+
+        ``week=2`` waits for the second such day of a month.
+        """
         self.site.stop_daemon()
         now = self.site.now()
         then = now.replace(hour=hour, minute=minute, second=0)
         then += timedelta(days=(_DAYS.index(day) - now.weekday()) % 7)
+        while week and (then.day + 6) // 7 != week:
+            then += timedelta(weeks=1)
         self.site.sleep_through((then - now).total_seconds())
         self.site.start_daemon()
 

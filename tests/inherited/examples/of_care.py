@@ -256,6 +256,13 @@ SOFTWARE = (
         act=lambda bench: bench.skip_to("mon", 23),
         effect=lambda bench: not bench.file("erp-app", packages.UPDATES),
     ),
+    Case(
+        examples={"daily.md#patch-all-guests-each-month": "cluster"},
+        guests=("erp-app",),
+        needs=(PRIVILEGES,),
+        act=lambda bench: bench.skip_to("tue", 22, week=2),
+        effect=lambda bench: not bench.file("erp-app", packages.UPDATES),
+    ),
 )
 
 CASES = (*CARE, *SOFTWARE)

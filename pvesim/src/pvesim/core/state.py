@@ -163,6 +163,8 @@ class Run:
     booted_at: float
     devices: dict[str, str]
     work: Work
+    rebooted_at: float | None = None
+    """When its operating system last started again in the same process."""
     paused: str = ""
     """Empty while the CPUs run, else PVE's ``qmpstatus``."""
     full_storage: str = ""

@@ -148,7 +148,7 @@ def hostname(world: World, guest: Guest) -> str:
 def _made_up(world: World, guest: Guest) -> dict[str, str]:
     software = power.installed(world, guest)
     run = guest.run
-    up_s = world.now - run.started_at if run is not None else 0.0
+    up_s = world.now - (run.rebooted_at or run.started_at) if run is not None else 0.0
     kib = status.maxmem(guest) // 1024
     free = int(kib * (1 - status.load_of(guest, world.now)[1]))
     release = "".join(

@@ -175,6 +175,7 @@ def restart_system(world: World, guest: Guest, *, boot_s: float) -> None:
     if run is None or run.booted_at == float("inf"):
         return
     _clean_temporary(world, guest)
+    run.rebooted_at = world.now
     run.booted_at = world.now + boot_s
     run.frozen = run.hung = run.shuts_down = False
     run.off_at = None

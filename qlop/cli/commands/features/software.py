@@ -1,11 +1,11 @@
-"""``qlop output GUEST``: what a playbook, a script or an update has printed."""
+"""``qlop output GUEST`` and ``qlop patching``: the results of playbooks, scripts and updates."""
 
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from qlop.cli import options, order_options, stored_history, terminal
+from qlop.cli import daemon_client, options, order_options, stored_history, terminal
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.journal import run_output
@@ -60,6 +60,31 @@ def output(
         ]
     )
     return 0
+
+
+def patching(
+    *,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+    as_json: options.Json = False,
+) -> int:
+    """Show what the last round of patching has done with each guest, and the next date.
+
+    The table says what was updated, what has failed, and what waits for a reboot. It also names the
+    guests that are left out, or that the window did not reach.
+    """
+    reply = daemon_client.ask(options.socket_of(config, overrides), "patching")
+    if reply is None:
+        from qlop.features.software.run import round_file
+        from qlop.features.software.show.patching import document, table_lines
+
+        path = options.journal_of(config, overrides).with_name(round_file.NAME)
+        last = round_file.RoundFile(path, saves=False).last
+        if not last.guests:
+            raise CommandError(f"No daemon answers, and {path} has no round of patching.")
+        terminal.show_note("No daemon answers, so nothing is patched. This is its last table.")
+        reply = daemon_client.DaemonReply(document=document(last), lines=tuple(table_lines(last)))
+    return daemon_client.show(reply, as_json=as_json)
 
 
 def _run_text(file: Path) -> str:

@@ -5,7 +5,7 @@ A check comes first, so that a guest without updates gets no snapshot and no int
 
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from qlop.features.software.plan import failed_runs
 from qlop.features.software.plan.run_steps import RunGuest, run_step, with_snapshot
@@ -30,9 +30,17 @@ CHECK_AGAIN = timedelta(minutes=30)
 
 
 def plan_update(
-    builder: PlanBuilder, one: RunGuest, guests: Sequence[RunGuest], failed: failed_runs.Failures
+    builder: PlanBuilder,
+    one: RunGuest,
+    guests: Sequence[RunGuest],
+    failed: failed_runs.Failures,
+    *,
+    since: datetime | None = None,
 ) -> Proposal:
-    """Return the check or the update of a guest. ``guests`` are all those of its service."""
+    """Return the check or the update of a guest. ``guests`` are all those of its service.
+
+    A check from before ``since`` is repeated.
+    """
     updates, check = one.service.os_updates, one.runs.get(RunKind.UPDATE_CHECK)
     assert updates is not None, "only services with updates get here"
     if failure := failed.get(one.want.name):
@@ -44,7 +52,7 @@ def plan_update(
     if failed:
         return Proposal(held=failed_runs.hold_of_others(failed))
     is_open, held = builder.window(updates.windows)[0], _check_hold(one, check)
-    if is_open and _is_outdated(builder, check):
+    if is_open and _is_outdated(builder, check, since):
         step = run_step(one, RunKind.UPDATE_CHECK, "the window for updates is open")
         return Proposal(steps=(step,), held=held)
     if check is None or held is not None:
@@ -64,6 +72,20 @@ def plan_update(
     if waiting := _turn_hold(builder, guests):
         return Proposal(held=waiting)
     return _as_trial(builder, one, updates, run_step(one, RunKind.UPDATE, reason, basis=check.id))
+
+
+def is_since(run: GuestRun, at: datetime) -> bool:
+    """Return whether a run began at this time or later. Its record has only whole seconds."""
+    return run.at >= at.replace(microsecond=0)
+
+
+def is_updating(builder: PlanBuilder, target: RunGuest) -> bool:
+    """Return whether a guest has a run in progress, or is watched after its update."""
+    trial = builder.trial(target.want, target.guest)
+    if target.is_busy or (trial and trial.run and trial.run.kind is RunKind.UPDATE):
+        return True
+    running = builder.in_flight.get(target.want.replica)
+    return running is not None and running.intended.verb is Verb.UPDATE_PACKAGES
 
 
 def _without_reboot(
@@ -111,8 +133,8 @@ def hold_further_updates(builder: PlanBuilder) -> None:
         builder.hold_from(name, planned[name].id, held)
 
 
-def _is_outdated(builder: PlanBuilder, check: GuestRun | None) -> bool:
-    if check is None:
+def _is_outdated(builder: PlanBuilder, check: GuestRun | None, since: datetime | None) -> bool:
+    if check is None or (since is not None and not is_since(check, since)):
         return True
     valid = CHECK_AGAIN if check.state is RunState.FAILED else CHECK_VALID
     builder.replan_at(check.at + valid)

@@ -7,11 +7,11 @@ record or a failed update is reported, and the guest is still healed and changed
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from qlop.features.software.plan import failed_runs, os_updates, provision, unreachable
+from qlop.features.software.plan import failed_runs, left_out, os_updates, provision, unreachable
+from qlop.features.software.plan.patch_round import RoundPlan, takes_part
 from qlop.features.software.plan.run_steps import RunGuest, run_guest
 from qlop.model.action import expect
 from qlop.model.action.action import CloneGuest, CreateGuest
-from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.software import DesiredProvision
 from qlop.model.guest import agent_limits
@@ -38,6 +38,7 @@ class SoftwarePlan:
 
     def __init__(self, builder: PlanBuilder) -> None:
         self._builder = builder
+        self.round = RoundPlan(builder)
         services = builder.source.desired.services
         names = sorted(name for name, one in services.items() if one.provision or one.os_updates)
         self._services = [(services[name], [*_running(builder, services[name])]) for name in names]
@@ -52,8 +53,7 @@ class SoftwarePlan:
         """Plan playbooks and scripts. They come before files, whose folders they may create."""
         builder = self._builder
         everyone = [one for _, guests in self._services for one in guests]
-        if everyone:
-            builder.ask(Questions(guest_runs=frozenset(one.place for one in everyone)))
+        _ask_for_records(builder, everyone)
         for one in everyone:
             _hold_if_busy(builder, one)
         for service, guests in self._services:
@@ -127,14 +127,14 @@ class SoftwarePlan:
         self, one: RunGuest, guests: Sequence[RunGuest], failed: failed_runs.Failures
     ) -> None:
         builder, subject = self._builder, _subject(SubjectKind.OS_UPDATES, one)
-        trial, started = builder.trial(one.want, one.guest), builder.last_starts.get(one.want.name)
-        running = builder.in_flight.get(one.want.replica)
-        is_watched = trial and trial.run and trial.run.kind is RunKind.UPDATE
-        if (
-            is_watched
-            or one.is_busy
-            or (running and running.intended.verb is Verb.UPDATE_PACKAGES)
-        ):
+        if takes_part(one.service):
+            proposal = self.round.plan(one, guests, failed)
+            if one.want.name not in failed:
+                self._add_routine(SubjectKind.OS_UPDATES, one, proposal)
+                self._as_guest.pop(subject, None)  # Each wait would be shown twice.
+                return
+        started = builder.last_starts.get(one.want.name)
+        if os_updates.is_updating(builder, one):
             self._as_guest[subject] = one.want.name
         elif held := unreachable.windows_hold(one):
             builder.set_object_verdict(subject, held)
@@ -172,6 +172,18 @@ def _running(builder: PlanBuilder, service: DesiredService) -> Iterator[RunGuest
         want = builder.source.desired.guests[name]
         if (guest := builder.running_guest(want)) and not is_pending(config_of(guest)):
             yield run_guest(builder, want, guest)
+
+
+def _ask_for_records(builder: PlanBuilder, guests: Sequence[RunGuest]) -> None:
+    records, systems = set(), set()
+    for target in guests:
+        if target.service.provision or not takes_part(target.service):
+            records.add(target.place)
+        if takes_part(target.service) and not left_out.by_configuration(target):
+            systems.add(target.place)
+    builder.ask(
+        Questions(guest_runs=frozenset(records | systems), guest_systems=frozenset(systems))
+    )
 
 
 def _mark_creations(builder: PlanBuilder, service: DesiredService) -> None:

@@ -6,6 +6,7 @@ The previous playbooks run again. The disks go back only if the manifest and a p
 from dataclasses import replace
 from datetime import timedelta
 
+from qlop.features.software.plan.patch_round import takes_part
 from qlop.features.software.plan.run_steps import RunGuest, run_guest, run_step
 from qlop.model.action import expect
 from qlop.model.action.action import RebootGuest
@@ -21,6 +22,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.rules.gates import interruption
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions.readiness import condition_of
 from qlop.rules.rollback import disk_rollback, late_rollback, undo
@@ -74,7 +76,12 @@ def _watch(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -
         updates = one.service.os_updates
         may_reboot = updates and updates.may_reboot and builder.window(updates.windows)[0]
         if may_reboot and one.guest.power is Power.RUNNING and not one.unapproved(builder):
-            return Proposal(steps=(_reboot(one, run),))
+            steps = (_reboot(one, run),)
+            # A hold would raise an alarm at night. The table of the round shows the missing reboot.
+            if not (
+                takes_part(one.service) and interruption.why_not(builder, one.want.replica, steps)
+            ):
+                return Proposal(steps=steps)
     is_unhealthy = condition_of(builder, one.want)[0] is Condition.UNHEALTHY
     if record is None and trial.failed and not is_unhealthy and not _is_late(builder, one, run):
         return trials.verifying(

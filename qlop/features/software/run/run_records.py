@@ -50,10 +50,17 @@ def parse_records(text: str) -> GuestRuns:
             pid=int(found["pid"]),
             changes=int(found["changes"] or 0),
             needs_reboot=found["reboot"] == "1",
-            error=_summary(printable(found["error"])),
+            kept_back=_kept_back(found["error"]),
+            error=_summary(printable(found["error"])) if found["state"] == "failed" else "",
         )
         for found in _RECORD.finditer(text[:RECORDS_CHARS_MAX])
     }
+
+
+def _kept_back(text: str) -> int:
+    """Return the number in apt's summary, which a good run records in the place of an error."""
+    number = re.search(r" ([0-9]{1,9}) not upgraded", text)
+    return int(number[1]) if number else 0
 
 
 def _summary(error: str) -> str:
@@ -61,7 +68,7 @@ def _summary(error: str) -> str:
     task, causes = _TASK.match(error), _CAUSE.findall(error)
     if causes:
         error = ": ".join([f"task '{task[1]}'", *causes] if task else causes).replace("\\n", " ")
-    return error[:ERROR_CHARS_MAX].rstrip(": ")
+    return error[:ERROR_CHARS_MAX].strip(": ")
 
 
 def printable(text: str) -> str:

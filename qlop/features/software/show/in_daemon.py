@@ -1,9 +1,13 @@
 """What the daemon shows of playbooks and updates."""
 
+from qlop.features.software.show import patching
+from qlop.model.features.software import PatchRound
 from qlop.model.status.status import Status
+from qlop.model.status.view import View
 from qlop.model.subject import SubjectKind
 from qlop.model.verdict import held_in
 from qlop.text.gauge import Series, StatusGauge
+from qlop.text.route import Answer, NoAnswerError, Routes
 
 
 def _software_held(status: Status) -> Series:
@@ -23,3 +27,14 @@ GAUGES = (
         after="objects",
     ),
 )
+
+
+def last_round(view: View) -> Answer:
+    """Answer ``qlop patching``."""
+    if view.status is None:
+        raise NoAnswerError(503)
+    last = view.status.patching or PatchRound()
+    return patching.document(last), patching.table_lines(last)
+
+
+ROUTES: Routes = {"GET /patching": last_round}

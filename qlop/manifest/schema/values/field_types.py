@@ -113,7 +113,11 @@ SshKey = Annotated[str, Formatted(value_formats.ssh_key, _text(pve_limits.SSH_KE
 CronLine = Annotated[str, Formatted(value_formats.cron, _text(r"^(\S+\s+){4}\S+$", "0 2 * * sat"))]
 TimeOfDay = Annotated[str, Formatted(value_formats.time_of_day, _text(r"^\d{2}:\d{2}$", "22:00"))]
 Weekdays = Annotated[
-    str, Formatted(value_formats.weekdays, _text(r"^[a-z]{3}(-[a-z]{3})?$", "sat", "mon-fri"))
+    str,
+    Formatted(
+        value_formats.weekdays,
+        _text(r"^[a-z]{3}(-[a-z]{3}|#([1-4]|last))?$", "sat", "mon-fri", "tue#2"),
+    ),
 ]
 Day = Annotated[str, Formatted(value_formats.day, _text(r"^\d{4}-\d{2}-\d{2}$", "2026-12-24"))]
 Zone = Annotated[

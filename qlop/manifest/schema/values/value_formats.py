@@ -226,7 +226,7 @@ def _text(value: object, *, parse: Callable[[str], object], hint: str) -> str:
 
 cron = partial(_text, parse=windows.parse_cron, hint="write it like 0 2 * * sat")
 time_of_day = partial(_text, parse=windows.parse_time, hint='write it in quotes: "22:00"')
-weekdays = partial(_text, parse=windows.parse_weekdays, hint="write it like sat or mon-fri")
+weekdays = partial(_text, parse=windows.parse_days, hint="write it like sat, mon-fri or tue#2")
 day = partial(_text, parse=windows.parse_date, hint='write it like "2026-12-24"')
 zone = partial(_text, parse=_time_zone, hint="write it like Asia/Jakarta or UTC")
 

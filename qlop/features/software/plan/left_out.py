@@ -1,0 +1,132 @@
+"""Say why a round of patching leaves out a guest, and what a person can do about it."""
+
+from dataclasses import replace
+
+from qlop.features.software.plan import unreachable
+from qlop.features.software.plan.run_steps import RunGuest
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.software import PatchedGuest, PatchSetup, PatchState
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest_run import NO_LOGIN
+from qlop.model.guest.option import is_windows
+from qlop.model.messages.text import sentence
+from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Hold
+from qlop.rules.builder import missing_privilege
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import snapshot_support
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions.suspend import hold_of_guest
+
+_OWN_TOOLS = "Update it with its own tools."
+_SET_UP_SSH = "Set up SSH once: docs/software.md#ssh-for-containers has the commands."
+_NO_PRIVILEGE = "The API token may not run commands in VMs."
+
+
+def of_other(builder: PlanBuilder, want: DesiredGuest) -> PatchedGuest:
+    """Return the row of a guest that does not run, or does not have the updates of the defaults."""
+    guest = builder.ownership.owned.get(want.replica)
+    updates = builder.source.desired.services[want.service].os_updates
+    row = PatchedGuest(
+        name=want.name, vmid=guest.vmid if guest else None, state=PatchState.LEFT_OUT
+    )
+    if updates is None or not updates.is_in_round:
+        reason = "It has its own window for updates." if updates else "Its updates are turned off."
+        remedy = "To include it, remove osUpdates from its manifest or profile."
+        return replace(row, reason=reason, remedy=remedy, needs_reboot=False)
+    if guest is None:
+        return replace(row, reason="qlop does not manage it now.", remedy="Adopt or restore it.")
+    if guest.power in {Power.UNKNOWN, Power.RUNNING}:
+        return replace(row, state=PatchState.UNKNOWN, reason="Its state is unknown.")
+    row = replace(row, reason="It is not running.", remedy="Start it before the window.")
+    return replace(row, needs_reboot=False) if guest.power is Power.STOPPED else row
+
+
+def by_configuration(target: RunGuest) -> PatchedGuest | None:
+    """Return the row of a guest in which qlop need not even try to read."""
+    have = config_of(target.guest)
+    if is_windows(have.options.get("ostype")):
+        return _row(target, "It runs Windows.", _OWN_TOOLS)
+    if target.guest.kind is GuestKind.VM and not have.has_agent:
+        remedy = (
+            "If it has apt, install qemu-guest-agent, turn on the agent in PVE, and reboot it."
+        )
+        return _row(target, "It has no guest agent.", remedy)
+    if target.guest.kind is GuestKind.CONTAINER and not target.place.address:
+        return _row(target, "It has no fixed address for SSH.", "Give it a fixed address.")
+    return None
+
+
+def by_reads(builder: PlanBuilder, target: RunGuest) -> PatchedGuest | None:
+    """Return the row of a guest that qlop can't reach, or that is not known to have apt."""
+    observed, vmid = builder.source.observed, target.guest.vmid
+    if grant := _missing_grant(builder, target):
+        return replace(_row(target, _NO_PRIVILEGE, grant), lacks=PatchSetup.PRIVILEGE)
+    if target.unread == NO_LOGIN:
+        row = _row(target, "qlop has no login for SSH (guest_ssh).", _SET_UP_SSH)
+        return replace(row, lacks=PatchSetup.SSH)
+    if target.unread and vmid in observed.guest_runs:
+        held = unreachable.unread_hold(builder, target)
+        if held.reason is Hold.DENIED:
+            return replace(_row(target, _NO_PRIVILEGE, held.remedy), lacks=PatchSetup.PRIVILEGE)
+        remedy = _SET_UP_SSH if target.place.address else held.remedy
+        return _row(target, sentence(f"qlop can't reach it: {target.unread}"), remedy)
+    system = observed.guest_systems.get(vmid)
+    if target.unread or not isinstance(system, Known):
+        why = system.reason if isinstance(system, Unknown) else "not read yet"
+        row = _row(target, sentence(f"Its system is unknown: {why}"), "")
+        return replace(row, state=PatchState.UNKNOWN)
+    if not system.value.has_apt:
+        return _row(target, f"{system.value.name or 'Its system'} has no apt.", _OWN_TOOLS)
+    return None
+
+
+def for_now(builder: PlanBuilder, target: RunGuest) -> PatchedGuest | None:
+    """Return the row of a guest that is suspended, or can't get its snapshot."""
+    guest, updates = target.guest, target.service.os_updates
+    if held := hold_of_guest(builder.orders, target.want, (guest.node,)):
+        return _row(target, held.message, "End this order before the window.")
+    if updates is None or not updates.takes_snapshot:
+        return None
+    if target.want.replica in builder.source.history.leftovers:
+        return None  # Its own snapshot may have taken the last room.
+    needed_room = builder.capacity.was_used
+    why = snapshot_support.refusal(
+        guest,
+        config_of(guest),
+        builder.source.observed,
+        builder.capacity,
+        memory=target.service.rollback.memory,
+    )
+    if not builder.window(updates.windows)[0]:
+        builder.capacity.was_used = needed_room  # Or each cycle of the month needs a new plan.
+    if not why:
+        return None
+    remedy = "Remove this cause, or write osUpdates: {snapshot: false} in its manifest."
+    return _row(target, sentence(f"No snapshot is possible: {why}"), remedy)
+
+
+def _missing_grant(builder: PlanBuilder, target: RunGuest) -> str:
+    """Return the remedy for a token that may only read files. PVE would refuse it in the window."""
+    rights, guest = builder.source.observed.own_rights, target.guest
+    privilege, path = "VM.GuestAgent.Unrestricted", f"/vms/{guest.vmid}"
+    if target.unread or target.place.address or rights is None:
+        return ""
+    if not rights.lacks(privilege, path, since=(9,)) or rights.only_in(guest.pool, privilege):
+        return ""
+    builder.ask(Questions(token_rights=True))  # They are newer, so a grant is seen at once.
+    newer = builder.source.observed.token_rights
+    if newer is not None and not newer.lacks(privilege, path):
+        return ""
+    return missing_privilege.grant(path, privilege, builder.source.caller)
+
+
+def _row(target: RunGuest, reason: str, remedy: str) -> PatchedGuest:
+    return PatchedGuest(
+        name=target.want.name,
+        vmid=target.guest.vmid,
+        state=PatchState.LEFT_OUT,
+        reason=reason,
+        remedy=remedy,
+    )

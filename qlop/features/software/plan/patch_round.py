@@ -1,0 +1,151 @@
+"""Patch all guests in the window of the defaults, and describe each in a row of one table.
+
+Only a failed installation is a hold, because it needs a decision. All other reasons are rows.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from qlop.features.software.plan import failed_runs, left_out, os_updates
+from qlop.features.software.plan.run_steps import RunGuest
+from qlop.model.desired.state import DesiredService
+from qlop.model.features.software import PatchedGuest, PatchRound, PatchState
+from qlop.model.guest.guest_run import GuestRun, RunKind, RunState, run_fingerprint
+from qlop.model.ids import GuestName
+from qlop.model.messages.text import names_text, sentence
+from qlop.model.reading import Known
+from qlop.model.times.windows import spans_around
+from qlop.model.verdict import held_in
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal
+
+FAILURES_MAX = 3
+"""So many failed installations stop a round. One bad package must not break all guests."""
+
+
+def takes_part(service: DesiredService) -> bool:
+    """Return whether a service has the updates of the defaults."""
+    return service.os_updates is not None and service.os_updates.is_in_round
+
+
+class RoundPlan:
+    """The round in one plan."""
+
+    def __init__(self, builder: PlanBuilder) -> None:
+        self._builder = builder
+        self._round = _last_opening(builder)
+        self._rows: dict[GuestName, PatchedGuest] = {}
+        opened_at = self._round.opened_at if self._round else None
+        self._since = opened_at - builder.source.cluster_ahead if opened_at else None
+        self._broken = self._broken_services()
+
+    def plan(
+        self, target: RunGuest, guests: Sequence[RunGuest], failed: failed_runs.Failures
+    ) -> Proposal:
+        """Return the next step for a running guest. ``guests`` are all those of its service."""
+        builder, name = self._builder, target.want.name
+        row = PatchedGuest(name=name, vmid=target.guest.vmid, state=PatchState.PLANNED)
+        proposal = Proposal()
+        if name in failed:
+            remedy = "Correct the cause, and approve a new attempt."
+            row = replace(row, state=PatchState.FAILED, reason=failed[name], remedy=remedy)
+        elif os_updates.is_updating(builder, target):
+            row = replace(row, state=PatchState.RUNNING)
+        elif excluded := left_out.by_configuration(target) or left_out.by_reads(builder, target):
+            row = excluded
+        else:
+            row, proposal = self._plan_readable(
+                self._with_result(row, target), target, guests, failed
+            )
+        self._rows[name] = replace(row, needs_reboot=self._needs_reboot(target))
+        return replace(proposal, note=row.reason)
+
+    def described(self) -> PatchRound | None:
+        """Return the round with a row for each guest. This comes after all gates."""
+        if self._round is None:
+            return None
+        rows = []
+        for name, want in sorted(self._builder.source.desired.guests.items()):
+            row = self._rows.get(name) or left_out.of_other(self._builder, want)
+            is_due = self._round.is_open and row.state is PatchState.PLANNED and not row.reason
+            if is_due and (held := held_in(self._builder.verdicts[name].verdict)):
+                row = replace(row, reason=held.message)
+            rows.append(row)
+        return replace(self._round, guests=tuple(rows))
+
+    def _plan_readable(
+        self,
+        row: PatchedGuest,
+        target: RunGuest,
+        guests: Sequence[RunGuest],
+        failed: failed_runs.Failures,
+    ) -> tuple[PatchedGuest, Proposal]:
+        if row.state in {PatchState.UPDATED, PatchState.CURRENT}:
+            return row, Proposal()
+        if excluded := left_out.for_now(self._builder, target):
+            return excluded, Proposal()
+        if self._round is None or not self._round.is_open:
+            return row, Proposal()
+        if len(self._broken) >= FAILURES_MAX:
+            reason = f"The round has stopped, because {names_text(self._broken)} have failed."
+            return replace(row, reason=row.reason or reason), Proposal()
+        proposal = os_updates.plan_update(self._builder, target, guests, failed, since=self._since)
+        if proposal.held is not None and not row.reason:
+            row = replace(row, reason=proposal.held.message)
+        return row, Proposal(steps=proposal.steps)
+
+    def _with_result(self, row: PatchedGuest, target: RunGuest) -> PatchedGuest:
+        if update := self._run(target, RunKind.UPDATE):
+            state = PatchState.UPDATED if update.changes else PatchState.CURRENT
+            return replace(row, state=state, packages=update.changes, kept_back=update.kept_back)
+        check, updates = self._run(target, RunKind.UPDATE_CHECK), target.service.os_updates
+        if check is None or updates is None:
+            return row
+        if check.state is RunState.FAILED:
+            reason = sentence(f"The check for updates has failed: {check.error}")
+            remedy = "Nothing was installed. Correct the cause before the next window."
+            return replace(row, state=PatchState.FAILED, reason=reason, remedy=remedy)
+        if check.changes or (check.needs_reboot and updates.may_reboot):
+            return row
+        return replace(row, state=PatchState.CURRENT, kept_back=check.kept_back)
+
+    def _run(self, target: RunGuest, kind: RunKind) -> GuestRun | None:
+        """Return the last run of a guest, if it belongs to this round."""
+        run = target.runs.get(kind)
+        return run if run and self._since and os_updates.is_since(run, self._since) else None
+
+    def _needs_reboot(self, target: RunGuest) -> bool | None:
+        system = self._builder.source.observed.guest_systems.get(target.guest.vmid)
+        if target.unread or not isinstance(system, Known):
+            return None
+        booted_at = system.value.booted_at
+        asking = [run for run in target.runs.values() if run.needs_reboot]
+        return any(booted_at is None or booted_at < run.at for run in asking)
+
+    def _broken_services(self) -> list[str]:
+        if self._since is None:
+            return []
+        return sorted(
+            service
+            for service, results in self._builder.source.history.bad.items()
+            for judged in results
+            if judged.fingerprint == run_fingerprint(RunKind.UPDATE) and judged.at >= self._since
+        )
+
+
+def _last_opening(builder: PlanBuilder) -> PatchRound | None:
+    source = builder.source
+    service = next(filter(takes_part, source.desired.services.values()), None)
+    if service is None or service.os_updates is None:
+        return None
+    (window,) = service.os_updates.windows
+    last, coming = spans_around(
+        window, source.desired.cluster.policy.blackouts, source.cluster_now
+    )
+    if coming is not None:
+        builder.replan_at(coming[0] - source.cluster_ahead)
+    return PatchRound(
+        opened_at=last[0] if last else None,
+        is_open=builder.window((window,))[0],
+        next_at=coming[0] if coming else None,
+    )

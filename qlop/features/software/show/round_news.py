@@ -1,0 +1,81 @@
+"""Tell what patching still needs, and the result of each round in one message."""
+
+from collections.abc import Iterator
+from datetime import timedelta
+
+from qlop.features.software.show.patching import counts_text, next_text, word_of
+from qlop.model.features.software import PatchRound, PatchSetup, PatchState
+from qlop.model.messages.text import first_names, names_text
+from qlop.model.status.needs import Need
+from qlop.model.status.problem import NOTE, Delay, Problem, Problems, Proof
+from qlop.model.status.status import Status
+from qlop.model.units import counted
+
+_NEWS_FOR = timedelta(days=1)
+_NAMES_MAX = 15
+_LINES_MAX = 25
+_MISSED = frozenset({PatchState.FAILED, PatchState.NOT_REACHED})
+
+
+def problems(status: Status) -> Problems:
+    """Yield the missing set-up, and the round that has just ended."""
+    patching = status.patching
+    if patching is None:
+        return
+    yield from _setup(patching)
+    if patching.opened_at is None or patching.ended_at is None:
+        return
+    if status.at + status.cluster_ahead - patching.ended_at > _NEWS_FOR:
+        return
+    states = {row.state for row in patching.guests}
+    is_frequent = patching.next_at and patching.next_at - patching.opened_at < timedelta(days=6)
+    if is_frequent and states.isdisjoint({*_MISSED, PatchState.UPDATED}):
+        return  # A nightly window would send "nothing to do" each morning.
+    yield Problem(
+        key=f"{NOTE}patching/{patching.opened_at.isoformat()}",
+        code="patching",
+        need=Need.INFO,
+        title=f"Patching: {counts_text(patching)}.",
+        details=tuple(_results(patching))[:_LINES_MAX],
+        remedy=f"The page and `qlop patching` show all guests, with remedies. {next_text(patching)}",
+        since=patching.opened_at,
+        delay=Delay.NONE,
+        proof=Proof.CLUSTER,
+        is_news=True,
+    )
+
+
+def _setup(patching: PatchRound) -> Problems:
+    for lack in PatchSetup:
+        rows = [row for row in patching.guests if row.lacks is lack]
+        if not rows:
+            continue
+        is_optional = lack is PatchSetup.SSH  # A site may patch its containers by hand.
+        yield Problem(
+            key=f"{NOTE if is_optional else ''}patching-setup/{lack.value}",
+            code="patching-setup",
+            cause=lack.value,
+            need=Need.INFO if is_optional else Need.PERSON,
+            title=f"Patching is not set up for {counted(len(rows), 'guest')}.",
+            message=f"{rows[0].reason} So patching leaves out {names_text([row.name for row in rows])}.",
+            remedy=rows[0].remedy,
+            delay=Delay.SHORT,
+            proof=Proof.CLUSTER,
+            is_news=is_optional,
+        )
+
+
+def _results(patching: PatchRound) -> Iterator[str]:
+    """Yield a line for all guests with the same result and reason."""
+    if names := [row.name for row in patching.guests if row.needs_reboot]:
+        yield f"Waiting for a reboot: {first_names(names, _NAMES_MAX)}."
+    for state in PatchState:
+        by_reason: dict[str, list[str]] = {}
+        for row in patching.guests:
+            if row.state is state:
+                counts = [counted(row.packages, "package")] if row.packages else []
+                counts += [f"{row.kept_back} kept back"] if row.kept_back else []
+                text = f"{row.name} ({', '.join(counts)})" if counts else row.name
+                by_reason.setdefault(row.reason, []).append(text)
+        for reason, texts in by_reason.items():
+            yield f"{word_of(state).capitalize()}: {first_names(texts, _NAMES_MAX)}. {reason}".strip()

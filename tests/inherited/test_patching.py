@@ -1,0 +1,133 @@
+"""One entry in the defaults patches the inherited site, as ``docs/daily.md`` says."""
+
+import json
+import re
+from dataclasses import replace
+
+import pytest
+
+from pvesim.guests import power
+from pvesim.shell import programs
+from qlop.pve.calls.software import RECORDS
+from tests.inherited.examples import bench as benches
+from tests.inherited.examples import manual
+from tests.inherited.examples.bench import Bench
+from tests.inherited.site import part
+from tests.inherited.test_updates import is_patched
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # Each runs a daemon.
+
+
+def commit_entry(bench: Bench) -> None:
+    bench.edit("cluster", manual.text_of("daily.md#patch-all-guests-each-month"))
+
+
+def rows(bench: Bench) -> dict[str, dict]:
+    return {row["name"]: row for row in json.loads(bench.run("qlop patching --json"))["guests"]}
+
+
+def tasks(bench: Bench, name: str) -> list[str]:
+    return [task.type for task in bench.site.tasks(name)]
+
+
+def message_after_window(bench: Bench) -> str:
+    bench.skip_to("wed", 3, 59)
+    bench.site.wait(120)
+    (message,) = bench.site.told("Patching: ")
+    return " ".join(message.split())
+
+
+def test_round_patches_guests_with_apt_and_names_the_others_in_one_message(tmp_path):
+    left_out = {
+        "dc1": "Windows",
+        "pbx": "no guest agent",
+        "cctv": "agent is not running",
+        "wiki": "guest_ssh",
+        "unifi": "no fixed address",
+        "test": "not running",
+        "intranet": "rocky has no apt",
+        "booking": "turned off",
+    }
+    with benches.opened(tmp_path, part("erp-db", "lis", *left_out)) as bench:
+        site = bench.site
+        disk = power.root_volume(bench.world, site.guest("intranet"))
+        disk.software = replace(disk.software, release={"id": "rocky"})
+        for name in ("erp-db", "lis"):
+            bench.in_guest(name, "touch /run/reboot-required")
+        bench.paste("osUpdates: {enabled: false}", "booking")
+        bench.paste("osUpdates: {reboot: false}", "lis")
+        commit_entry(bench)
+        site.wait(90)
+        (setup,) = site.told("Patching is not set up")
+        site.as_root(re.findall(r"`(pveum [^`]+)`", setup)[0], wait_s=180)
+        for command in ("qlop plan", "qlop plan .", "qlop explain lis"):
+            assert re.search(r"patching begins at .*22:00", bench.run(command)), command
+        assert not is_patched(bench, "lis")
+        site.forget_messages()
+
+        bench.skip_to("tue", 22, week=2)
+        bench.wait_until(
+            lambda: all("qmdelsnapshot" in tasks(bench, n) for n in ("erp-db", "lis"))
+        )
+        message = message_after_window(bench)
+
+        assert is_patched(bench, "erp-db")
+        assert is_patched(bench, "lis")
+        assert "qmreboot" in tasks(bench, "erp-db")
+        assert tasks(bench, "lis") == ["qmsnapshot", "qmdelsnapshot"]
+        assert "Updated: erp-db (2 packages), lis (2 packages)." in message
+        assert "Waiting for a reboot: lis." in message
+        table = rows(bench)
+        for name, reason in left_out.items():
+            assert reason in table[name]["reason"]
+            assert name in message
+            assert (tasks(bench, name), bench.file(name, RECORDS)) == ([], "")
+        assert "os-updates" not in bench.status()
+
+        bench.in_guest("lis", "reboot")
+        bench.skip_to("wed", 4, 6)
+        site.wait(90)
+        assert rows(bench)["lis"]["needs_reboot"] is False
+        assert len(site.told("Patching")) == 1
+
+
+def test_round_that_qlop_has_missed_is_told_and_not_made_up_by_day(tmp_path):
+    with benches.opened(tmp_path, part("erp-app")) as bench:
+        commit_entry(bench)
+        bench.grant_as_printed()
+        bench.site.wait(90)
+
+        bench.skip_to("wed", 9, week=2)
+        bench.site.wait(60)
+
+        assert len(bench.site.told("Not reached: erp-app. qlop was not running")) == 1
+        assert not is_patched(bench, "erp-app")
+        bench.site.stop_daemon()
+        assert "not reached" in bench.run("qlop patching")
+
+
+def test_failures_stop_the_round_and_only_broken_guests_ask(tmp_path, monkeypatch):
+    real_apt = programs.ALL["apt-get"]
+
+    def apt_get(session, words, streams):
+        is_installing = "upgrade" in words and "--simulate" not in words
+        if is_installing or session.guest.config["name"] == "booking":
+            streams.complain("E: Broken" if is_installing else "E: Failed to fetch it")
+            return 100
+        return real_apt(session, words, streams)
+
+    monkeypatch.setitem(programs.ALL, "apt-get", apt_get)
+    names = ("erp-app", "files", "intranet", "pharmacy", "zabbix")
+    with benches.opened(tmp_path, part("booking", *names)) as bench:
+        commit_entry(bench)
+        bench.grant_as_printed()
+        bench.skip_to("tue", 22, week=2)
+        bench.site.sleep_through(25 * 60)
+        message = message_after_window(bench)
+
+        assert sum(bool(bench.site.guest(name).snapshots) for name in names) == 3
+        assert "4 failed, 2 not reached" in message
+        assert "The round has stopped" in message
+        assert "Failed to fetch it" in message
+        assert len(bench.site.told("Failed to fetch it")) == 1
+        assert "Failed to fetch it" not in bench.status().partition("DONE")[0]
