@@ -122,7 +122,7 @@ def test_failures_stop_the_round_and_only_broken_guests_ask(tmp_path, monkeypatc
         commit_entry(bench)
         bench.grant_as_printed()
         bench.skip_to("tue", 22, week=2)
-        bench.site.sleep_through(25 * 60)
+        bench.site.sleep_through(11 * 60)
         message = message_after_window(bench)
 
         assert sum(bool(bench.site.guest(name).snapshots) for name in names) == 3
@@ -131,3 +131,10 @@ def test_failures_stop_the_round_and_only_broken_guests_ask(tmp_path, monkeypatc
         assert "Failed to fetch it" in message
         assert len(bench.site.told("Failed to fetch it")) == 1
         assert "Failed to fetch it" not in bench.status().partition("DONE")[0]
+        assert bench.site.told("os-updates/") == []
+
+        monkeypatch.setitem(programs.ALL, "apt-get", real_apt)
+        bench.run("qlop approve erp-app")
+        bench.wait_until(lambda: not bench.site.guest("erp-app").snapshots)
+        assert is_patched(bench, "erp-app")
+        assert rows(bench)["erp-app"]["state"] == "updated"

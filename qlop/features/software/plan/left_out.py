@@ -19,6 +19,7 @@ from qlop.rules.changes import snapshot_support
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions.suspend import hold_of_guest
 
+_WINDOWS = "It runs Windows."
 _OWN_TOOLS = "Update it with its own tools."
 _SET_UP_SSH = "Set up SSH once: docs/software.md#ssh-for-containers has the commands."
 _NO_PRIVILEGE = "The API token may not run commands in VMs."
@@ -37,6 +38,8 @@ def of_other(builder: PlanBuilder, want: DesiredGuest) -> PatchedGuest:
         return replace(row, reason=reason, remedy=remedy, needs_reboot=False)
     if guest is None:
         return replace(row, reason="qlop does not manage it now.", remedy="Adopt or restore it.")
+    if is_windows(want.options.get("ostype")):  # A start would not help.
+        return replace(row, reason=_WINDOWS, remedy=_OWN_TOOLS)
     if guest.power in {Power.UNKNOWN, Power.RUNNING}:
         return replace(row, state=PatchState.UNKNOWN, reason="Its state is unknown.")
     row = replace(row, reason="It is not running.", remedy="Start it before the window.")
@@ -47,7 +50,7 @@ def by_configuration(target: RunGuest) -> PatchedGuest | None:
     """Return the row of a guest in which qlop need not even try to read."""
     have = config_of(target.guest)
     if is_windows(have.options.get("ostype")):
-        return _row(target, "It runs Windows.", _OWN_TOOLS)
+        return _row(target, _WINDOWS, _OWN_TOOLS)
     if target.guest.kind is GuestKind.VM and not have.has_agent:
         remedy = (
             "If it has apt, install qemu-guest-agent, turn on the agent in PVE, and reboot it."

@@ -47,8 +47,7 @@ def plan_update(
         step = run_step(
             one, RunKind.UPDATE, "the last attempt failed", basis=check.id if check else ""
         )
-        allowed = failed_runs.second_attempt(builder, one, step, failure)
-        return _as_trial(builder, one, updates, step) if allowed.steps else allowed
+        return _second_attempt(builder, one, updates, step, failure)
     if failed:
         return Proposal(held=failed_runs.hold_of_others(failed))
     is_open, held = builder.window(updates.windows)[0], _check_hold(one, check)
@@ -72,6 +71,20 @@ def plan_update(
     if waiting := _turn_hold(builder, guests):
         return Proposal(held=waiting)
     return _as_trial(builder, one, updates, run_step(one, RunKind.UPDATE, reason, basis=check.id))
+
+
+def _second_attempt(
+    builder: PlanBuilder, target: RunGuest, updates: OsUpdates, step: ProposedAction, failure: str
+) -> Proposal:
+    """Return an approved attempt. In a round, its request is the only question about the failure."""
+    if updates.is_in_round:
+        step = replace(step, reason=f"{failure} Correct the cause before this new attempt")
+    allowed = failed_runs.second_attempt(builder, target, step, failure)
+    if allowed.steps:
+        return _as_trial(builder, target, updates, step)
+    if updates.is_in_round and allowed.held and allowed.held.reason is Hold.RUN_FAILED:
+        return replace(allowed, held=replace(allowed.held, repeats_request=True))
+    return allowed
 
 
 def is_since(run: GuestRun, at: datetime) -> bool:

@@ -11,13 +11,15 @@ from qlop.features.software.plan.run_steps import RunGuest
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.software import PatchedGuest, PatchRound, PatchState
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState, run_fingerprint
+from qlop.model.history.trial import TrialResult
 from qlop.model.ids import GuestName
 from qlop.model.messages.text import names_text, sentence
 from qlop.model.reading import Known
 from qlop.model.times.windows import spans_around
-from qlop.model.verdict import held_in
+from qlop.model.verdict import Converged, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal
+from qlop.rules.rollback.trial import judge
 
 FAILURES_MAX = 3
 """So many failed installations stop a round. One bad package must not break all guests."""
@@ -57,6 +59,8 @@ class RoundPlan:
             row, proposal = self._plan_readable(
                 self._with_result(row, target), target, guests, failed
             )
+        if name not in failed and self._round is not None and not self._round.is_open:
+            _release_snapshot(builder, target)
         self._rows[name] = replace(row, needs_reboot=self._needs_reboot(target))
         return replace(proposal, note=row.reason)
 
@@ -131,6 +135,17 @@ class RoundPlan:
             for judged in results
             if judged.fingerprint == run_fingerprint(RunKind.UPDATE) and judged.at >= self._since
         )
+
+
+def _release_snapshot(builder: PlanBuilder, target: RunGuest) -> None:
+    """End a trial whose update never began. Its snapshot would stay until the next month."""
+    trial = builder.trial(target.want, target.guest)
+    if trial is None or trial.applied_at or trial.bad or trial.before:
+        return
+    if target.service.provision and target.unread:
+        return  # The snapshot may be that of a playbook, which is about to run.
+    if isinstance(builder.verdicts[target.want.name].verdict, Converged):
+        judge(builder, target.want, trial, TrialResult.GOOD, "the window closed before the update")
 
 
 def _last_opening(builder: PlanBuilder) -> PatchRound | None:
