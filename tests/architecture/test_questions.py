@@ -44,7 +44,8 @@ MEMBERS = {
     "firewalls": FirewallQuestion(service="web"),
     "boots": RUN,
     "guest_files": FileLocation(path="/etc/motd", **PLACE),
-    "guest_runs": RUN,
+    "guest_runs": replace(RUN, vmid=RUNNING[0]),
+    "guest_systems": replace(RUN, vmid=RUNNING[0]),
     "migrations": MigrationQuestion(kind=VM, power=Power.STOPPED, digest="", is_ha=False, **PLACE),
     "load_balancers": BalancerQuestion(**PLACE),
     "previews": PruneRequest(storage="nas", vmid=VMID, kind=VM, keep="keep-last=1"),
@@ -65,6 +66,7 @@ ONLY_WITH = {
     "previews": "archives",
     "fresh_offers": "node_limits",
     "cpus": "site",
+    "guest_systems": "guest_runs",
     "fresh_pools": "thin_pools",
 }
 """Questions that only change how another question is answered."""

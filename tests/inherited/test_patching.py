@@ -119,6 +119,7 @@ def test_failures_stop_the_round_and_only_broken_guests_ask(tmp_path, monkeypatc
     monkeypatch.setitem(programs.ALL, "apt-get", apt_get)
     names = ("erp-app", "files", "intranet", "pharmacy", "zabbix")
     with benches.opened(tmp_path, part("booking", *names)) as bench:
+        bench.site.may_fail = {"check-software", "update-packages"}
         commit_entry(bench)
         bench.grant_as_printed()
         bench.skip_to("tue", 22, week=2)

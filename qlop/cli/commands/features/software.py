@@ -1,5 +1,6 @@
 """``qlop output GUEST`` and ``qlop patching``: the results of playbooks, scripts and updates."""
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
@@ -75,15 +76,19 @@ def patching(
     """
     reply = daemon_client.ask(options.socket_of(config, overrides), "patching")
     if reply is None:
+        from qlop.cli import without_daemon
         from qlop.features.software.run import round_file
-        from qlop.features.software.show.patching import document, table_lines
+        from qlop.features.software.show import in_daemon
+        from qlop.model.status.status import BEFORE_FIRST_CYCLE
 
         path = options.journal_of(config, overrides).with_name(round_file.NAME)
         last = round_file.RoundFile(path, saves=False).last
         if not last.guests:
             raise CommandError(f"No daemon answers, and {path} has no round of patching.")
         terminal.show_note("No daemon answers, so nothing is patched. This is its last table.")
-        reply = daemon_client.DaemonReply(document=document(last), lines=tuple(table_lines(last)))
+        view = without_daemon.view_of_files(config, overrides)
+        status = replace(BEFORE_FIRST_CYCLE, patching=last)
+        reply = without_daemon.ask(in_daemon.last_round, replace(view, status=status))
     return daemon_client.show(reply, as_json=as_json)
 
 
