@@ -4,6 +4,7 @@ import json
 import re
 from dataclasses import replace
 
+from pvesim.cluster_spec import ClusterSpec
 from pvesim.firewall import incoming
 from pvesim.shell import packages
 from tests.inherited.examples import case
@@ -13,6 +14,12 @@ from tests.inherited.examples.case import PRIVILEGES, Case, Need
 ERP_ADDRESS = "10.10.20.104"
 _INSTALL_RSYSLOG = "sh -c 'apt-get install rsyslog && mkdir /etc/rsyslog.d'"
 AS_SIMRS = case.with_options("erp-app", name="simrs")
+
+
+def _keeping_all_backups(spec: ClusterSpec) -> ClusterSpec:
+    """In a wait of more than a week, the site's own job would delete the first backups."""
+    jobs = {name: {**job, "prune-backups": "keep-all=1"} for name, job in spec.backup_jobs.items()}
+    return replace(spec, backup_jobs=jobs)
 
 
 def _backups(bench: Bench, name: str) -> int:
@@ -258,6 +265,7 @@ SOFTWARE = (
     ),
     Case(
         examples={"daily.md#patch-all-guests-each-month": "cluster"},
+        site=(_keeping_all_backups,),
         guests=("erp-app",),
         needs=(PRIVILEGES,),
         act=lambda bench: bench.skip_to("tue", 22, week=2),
