@@ -220,6 +220,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     restore_proof.warn_of_unrestorable(builder)
     spread.warn(builder)
     proposed.software.set_verdicts()
+    patching = proposed.software.round.described()
     built_at = {name: at for one in proposed.templates for name, at in one.set_verdict().items()}
     guest_files.conclude(builder, proposed.differing_files)
     plan_survive(builder)  # PVE HA gets a guest only between two changes.
@@ -246,6 +247,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
         rebalanced=cared.rebalanced,
         access=proposed.access,
         built_at=built_at,
+        patching=patching,
         left_behind=without_backups,
         old_disks=after_return,
     )

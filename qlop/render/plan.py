@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import assert_never
 
 from qlop.features.drain.show.drain import drain_lines
+from qlop.features.software.show import patching
 from qlop.model.action.action import (
     AddObject,
     Creation,
@@ -104,6 +105,7 @@ def plan_lines(plan: Plan) -> list[Line]:
         for name, verdict in sorted(plan.verdicts.items())
         for warning in verdict.warnings
     ]
+    lines += patching.plan_lines(plan.patching)
     if plan.findings:
         lines += [*findings_lines(plan.findings), line()]
     return [*lines, summary_line(plan)]

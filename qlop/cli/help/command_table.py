@@ -47,6 +47,7 @@ GROUPS = {
         "report": ("manifests.report.report", "Show what a commit has changed"),
         "accept": ("orders.accept.accept", "Accept a risk, so that it is silent"),
         "output": ("features.software.output", "Show the output of a playbook or update"),
+        "patching": ("features.software.patching", "Show what the monthly patching has done"),
         "backups": ("features.backups.backups.backups", "List the backups of guests"),
         "dumps": ("features.dumps.dumps.dumps", "List the dumps of databases"),
         "healing": ("features.healing.healing.report", "Show whether the steps of healing were needed"),

@@ -14,6 +14,7 @@ from qlop.model.features.drain import NodeDrain
 from qlop.model.features.dumps import StoredDump
 from qlop.model.features.firewall import AccessChange, AccessStatus
 from qlop.model.features.load_tests import LoadTests
+from qlop.model.features.software import PatchRound
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
@@ -359,6 +360,8 @@ class Plan:
     questions: Questions = questions.NONE
     """What the observer must read for this plan, beyond its usual reads."""
     access: tuple[AccessStatus, ...] = ()
+    patching: PatchRound | None = field(default=None, repr=False)
+    """What the guests show of the last round. None if the defaults have no updates."""
     load_tests: LoadTests = field(default_factory=LoadTests)
     drains: tuple[NodeDrain, ...] = ()
     balance: str = ""

@@ -16,6 +16,7 @@ from qlop.model.features.oversight import NOTHING_SEEN, WatchReport
 from qlop.model.features.protections.report import ProtectionReport
 from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.features.risks import RiskReport
+from qlop.model.features.software import PatchRound
 from qlop.model.features.survive import SurviveStatus
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.guest import GuestKind, Power
@@ -232,6 +233,7 @@ class Status:
     balance: str = ""
     rebalanced: GuestName | None = None
     """The guest that moves to balance the nodes."""
+    patching: PatchRound | None = field(default=None, repr=False)
     gateways: tuple[GatewayStatus, ...] = ()
     dumps: tuple[DumpStatus, ...] = ()
     backups: tuple[BackupStatus, ...] = ()

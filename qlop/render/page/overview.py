@@ -7,6 +7,7 @@ from functools import partial
 
 from qlop.features.dumps.show.dumps import summary_rows
 from qlop.features.gateways.show import gateways
+from qlop.features.software.show import patching
 from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.usage import StorageUsage
@@ -88,6 +89,7 @@ def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
         "nodes": [_node(situation, node, on_node[node.name]) for node in status.nodes],
         "guests": guest_list(situation, guests, wanted),
         "storages": first_rows(storages, _storage, STORAGES_SHOWN),
+        "patching": patching.document(status.patching) if status.patching else None,
         "dumps": first_rows(line.document(summary_rows(status.dumps, situation.now))),
         "gateways": first_rows(line.document(gateways.summary_rows(status))),
     }

@@ -5,10 +5,11 @@ import { size, t } from "./format.js";
 import { GuestList, showGuests } from "./guest_list.js";
 import { OrderButton, Orders } from "./orders.js";
 import { OpenParts, ReportParts } from "./parts.js";
+import { Patching } from "./patching.js";
 import { isCurrent } from "./state.js";
 import { Summary, headline } from "./summary.js";
 
-export function Overview({ outages, totals, parts, orders, nodes, storages, guests, dumps, gateways }) {
+export function Overview({ outages, totals, parts, orders, nodes, storages, guests, dumps, gateways, patching }) {
   return html`
     <${Summary} outages=${outages} totals=${totals} />
     <${OpenParts} ...${parts} isCalm=${headline().tone === "good"} />
@@ -17,6 +18,7 @@ export function Overview({ outages, totals, parts, orders, nodes, storages, gues
       <div class="grid ${nodes.length > 6 ? "dense" : ""}">${nodes.map(nodeCard)}</div>
     <//>
     <${ReportParts} ...${parts} />
+    <${Patching} round=${patching} />
     ${storages.total > 0 && html`<${Section} title=${t("Storage")} count=${storages.total}>
       <div class="card grid dense storages">
         ${storages.rows.map((storage) => usedMeter(storage.name, storage.space))}
