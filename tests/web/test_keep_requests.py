@@ -1,7 +1,6 @@
 """Who may use ``/keep`` on the port. The daemon of these tests would fail at any edit."""
 
 from dataclasses import replace
-from unittest.mock import AsyncMock, Mock
 
 import pytest
 import requests
@@ -50,8 +49,14 @@ def test_request_is_refused(tmp_path, right, watches, bodies, code):
 
 def test_form_of_earlier_releases_keeps_the_edit_that_was_seen(tmp_path, monkeypatch):
     (tmp_path / "ani").write_text(line_of("word", Right.OPERATE))
-    edits = Mock(keep=AsyncMock(return_value=Offer(patch=Patch(guest="db"))))
-    monkeypatch.setattr(Obedient, "edits", edits, raising=False)
+    asked = []
+
+    class Edits:
+        async def keep(self, *arguments):
+            asked.append(arguments)
+            return Offer(patch=Patch(guest="db"))
+
+    monkeypatch.setattr(Obedient, "edits", Edits(), raising=False)
     daemon = Obedient(seen=replace(VIEW, status=QUIET))
     with serving(daemon, tmp_path) as address, requests.Session() as session:
         session.trust_env = False
@@ -61,4 +66,4 @@ def test_form_of_earlier_releases_keeps_the_edit_that_was_seen(tmp_path, monkeyp
         seen = session.post(f"{address}page/keep", json={"name": "db", "seen": "1"})
 
     assert (unseen.status_code, seen.status_code) == (400, 200)
-    edits.keep.assert_awaited_once_with("db", Wishes(), Consent(by="ani", seen="1"))
+    assert asked == [("db", Wishes(), Consent(by="ani", seen="1"))]

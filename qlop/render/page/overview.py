@@ -7,6 +7,7 @@ from functools import partial
 
 from qlop.features.dumps.show.dumps import summary_rows
 from qlop.features.gateways.show import gateways
+from qlop.features.software.show import patching
 from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.usage import StorageUsage
@@ -91,6 +92,7 @@ def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
         "storages": situation.folded(storages, _storage, STORAGES_SHOWN),
         "dumps": situation.folded(line.document(summary_rows(status.dumps, situation.now))),
         "gateways": situation.folded(line.document(gateways.summary_rows(status))),
+        "patching": patching.document(status.patching) if status.patching else None,
     }
 
 

@@ -7,10 +7,11 @@ import { size, t } from "./format.js";
 import { GuestList, showGuests } from "./guest_list.js";
 import { OrderButton, Orders } from "./orders.js";
 import { OpenParts, ReportParts } from "./parts.js";
+import { Patching } from "./patching.js";
 import { isCurrent } from "./state.js";
 import { Summary, headline } from "./summary.js";
 
-export function Overview({ outages, totals, parts, orders, nodes, storages, guests, dumps, gateways, without_manifest: withoutManifest }) {
+export function Overview({ outages, totals, parts, orders, nodes, storages, guests, dumps, gateways, patching, without_manifest: withoutManifest }) {
   return html`
     <${Summary} outages=${outages} totals=${totals} />
     <${OpenParts} ...${parts} isCalm=${headline().tone === "good"} />
@@ -20,6 +21,7 @@ export function Overview({ outages, totals, parts, orders, nodes, storages, gues
       <div class="grid ${nodes.length > 6 ? "dense" : ""}">${nodes.map(nodeCard)}</div>
     <//>
     <${ReportParts} ...${parts} />
+    <${Patching} round=${patching} />
     ${storages.total > 0 && html`<${Section} title=${t("Storage")} count=${storages.total}>
       <div class="card grid dense storages">
         <${Folded} list=${storages} row=${(storage) => usedMeter(storage.name, storage.space)} tag="p" shown=${12} onPhone=${2} />
