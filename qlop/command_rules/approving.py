@@ -112,7 +112,8 @@ def routine_actions(state: Waiting) -> tuple[list[str], list[str]]:
             raise CommandError("The daemon is too old for --all.", _waiting_text(state))
         if one["undoes"] or one["impact"] == json_value(Impact.DATA_LOSS):
             why = "undoes a change in PVE" if one["undoes"] else "loses data"
-            alone = Remedy("To approve it: ", command("qlop", "approve", one["id"]))
+            verb = "undo" if one["undoes"] else "approve"
+            alone = Remedy(f"To {verb} it: ", command("qlop", verb, one["id"]))
             left_out.append(f"Left out, because it {why}: {one['summary']}. {alone}")
         else:
             found.append(str(one["action"]))

@@ -263,24 +263,27 @@ def other_applied(planned: Planned) -> list[str]:
     ]
 
 
-def _hints(planned: Planned) -> tuple[str, ...]:
-    return planned.hints if isinstance(planned, PlannedAction) else ()
-
-
 def _hint_lines(planned: Planned, indent: str) -> list[Line]:
-    return [line(indent, Span(f"hint: {hint}", Tone.DIM)) for hint in _hints(planned)]
+    return [line(indent, Span(f"hint: {hint}", Tone.DIM)) for hint in planned.hints]
 
 
-def _undoes_change_by_hand(planned: Planned) -> bool:
-    return isinstance(planned, PlannedAction) and planned.is_by_hand
+def undoes_change_by_hand(planned: Planned) -> bool:
+    """Return whether a request is the question "Keep it, or undo it?"."""
+    return bool(planned.around) or (isinstance(planned, PlannedAction) and planned.is_by_hand)
+
+
+def asked_about(planned: Planned) -> str:
+    """Return the subject of a request. For an edited job or rule, that is its guest."""
+    return planned.around.guest if planned.around else planned.action.subject
 
 
 def _approved_lines(planned: Planned) -> list[Line]:
     """Return a request for the person who answers it."""
     why = "because"
-    if isinstance(planned, PlannedAction) and planned.is_by_hand:
+    if undoes_change_by_hand(planned):
         why = "This undoes a person's change:"
-        planned = replace(planned, hints=planned.hints[1:])  # The first one has the choice.
+        # The first hint has the choice. All hints of a job or rule are about that choice.
+        planned = replace(planned, hints=() if planned.around else planned.hints[1:])
     return [
         line(action_text(planned.action), impact_span(planned)),
         line(f"  {why} {planned.reason}"),
@@ -298,9 +301,10 @@ def approval_document(planned: Planned) -> Document:
         "reason": planned.reason,
         "impact": json_value(planned.impact),
         "changes": json_value(planned.changes),
-        "undoes": _undoes_change_by_hand(planned),
+        "undoes": undoes_change_by_hand(planned),
+        **({"guest": planned.around.guest} if planned.around else {}),
         "text": [*plain(_approved_lines(planned)).splitlines()],
-        **({"hints": [*hints]} if (hints := _hints(planned)) else {}),
+        **({"hints": [*planned.hints]} if planned.hints else {}),
         **(
             {"guests": len(planned.shortens)}
             if isinstance(planned, PlannedObject) and planned.shortens
@@ -463,7 +467,7 @@ def action_document(planned: Planned) -> Document:
         "reason": planned.reason,
         "impact": json_value(planned.impact),
         "changes": json_value(planned.changes),
-        **({"hints": [*hints]} if (hints := _hints(planned)) else {}),
+        **({"hints": [*planned.hints]} if planned.hints else {}),
         "after": [*planned.after],
         "details": {name: value for name, value in details.items() if name not in common},
     }

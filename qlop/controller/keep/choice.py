@@ -27,6 +27,7 @@ def chosen(source: PlanInput, plan: Plan, names: Sequence[str]) -> list[GuestNam
         return [*dict.fromkeys(_named(source, plan, one) for one in names)]
     newest = {one.vmid: one for one in plan.seen.watched} if plan.seen is not None else {}
     changed = {one.name for one in {**source.history.watched, **newest}.values() if one.open}
+    changed |= {edit.guest for edit in plan.edits_around}
     changed &= source.desired.guests.keys()
     return sorted(name for name in changed if deleted_guest(source, plan, name) is None)
 
@@ -79,7 +80,7 @@ def managed_guest(source: PlanInput, plan: Plan, name: str) -> LiveGuest | None:
     found = [live for one in names if (live := live_guest(source, plan, one)) is not None]
     for state in (HandState.OPEN, HandState.UNDONE):
         for live in found:
-            if any(change.state is state for change in live.changes):
+            if live.around or any(change.state is state for change in live.changes):
                 return live
     if found:
         return found[0]

@@ -35,6 +35,7 @@ def edit_of(
         f"{by_hand_text.differences(kind, [one])} ({one.by or 'noticed'}, {utc_text(one.at)})"
         for one in (ordered if what else ())
     ]
+    what = "; ".join(filter(None, (what, patch.around)))
     lines += (*patch.inheritance, *patch.left_out.values())
     ending = f"Kept by {kept_by}." if kept_by else "Kept by qlop, because of changes.byHand: keep."
     return ManifestEdit(

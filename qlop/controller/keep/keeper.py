@@ -193,19 +193,22 @@ class Keeper:
         if last is None or last.source is None or live is None:
             return found
         source, changes = last.source, _open(live)
+        # Otherwise a job that is switched off for an hour would leave the manifest unasked.
+        wanted = live if by else replace(live, around=())
 
         async def editor(tree: SourceTree) -> ManifestEdit | None:
             nonlocal found
             if (head := await self.work.load(tree)) is None:
                 why = "The newest manifests have errors."
                 raise WriteError(why, "`qlop status` lists them.", is_refusal=False)
-            found = as_seen(await self.work.patch(tree, live, wishes), seen)
+            found = as_seen(await self.work.patch(tree, wanted, wishes), seen)
             if not (by or found.problem):
                 found = await self._unasked(found, changes, tree, replace(source, desired=head))
             if found.problem or not found.diff:
                 return None
             now = self._live(name)
-            if _collides(live, source.desired, head) or not now or _seen(now) != _seen(live):
+            is_same = now and _seen(now) == _seen(live) and (not by or now.around == live.around)
+            if _collides(wanted, source.desired, head) or not is_same:
                 why = f"{name} or its manifest has just been changed."
                 raise WriteError(why, "See `qlop status`.", is_refusal=False)
             self._sent[name] = source.now
@@ -285,11 +288,19 @@ def _seen(live: LiveGuest) -> list[tuple[str, datetime, str | None]]:
 
 def _collides(live: LiveGuest, in_force: Desired, head: Desired) -> bool:
     """Return whether a commit that is not in force yet has changed one of the same fields."""
+    if live.around and _around(in_force, live.name) != _around(head, live.name):
+        return True
     guest = live.replicas[live.name]
     old, new = (Fields(one.guests[live.name], guest, config_of(guest)) for one in (in_force, head))
     return any(
         origin.wanted(old, one.field) != origin.wanted(new, one.field) for one in _open(live)
     )
+
+
+def _around(desired: Desired, name: GuestName) -> tuple[object, ...]:
+    want = desired.guests[name]
+    service = desired.services[want.service]
+    return want.placement, want.snapshots, service.backup, service.survive
 
 
 def unwritten(name: str, error: WriteError) -> Patch:

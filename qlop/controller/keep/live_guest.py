@@ -14,6 +14,7 @@ from qlop.model.history.by_hand import HandChange, HandState
 from qlop.model.ids import GuestName, PoolId, StorageId
 from qlop.model.observed.config_versions import as_running, as_written
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.edit_around import EditAround
 from qlop.model.plan.plan import NOTES, Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.secrets.secret import PASSWORD_OPTION
@@ -36,6 +37,7 @@ class LiveGuest:
     templates: tuple[ObservedGuest, ...]
     has_history: bool
     """Whether the journal has earlier values. Without them, any difference may be by hand."""
+    around: tuple[EditAround, ...] = ()
 
 
 def live_guest(source: PlanInput, plan: Plan, name: str) -> LiveGuest | None:
@@ -57,6 +59,7 @@ def live_guest(source: PlanInput, plan: Plan, name: str) -> LiveGuest | None:
     return LiveGuest(
         name=want.name,
         replicas=replicas,
+        around=tuple(edit for edit in plan.edits_around if edit.guest == want.name),
         changes=watched.changes if watched is not None else (),
         has_history=replicas[want.name].vmid in source.history.watched,
         templates=tuple(

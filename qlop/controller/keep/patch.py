@@ -4,6 +4,7 @@ import posixpath
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from qlop.controller.keep.around import Surroundings
 from qlop.controller.keep.commit import adds_own_tag
 from qlop.controller.keep.file_diff import diff_of
 from qlop.controller.keep.live_guest import (
@@ -70,7 +71,10 @@ def patch_for(tree: SourceTree, live: LiveGuest, wishes: Wishes, *, folder: str 
     if live.name not in loaded.desired.guests:
         problem = f"The manifests in {tree.root} have no guest {live.name}. Run `git pull` there."
         return Patch(guest=live.name, problem=problem)
-    return _Keeper(tree, loaded, loaded.desired, live, wishes).patch(folder)
+    patch = _Keeper(tree, loaded, loaded.desired, live, wishes).patch(folder)
+    if patch.problem or wishes.undone or not live.around:
+        return patch
+    return Surroundings(tree, loaded, live, wishes).added_to(patch, folder)
 
 
 class _Keeper:

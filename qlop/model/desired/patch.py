@@ -40,6 +40,8 @@ class Patch:
     """The edit has notes that seem to contain a login."""
     inheritance: tuple[str, ...] = ()
     """A sentence for each key that the service no longer inherits, or inherits again."""
+    around: str = ""
+    """The keys that keep edited jobs, moves and deleted snapshots, with their values."""
     commit: str | None = None
     """If the daemon has stored the edit: its commit, or an empty text without git."""
     is_refused: bool = False

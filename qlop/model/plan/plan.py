@@ -39,6 +39,7 @@ from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.orders.active_orders import Orders
 from qlop.model.plan import questions
+from qlop.model.plan.edit_around import EditAround
 from qlop.model.plan.keeping import Keeping, Writing
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
@@ -234,6 +235,8 @@ class PlannedAction(ProposedAction):
     fingerprint: str = ""
     joins_previous: bool = False
     """The action writes a file in the same step as the one in ``after``."""
+    around: EditAround | None = field(default=None, repr=False)
+    """The edit that this request would undo."""
 
     @property
     def disruption(self) -> Disruption | None:
@@ -272,6 +275,10 @@ class PlannedObject:
     image: DesiredImage | None = None
     """The file, if the action fetches one."""
     restarts: tuple[RestartedGuest, ...] = ()
+    around: EditAround | None = field(default=None, repr=False)
+    """The edit that this request would undo."""
+    hints: tuple[str, ...] = field(default=(), repr=False)
+    """Advice for people who read the plan."""
 
     def disconnected(self, observed: Observed) -> list[ObservedGuest]:
         """Return the guests whose users may be cut off by firewall rules. The fuse counts them."""
@@ -327,6 +334,8 @@ class Plan:
     """The guests that people have changed in PVE."""
     keeping: Mapping[GuestName, Keeping] = field(default_factory=dict, repr=False)
     """What happens to their changes."""
+    edits_around: tuple[EditAround, ...] = field(default=(), repr=False)
+    """The edits of jobs, rules, nodes and snapshots that can still be kept or undone."""
     left_off: Mapping[GuestName, datetime | None] = field(default_factory=dict)
     """The guests that people have shut down on purpose, each with the end of its suspension."""
     built_at: Mapping[ObjectId, datetime] = field(default_factory=dict)

@@ -23,7 +23,14 @@ from qlop.model.orders.orders import Order, kind_of
 from qlop.model.plan.change_text import of_step
 from qlop.model.plan.plan import PlanInput, Planned, PlannedAction
 from qlop.render.order import what_text, with_end
-from qlop.render.plan import IMPACT_TONES, IMPACT_WORDS, approval_document, other_applied
+from qlop.render.plan import (
+    IMPACT_TONES,
+    IMPACT_WORDS,
+    approval_document,
+    asked_about,
+    other_applied,
+    undoes_change_by_hand,
+)
 from qlop.render.status.situation import Fields, Situation, first_rows
 
 NIGHT_BEGINS, NIGHT_ENDS = time(1), time(5)
@@ -54,7 +61,7 @@ def values_text(old: str, new: str) -> str:
 
 
 def _approval(planned: Planned, source: PlanInput | None) -> Fields:
-    is_by_hand = isinstance(planned, PlannedAction) and planned.is_by_hand
+    is_by_hand = undoes_change_by_hand(planned)
     commit = _commit(planned, source) if source is not None and not is_by_hand else None
     changes = [(one.key, values_text(one.old, one.new)) for _, one in of_step(planned)]
     changes += (("", text) for text in other_applied(planned))
@@ -62,7 +69,9 @@ def _approval(planned: Planned, source: PlanInput | None) -> Fields:
         **approval_document(planned),
         "impact": IMPACT_WORDS[planned.impact],
         "tone": IMPACT_TONES[planned.impact],
-        "is_guest": isinstance(planned, PlannedAction),
+        "subject": asked_about(planned),
+        "is_guest": is_by_hand or isinstance(planned, PlannedAction),
+        "may_keep": bool(planned.around.way.keys) if planned.around else is_by_hand,
         "loses_data": planned.impact is Impact.DATA_LOSS,
         "undo": _undo_cost(planned) if is_by_hand else None,
         "is_pending": _is_pending(planned),

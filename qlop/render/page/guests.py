@@ -29,6 +29,7 @@ from qlop.render.guest_record import state_note
 from qlop.render.order import subject_of
 from qlop.render.page import uptime
 from qlop.render.page.approvals import approval_rows, order_rows
+from qlop.render.plan import asked_about
 from qlop.render.status.situation import PROBLEMS, Fields, GuestState, Situation
 from qlop.text import line
 
@@ -120,7 +121,7 @@ def _sort_value(situation: Situation, guest: GuestRecord, column: str) -> float 
 def guest_view(view: View, situation: Situation, guest: GuestRecord) -> Fields:
     """Return everything about one guest, except its plots and changes."""
     status, declared = situation.status, guest.declared
-    waiting = [one for one in status.awaiting_approval if one.action.subject == guest.name]
+    waiting = [one for one in status.awaiting_approval if asked_about(one) == guest.name]
     survive = (one for one in status.survive if one.guest == guest.name)
     return {
         "guest": {

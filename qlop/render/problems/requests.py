@@ -21,6 +21,7 @@ from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import sentence, short
 from qlop.model.orders.orders import approval_id
 from qlop.model.plan.change_text import values_text
+from qlop.model.plan.edit_around import EditAround
 from qlop.model.plan.plan import Planned, PlannedAction
 from qlop.model.plan.reason import Reason
 from qlop.model.status.needs import Need
@@ -32,7 +33,13 @@ from qlop.model.units import format_span
 from qlop.model.verdict import Act, Hold, held_in
 from qlop.render import by_hand
 from qlop.render.action import action_text, summary_and_reason
-from qlop.render.plan import approval_details, held_by, impact_span, other_applied
+from qlop.render.plan import (
+    approval_details,
+    held_by,
+    impact_span,
+    other_applied,
+    undoes_change_by_hand,
+)
 from qlop.text.line import plain
 
 _AFTER_STOP = Delay.SLOW
@@ -181,7 +188,7 @@ def approvals(status: Status) -> Problems:
 
 def _request(status: Status, planned: Planned, message: str, typed: str) -> Problem:
     name, key = planned.action.subject, approval_key(planned.action)
-    hints = planned.hints if isinstance(planned, PlannedAction) else ()
+    hints = planned.hints
     found = Problem(
         key=f"approval/{key}",
         code="approval",
@@ -193,7 +200,10 @@ def _request(status: Status, planned: Planned, message: str, typed: str) -> Prob
         is_request=True,
         request=planned,
     )
-    if _is_by_hand(planned):
+    if planned.around:
+        title = _around_title(planned, planned.around)
+        return replace(found, title=title, remedy="\n".join(hints))
+    if undoes_change_by_hand(planned):
         others = _others(status, name)
         title = f"{name} was changed in PVE. Keep it, or undo it?"
         if isinstance(planned.action, StartGuest | ResumeGuest):
@@ -234,17 +244,28 @@ def _request(status: Status, planned: Planned, message: str, typed: str) -> Prob
     )
 
 
-def _is_by_hand(planned: Planned) -> bool:
-    """Return whether a request undoes a change in PVE. Its hints have the commands."""
-    return isinstance(planned, PlannedAction) and planned.is_by_hand
+def _around_title(planned: Planned, edit: EditAround) -> str:
+    what = edit.guest if isinstance(planned, PlannedAction) else f"A job or rule of {edit.guest}"
+    return f"{what} was changed in PVE. {'Keep it, or undo it?' if edit.way.keys else 'Undo it?'}"
+
+
+def _undo_cost(planned: Planned) -> str:
+    """Return the impact as a sentence. As a bare word, it would seem to be that of the change."""
+    if planned.impact is Impact.DATA_LOSS:
+        return "Undoing this loses data."
+    if isinstance(planned.action, ShutdownGuest):
+        return "Undoing this shuts the guest down."
+    if isinstance(planned.action, RebootGuest):
+        return "Undoing this reboots the guest."
+    return "Undoing this can interrupt users." if planned.impact > Impact.HOT else ""
 
 
 def _message(planned: Planned) -> str:
     """Return the values that change, or else the action. A reason that adds nothing is left out."""
     values, reason = values_text(planned), planned.reason
-    if _is_by_hand(planned):
-        text = reason
-    elif not values:
+    if undoes_change_by_hand(planned):
+        return f"{sentence(reason)} {_undo_cost(planned)}".strip()
+    if not values:
         text = f"{action_text(planned.action)}: {reason}"
     elif isinstance(planned.action, RebootGuest):
         parts = Reason(reason)

@@ -17,8 +17,9 @@ from qlop.model.guest.value_record import checksum
 from qlop.model.ids import ActionId, VmId
 from qlop.model.observed.ha_objects import RUN_ON
 from qlop.model.plan.plan import PlannedObject
+from qlop.model.times.calendar_event import parse_event
 from qlop.model.verdict import Held
-from qlop.rules.around import surroundings
+from qlop.rules.around import object_keys, surroundings
 from qlop.rules.around.surroundings import Part
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan
@@ -39,7 +40,8 @@ def allowed(
     action, known = planned.action, _recall(builder, vmid, part).get(planned.action.subject, {})
     if isinstance(action, AddObject) and _MATCHED in known:
         what = f"{action.about.title} was removed in PVE"
-        return surroundings.question(builder, planned, part, what) or planned
+        way = object_keys.for_removal(builder.source, vmid, action.about.kind)
+        return surroundings.question(builder, planned, vmid, what, way) or planned
     if not known or planned.found is None or not isinstance(action, EditObject):
         return planned
     have = planned.found.options
@@ -54,7 +56,8 @@ def allowed(
         return replace(planned, id=action_id(rest), action=rest, changes=changes)
     values = "; ".join(f"{key} is {have.get(key) or 'not set'}" for key in edited)
     what = f"{action.about.title} was changed in PVE ({values})"
-    return surroundings.question(builder, planned, part, what) or planned
+    way = object_keys.for_options(action.about.kind, edited, have, action.options)
+    return surroundings.question(builder, planned, vmid, what, way) or planned
 
 
 def _is_edited(known: Mapping[str, str], key: str, have: Mapping[str, str], new: str) -> bool:
@@ -62,6 +65,8 @@ def _is_edited(known: Mapping[str, str], key: str, have: Mapping[str, str], new:
     protects = key in _FOLLOWING or (key, new) == (backup_job.PRUNE, backup_job.KEEP_ALL)
     if key in _NO_SETTINGS or (protects and checksum(new) not in accepted):
         return False
+    if key == backup_job.SCHEDULE and parse_event(have.get(key, "")) == parse_event(new):
+        return False  # A kept schedule would be asked about again, only for its spelling.
     return checksum(have.get(key, "")) not in accepted
 
 

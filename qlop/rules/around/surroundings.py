@@ -15,6 +15,7 @@ from qlop.model.ids import VmId
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import sentence
 from qlop.model.orders.orders import approval_id
+from qlop.model.plan.edit_around import EditAround, WayToKeep
 from qlop.model.plan.plan import Planned
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import approvals
@@ -29,15 +30,6 @@ class Part(Enum):
     BACKUP = "@backup"
     SURVIVE = "@survive"
     ACCESS = "@access"
-
-
-_KEYS = {
-    Part.NODE: "placement",
-    Part.SNAPSHOTS: "snapshots.keep",
-    Part.BACKUP: "backup",
-    Part.SURVIVE: "survive, ha or replication",
-    Part.ACCESS: "allowFrom",
-}
 
 
 def recall(builder: PlanBuilder, vmid: VmId, part: Part) -> str:
@@ -81,15 +73,36 @@ def _declared(builder: PlanBuilder, want: DesiredGuest) -> Mapping[Part, object]
     }
 
 
-def question(builder: PlanBuilder, planned: Planned, part: Part, what: str) -> Held | None:
+def question(
+    builder: PlanBuilder, planned: Planned, vmid: VmId, what: str, way: WayToKeep
+) -> Held | None:
     """Ask before an action undoes the change that ``what`` describes. None if it is approved."""
+    edit = EditAround(guest=builder.source.history.watched[vmid].name, what=what, way=way)
     key = approval_id(approval_key(planned.action))
-    remedy = Remedy(
-        f"Keep it: edit {_KEYS[part]} in the manifest. Let qlop undo it: ",
-        command("qlop", "approve", key),
-        ".",
+    # The id undoes only this edit. The name could also allow a reboot for another one.
+    choice = Remedy("Undo it: ", command("qlop", "undo", key), ".")
+    keep = f"qlop can't keep it. {way.obstacle}"
+    if way.keys:
+        keep = Remedy("Keep it: ", command("qlop", "keep", edit.guest), ".")
+        effect = way.effect and f"If you keep it: {way.effect}"
+        hints = (Remedy(keep, " ", choice), *filter(None, (effect, way.obstacle)))
+    else:
+        hints = (choice, keep)
+    request = Held(
+        reason=Hold.APPROVAL,
+        message=sentence(what[0].upper() + what[1:]),
+        remedy=Remedy(keep, " ", choice),
+        approval=key,
+        repeats_request=True,
     )
-    message = sentence(what[0].upper() + what[1:])
-    request = Held(reason=Hold.APPROVAL, message=message, remedy=remedy, approval=key)
-    asked = replace(planned, reason=f"{what}, and an approval undoes that")
-    return approvals.require(builder, asked, f"to undo a change: {what}", request)
+    asked = replace(planned, reason=what, hints=hints, around=edit)
+    held = approvals.require(builder, asked, f"to undo a change: {what}", request)
+    if held is not None and edit not in builder.edits_around:
+        builder.edits_around.append(edit)
+    if held is not None and held.is_refused:
+        source = builder.source
+        refusal = approvals.approval_of(builder.orders, source.history, asked.action, source.now)
+        assert refusal is not None, "only an order refuses"
+        again = command("qlop", "revoke", refusal.id)
+        return replace(held, remedy=Remedy(keep, " To be asked again: ", again, "."))
+    return held

@@ -24,6 +24,7 @@ from qlop.model.ids import (
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.orders.orders import NO_END, ScopeKind
+from qlop.model.plan.edit_around import EditAround
 from qlop.model.plan.keeping import Keeping
 from qlop.model.plan.plan import (
     Plan,
@@ -106,6 +107,7 @@ class PlanBuilder(Decisions):
         self.kept_pending: dict[GuestName, frozenset[str]] = {}
         """The options whose value from PVE is in the manifest, and waits for the next start."""
         self.keeping: dict[GuestName, Keeping] = {}
+        self.edits_around: list[EditAround] = []
         self.unread_tasks: dict[GuestName, str] = {}
         """Why it is unknown whether a person has started or stopped a guest."""
 
@@ -218,6 +220,7 @@ class PlanBuilder(Decisions):
             stray_changes=self.stray_changes,
             by_hand=tuple(one for _, one in sorted(watched.items()) if one.changes),
             keeping=self.keeping,
+            edits_around=tuple(self.edits_around),
             fuses=tuple(self.fuses),
             journal_notes=tuple(self.journal_notes),
             seen=self.seen,

@@ -182,7 +182,7 @@ def _ask(builder: PlanBuilder, live: Fields, found: Watched) -> None:
             one.action.subject != want.name for one in builder.awaiting_approval.values()
         )
         cost = " (needs a reboot)" if isinstance(step.action, RebootGuest) else ""
-        undo = f"Let qlop undo it: `qlop approve {want.name if is_alone else key}`{cost}."
+        undo = f"Undo it: `qlop undo {want.name if is_alone else key}`{cost}."
         losses = _losses(builder, live, waiting)
         hints = (
             f"{keep} {undo}",

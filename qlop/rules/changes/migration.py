@@ -15,6 +15,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.node_device import owner_of
 from qlop.model.ids import GuestName, NodeName, StorageId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.plan.edit_around import WayToKeep
 from qlop.model.plan.plan import Precondition, ProposedAction
 from qlop.model.verdict import Held, Hold
 from qlop.rules.around import surroundings
@@ -89,9 +90,23 @@ def _if_allowed(
     if node not in {"", guest.node} and rank(mode) <= rank(ChangeMode.ASK):
         (planned,) = in_sequence([step], want.service, want.index)
         what = f"after a move from {node} in PVE, {step.reason}"
-        if held := surroundings.question(builder, planned, Part.NODE, what):
+        way = _way_to_stay(builder, want, guest)
+        if held := surroundings.question(builder, planned, guest.vmid, what, way):
             return Proposal(held=held)
     return allowed_changes.apply_policy(builder, want, step, mode)
+
+
+def _way_to_stay(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> WayToKeep:
+    """Return the key with which a guest may stay on the node to which a person has moved it."""
+    owned = builder.ownership.owned.items()
+    neighbours = {service for (service, _), other in owned if other.node == guest.node}
+    if choose_node.is_allowed(want, guest.node) or neighbours & {*want.placement.apart_from}:
+        return WayToKeep(
+            obstacle="placement.apartFrom keeps two services on different nodes. Move the other"
+            " guest away, or remove that key from the manifests."
+        )
+    nodes = sorted({*(want.placement.allowed or ()), guest.node})
+    return WayToKeep(keys={"placement.nodes": tuple(nodes)})
 
 
 def _reason(want: DesiredGuest, guest: ObservedGuest, capacity: Capacity) -> str:

@@ -10,6 +10,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import mark_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
+from qlop.model.plan.edit_around import WayToKeep
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
 from qlop.model.units import counted
@@ -100,10 +101,13 @@ def _deleted_by_hand(
     had, asked = surroundings.recall(builder, guest.vmid, Part.SNAPSHOTS).split(), {}
     seen = (name for name in want.snapshots.keep if name in had or name not in creations)
     surroundings.remember(builder, guest.vmid, Part.SNAPSHOTS, " ".join(seen))
-    for name in sorted(creations.keys() & had):
+    deleted = sorted(creations.keys() & had)
+    rest = tuple(name for name in want.snapshots.keep if name not in deleted)
+    way = WayToKeep(keys={"snapshots.keep": rest})
+    for name in deleted:
         (planned,) = in_sequence([creations[name]], want.service, want.index)
         what = f"snapshot {name} was deleted in PVE (a new one would have the present data)"
-        if held := surroundings.question(builder, planned, Part.SNAPSHOTS, what):
+        if held := surroundings.question(builder, planned, guest.vmid, what, way):
             asked[name] = held
     return asked
 

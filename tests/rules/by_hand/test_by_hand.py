@@ -61,10 +61,7 @@ def test_memory_and_disk_are_named_and_the_memory_stays_until_one_approval_undoe
     status = site.qlop("status")
 
     assert f"by {PERSON}: memory 1GiB -> 2GiB; new disk scsi2, 50GiB" in status
-    assert (
-        "Keep it: `qlop import db`. Let qlop undo it: `qlop approve db` (needs a reboot)."
-        in status
-    )
+    assert "Keep it: `qlop import db`. Undo it: `qlop undo db` (needs a reboot)." in status
     site.qlop("apply", 3)
     assert (guest(site).config["memory"], guest(site).pending) == ("2048", {})
     site.follow(status, "approve db", "")
@@ -79,7 +76,7 @@ def test_pending_value_stays_and_causes_no_reboot(site):
     site.configure(10000, memory="2048")
     starts = site.starts()
 
-    assert "Let qlop undo it: `qlop approve db`." in site.qlop("apply", 3)
+    assert "Undo it: `qlop undo db`." in site.qlop("apply", 3)
     assert guest(site).pending == {"memory": "2048"}
     site.qlop("approve db")
     site.qlop("apply")
@@ -150,7 +147,7 @@ def test_refusal_keeps_the_change_and_can_be_revoked(site):
 
     assert "has refused to undo a change" in refused
     site.follow(refused, "revoke", "")
-    assert "Let qlop undo it: `qlop approve db`" in site.qlop("apply", 3)
+    assert "Undo it: `qlop undo db`" in site.qlop("apply", 3)
 
 
 def test_difference_asks_after_the_journal_was_lost(site):

@@ -62,7 +62,7 @@ def site_with(tmp_path, keys: str) -> Clinic:
 
 def by_hand(site: Clinic, call: str) -> None:
     method, path, *params = call.split()
-    site.call(method, path, **dict(one.split("=") for one in params))
+    site.call(method, path, **dict(one.split("=", 1) for one in params))
     site.wait(300)
 
 
@@ -74,11 +74,47 @@ def test_change_stays_until_the_offered_approval_undoes_it(tmp_path, key):
         by_hand(site, call)
         site.qlop("apply", 3)
 
-        asked = re.search(r"in PVE.* Let qlop undo it: (.*)", site.qlop("apply", 3))
+        asked = re.search(r"Undo it: (.*)", site.qlop("apply", 3))
 
         assert asked, call
-        site.follow(asked[1], "approve", "")
+        site.follow(asked[1], "undo", "")
         settled(site)
+
+
+KEPT = [
+    (BACKUP, f"PUT {JOB} schedule=4:00", "4:00"),
+    (BACKUP, f"PUT {JOB} schedule=mon..fri", "thu,fri"),
+    (BACKUP, f"PUT {JOB} storage=nas mode=stop", "mode: stop"),
+    (BACKUP, f"PUT {JOB} prune-backups=keep-daily=9", "daily: 9"),
+    (BACKUP, f"PUT {JOB} enabled=0", "enabled: false"),
+    (BACKUP, f"DELETE {JOB}", "enabled: false"),
+    (HA, "PUT /cluster/ha/resources/vm:10000 max_restart=5", "maxRestart: 5"),
+    (HA, "DELETE /cluster/ha/resources/vm:10000", "enabled: false"),
+    (*CASES["replication"][:2], "every: 30m"),
+    (CASES["replication"][0], "DELETE /cluster/replication/10000-0", "nodes: [pve1, pve3]"),
+    (*CASES["snapshots"], "keep: []"),
+    (*CASES["placement"], "nodes: [pve1, pve2, pve3]"),
+]
+
+
+@pytest.mark.parametrize(("keys", "call", "written"), KEPT, ids=[case[1] for case in KEPT])
+def test_keep_writes_the_key_and_ends_the_question(tmp_path, keys, call, written):
+    site = site_with(tmp_path, keys)
+    by_hand(site, call)
+    assert "Keep it: `qlop keep db`" in site.qlop("apply", 3)
+
+    site.qlop("keep db")
+
+    assert any(written in file.read_text() for file in tmp_path.rglob("*.yaml"))
+    settled(site)
+
+
+def test_keep_says_why_no_manifest_can_have_an_edit(tmp_path):
+    site = site_with(tmp_path, BACKUP)
+    by_hand(site, f"PUT {JOB} node=pve2")
+
+    assert "qlop keep" not in site.qlop("apply", 3)
+    assert "No manifest can say that node is pve2" in site.qlop("keep db", 1)
 
 
 def test_commit_goes_on_beside_an_edit_of_the_job_and_another_one_keeps_the_edit(tmp_path):
@@ -104,6 +140,6 @@ def test_commit_and_its_revert_are_no_changes_by_hand(tmp_path, keys, old, new):
     site = site_with(tmp_path, keys)
 
     site.edit(old, new)
-    assert "undo it" not in site.qlop("apply")
+    assert "Undo it" not in site.qlop("apply")
     site.edit(new, old)
-    assert "undo it" not in site.qlop("apply")
+    assert "Undo it" not in site.qlop("apply")

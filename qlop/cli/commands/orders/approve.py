@@ -12,7 +12,7 @@ from qlop.cli.commands.orders import approval_review, suspend
 from qlop.cli.order_options import EndOptions, OrderOptions, State
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.terminal import CommandError
-from qlop.command_rules import approving
+from qlop.command_rules import approving, undoing
 from qlop.command_rules.approving import Request
 from qlop.model.ids import ActionId, ServiceName
 from qlop.model.orders.orders import (
@@ -98,6 +98,16 @@ class EmergencyOptions:
     ] = False
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class When:
+    """When an approval is valid. ``option`` is the flag that has given ``since``."""
+
+    since: str | None
+    window: str | None
+    end: EndOptions
+    option: str = "--from"
+
+
 def approve(
     names: Names = None,
     *,
@@ -139,9 +149,24 @@ def approve(
         raise typer.BadParameter(
             "name what to approve, or use --all: `qlop status` lists what waits"
         )
+    when = When(since=since, window=window, end=end, option=option)
+    return give(names or [], when, given, yes=yes, as_json=as_json)
+
+
+def give(
+    names: list[str],
+    when: When,
+    given: OrderOptions,
+    *,
+    yes: bool,
+    as_json: bool,
+    only_undoes: bool = False,
+) -> int:
+    """Show and approve what waits for these names. No names mean all routine changes."""
+    since, window, end = when.since, when.window, when.end
     if window is not None and (since or end != EndOptions()):
         raise typer.BadParameter("--window sets the beginning and the end: remove the other times")
-    begin = None if since is None else _start(option, since, datetime.now(UTC))
+    begin = None if since is None else _start(when.option, since, datetime.now(UTC))
     lasts = FROM_FOR if since else APPROVED_FOR
     order_options.end_of(
         end, begin or datetime.now(UTC), default=lasts
@@ -151,7 +176,8 @@ def approve(
     until = order_options.end_of(end, begin or now, default=lasts)
     begin, until = (begin, until) if window is None else _opening(state.windows, window)
     orders: list[Order] = []
-    for name in names or _routine_actions(state):
+    meant = _undoing_actions(state, names) if only_undoes else names
+    for name in meant or _routine_actions(state):
         if fuse := _fuse(state, name, is_for_later=begin is not None):
             terminal.show_note(str(fuse["message"]))
             orders.append(_acknowledgement(fuse, end, given))
@@ -161,9 +187,18 @@ def approve(
             orders.append(Approve(**head, action=action, since=begin))
     approved = {one.action for one in orders if isinstance(one, Approve)}
     chosen = [one for one in state.awaiting_approval if one["action"] in approved]
-    review.confirm(chosen, names or [], yes=yes, as_json=as_json)
+    review.confirm(chosen, names, yes=yes, as_json=as_json)
     orders = _ask_for_fuse(state, orders, is_all=not names, yes=yes, as_json=as_json)
     return order_options.give(orders, given, as_json=as_json)
+
+
+def _undoing_actions(state: State, names: list[str]) -> list[str]:
+    actions = (
+        str(request["action"])
+        for typed in names
+        for request in undoing.requests_named(state, _meant(state, typed), typed)
+    )
+    return [*dict.fromkeys(actions)]
 
 
 def _routine_actions(state: State) -> list[str]:
@@ -237,9 +272,13 @@ def _fuse(state: State, name: str, *, is_for_later: bool) -> Request | None:
 
 
 def _waiting_actions(state: State, typed: str, *, is_refusal: bool = False) -> list[ActionId]:
-    is_known = any(approving.matches(one, typed) for one in state.awaiting_approval)
-    name = typed if is_known else state.name_of(typed)
-    return approving.actions_named(state, name, is_refusal=is_refusal)
+    return approving.actions_named(state, _meant(state, typed), is_refusal=is_refusal)
+
+
+def _meant(state: State, typed: str) -> str:
+    """Return the id or the name in the manifests. Another guest may have a guest's name by now."""
+    is_known = any(approving.matches(request, typed) for request in state.awaiting_approval)
+    return typed if is_known and typed not in state.guests else state.name_of(typed)
 
 
 def _acknowledgement(fuse: Request, end: EndOptions, given: OrderOptions) -> Acknowledge:

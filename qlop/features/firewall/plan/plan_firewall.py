@@ -49,7 +49,6 @@ from qlop.model.reading import Unknown
 from qlop.model.subject import access_of
 from qlop.model.verdict import Held, Hold, Verdict
 from qlop.rules.around import surroundings
-from qlop.rules.around.surroundings import Part
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership.marks import config_of, mark_of
@@ -215,7 +214,7 @@ def _declared(
     ]
     undoing = edited_rules.change(builder, known.group, known.found, known.guests)
     if undoing and not own and (undo := _edit(builder, known, service, harmless)):
-        return surroundings.question(builder, undo, Part.ACCESS, undoing) or undo
+        return surroundings.question(builder, undo, *undoing, edited_rules.WAY_TO_KEEP) or undo
     if own:
         risk = (
             f"{known.group} will override the rules for incoming connections, and activate all other"
