@@ -77,6 +77,15 @@ def by_daemon(socket: Path, text: str) -> str | None:
             return text  # The request that follows reports why the daemon does not answer.
 
 
+def unmanaged_vmid(socket: Path, text: str) -> str | None:
+    """Return the VMID if the daemon knows ``text`` as an unmanaged guest."""
+    match daemon_client.ask(socket, "names", text):
+        case DaemonReply(document={"unmanaged_vmid": int() as vmid}):
+            return str(vmid)
+        case _:
+            return None
+
+
 def if_possible(text: str, config: Path | None, overrides: list[str] | None) -> str:
     """Return the name in the manifests, for a command that also works without the cluster.
 

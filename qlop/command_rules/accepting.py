@@ -41,6 +41,20 @@ def orders(
     return [*chosen.values()]
 
 
+def may_be_renamed(typed: str, problems: Sequence[Document]) -> bool:
+    """Return whether a word must be looked up as a guest, because no problem says what it means."""
+    if typed == CLUSTER or "/" in typed:
+        return False
+    risks = [problem for problem in problems if problem.get("risk")]
+    if any(_subject(risk) == typed for risk in risks):
+        return not typed.endswith(")")  # An unmanaged guest has its VMID in its name.
+    return not any(
+        typed in {risk["risk"], *texts_in(risk["other_names"])}
+        or _subject(risk) == f"node/{typed}"
+        for risk in risks
+    )
+
+
 def guests_left_down(given: Iterable[Accept], problems: Iterable[Document]) -> str:
     """Return what to do about the guests of accepted nodes, empty if none is down."""
     nodes = {order.subject for order in given}

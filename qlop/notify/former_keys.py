@@ -3,7 +3,7 @@
 Otherwise the old key would be resolved, and the same problem would be sent again.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -36,6 +36,21 @@ def follow(outbox: Outbox, problems: Sequence[Problem], read_for_s: float) -> No
 
     if outbox.keys_version < KEYS_VERSION:
         _upgrade(outbox, problems, read_for_s)
+
+
+def follow_renames(outbox: Outbox, problems: Sequence[Problem], new: Mapping[str, str]) -> None:
+    """Give the notices about unmanaged guests their ``new`` subjects, which some keys contain."""
+    for key, notice in [*outbox.reported.items()]:
+        told, old = notice.problem, notice.problem.subject
+        if old not in new:
+            continue
+        new_key, title = key.replace(old, new[old]), told.title.replace(old, new[old])
+        # A slow check still has the old name until it runs again.
+        if any(problem.key == key and problem.subject == old for problem in problems):
+            continue
+        del outbox.reported[key]
+        told = replace(told, key=new_key, subject=new[old], title=title)
+        outbox.reported[new_key] = replace(notice, problem=told)
 
 
 def _moved(notice: Notice, problem: Problem) -> Notice:

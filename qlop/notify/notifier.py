@@ -11,6 +11,7 @@ import structlog
 from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.problem import Problem
+from qlop.model.status.renamed_guests import new_subjects
 from qlop.model.status.status import NOTIFICATION_FAILED, Status
 from qlop.model.times.pauses import grown
 from qlop.notify import destination, former_keys, message, outbox
@@ -85,6 +86,7 @@ class Notifier:
         before = dict(self._outbox.reported), self._outbox.has_first_protections
         if problems is None:
             problems = problems_of(status)
+        former_keys.follow_renames(self._outbox, problems, new_subjects(status))
         former_keys.follow(self._outbox, problems, self._read_for_s(status, now_s))
         notices = self._tracker.note(status, self._outbox, now_s, source, problems)
         after = self._outbox.reported, self._outbox.has_first_protections

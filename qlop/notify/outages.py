@@ -7,8 +7,10 @@ from qlop.model.guest.trouble import SUDDEN_STOPS
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
+from qlop.model.status.labels import Labels
 from qlop.model.status.outage import Cause
 from qlop.model.status.problem import DOWN, Problem, Proof
+from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.notify.outbox import Notice, Told
 from qlop.render.page import incidents
@@ -23,6 +25,11 @@ class Outages:
     ) -> None:
         self.status, self._problems, self._source = status, problems, source
         self._records = GuestRecords(status)
+
+    @cached_property
+    def labels(self) -> Labels:
+        """Return the names under which people read of the guests."""
+        return labels_of(self.status)
 
     def guest_of(self, problem: Problem | Told) -> GuestRecord | None:
         """Return the guest of an outage, None for any other problem."""

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from qlop.model.messages.text import first_names, sentence
+from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.status.problem import Problem, Proof
 from qlop.model.status.topic import Topic
 from qlop.model.units import counted
@@ -17,7 +18,7 @@ NAMES_MAX: Final = 12
 """So many kinds of risk have a line in the first message, each with so many names."""
 
 
-def told(problem: Problem) -> Told:
+def told(problem: Problem, labels: Labels = NO_LABELS) -> Told:
     """Return a problem as it is sent. A message that only repeats the title is left out."""
     message = (problem.finding and problem.finding.detail) or problem.message
     if problem.below_title is not None:
@@ -30,11 +31,13 @@ def told(problem: Problem) -> Told:
         *(problem.lasting_remedy or problem.remedy).splitlines(),
         accepted.advice(problem.risk, problem.subjects) if problem.risk else "",
     )
+    around = problem.request.around if problem.request else None
+    about = (around.guest,) if around else problem.subjects
     return Told(
         key=problem.key,
         topic=problem.topic,
-        title=_one_line(problem.title),
-        details=printable(lines),
+        title=_one_line(labels.text(problem.title, about)),
+        details=printable(labels.text(text, about, is_lasting=True) for text in lines),
         subject=problem.subject,
         proof=problem.proof,
         is_request=problem.is_request,
@@ -43,7 +46,7 @@ def told(problem: Problem) -> Told:
     )
 
 
-def summary(risks: Sequence[Problem]) -> Told:
+def summary(risks: Sequence[Problem], labels: Labels = NO_LABELS) -> Told:
     """Return the risks that qlop has found at its first start, with a line for each kind."""
     kinds: dict[str, list[str]] = {}
     broken: list[str] = []
@@ -52,7 +55,9 @@ def summary(risks: Sequence[Problem]) -> Told:
             broken += (one.message, f"  {one.remedy}")
             continue
         remedy = one.remedy if one.finding or one.topic is Topic.OUTAGES else ""
-        kinds.setdefault(f"{sentence(one.message)} {remedy}".strip(), []).extend(one.subjects)
+        kinds.setdefault(f"{sentence(one.message)} {remedy}".strip(), []).extend(
+            map(labels.of, one.subjects)
+        )
     lines = [
         f"{first_names(names, NAMES_MAX)}: {message}" if names else message
         for message, names in kinds.items()

@@ -9,6 +9,7 @@ from qlop.features.risks.show.in_daemon import is_complete
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Delay, Problem, Proof
+from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
 from qlop.notify import remedies, texts
@@ -134,7 +135,11 @@ class Tracker:
             return []
         if waited_s < _SETTLES_S and not status.protections.is_settled:
             return []
-        summary = [Notice(problem=texts.summary(risks), since=status.at)] if risks else []
+        summary = (
+            [Notice(problem=texts.summary(risks, labels_of(status)), since=status.at)]
+            if risks
+            else []
+        )
         each = [Notice(problem=texts.told(one), since=status.at) for one in risks]
         outbox.add_first_risks(summary, each)
         return summary
@@ -276,6 +281,9 @@ class Tracker:
         return ends
 
     def _with_outcome(self, end: Notice, outages: Outages) -> Notice:
+        told = end.problem  # Its guest may have been renamed since.
+        title = outages.labels.text(told.title, [told.subject])
+        end = replace(end, problem=replace(told, title=title))
         guest = outages.guest_of(end.problem)
         return end if guest is None else self._losses.at_end(end, guest, outages.status)
 
@@ -320,8 +328,11 @@ def _first_notice(problem: Problem, outages: Outages) -> Notice:
 def _filled(notice: Notice, problem: Problem, outages: Outages) -> Notice:
     """Return a notice with the texts, the cause and the remedy that its problem has now."""
     cause = outages.causes.get(problem.key)
+    labels = outages.labels
     notice = replace(
-        notice, problem=texts.told(problem), cause=texts.told(cause) if cause else None
+        notice,
+        problem=texts.told(problem, labels),
+        cause=texts.told(cause, labels) if cause else None,
     )
     if problem.outage is None:
         return notice

@@ -38,6 +38,7 @@ from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, Upid, VmId
 from qlop.model.orders.orders import Order, Revoke
 from qlop.model.orders.renames import with_new_names
+from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.subject import access_of
 from qlop.model.times.local_time import utc_seconds_text
 from qlop.render import by_hand
@@ -47,6 +48,7 @@ from qlop.render.incident import incident_text
 from qlop.render.order import end_text, names_of, order_document, order_text
 from qlop.text.duration import age_text, duration_text
 from qlop.text.json_value import Document, json_value
+from qlop.text.labelled import labelled
 from qlop.text.line import Line, Span, Tone, line
 
 # Find in the journal when guests went missing, and who deleted them.
@@ -218,6 +220,7 @@ def history_lines(
     now: datetime,
     with_notes: bool = False,
     given: Iterable[Order] = (),
+    labels: Labels = NO_LABELS,
 ) -> list[Line]:
     """Return the history as text. Only people get ``with_notes``: anybody may have written them.
 
@@ -234,12 +237,17 @@ def history_lines(
             lines.append(line(Span(f"{utc_seconds_text(entry.at)}  ", Tone.DIM), entry.text))
             continue
         ended = orders.get(entry.order) if isinstance(entry, Revoke) else None
-        lines += entry_lines(entry, now=now, with_notes=with_notes, ended=ended)
+        lines += entry_lines(entry, now=now, with_notes=with_notes, ended=ended, labels=labels)
     return lines
 
 
 def entry_lines(
-    entry: Entry, *, now: datetime | None, with_notes: bool = False, ended: Order | None = None
+    entry: Entry,
+    *,
+    now: datetime | None,
+    with_notes: bool = False,
+    ended: Order | None = None,
+    labels: Labels = NO_LABELS,
 ) -> list[Line]:
     """Return an entry: a line with its result, and below it the reason and the error message.
 
@@ -248,10 +256,27 @@ def entry_lines(
     """
     when = Span(f"{utc_seconds_text(time_of(entry))}  ", Tone.DIM)
     if isinstance(entry, Order):
-        text = end_text(entry, ended) if ended and isinstance(entry, Revoke) else order_text(entry)
+        text = (
+            end_text(entry, ended)
+            if ended and isinstance(entry, Revoke)
+            else order_text(entry, labels)
+        )
         return [line(when, Span("order: ", Tone.STRONG), text)]
     if isinstance(entry, CommitRecord):
         return [line(when, Span("manifests: ", Tone.STRONG), commit_record_text(entry))]
+    # The details may quote people.
+    first, *details = _event_lines(entry, when, now, with_notes=with_notes)
+    about = [entry.guest.name] if isinstance(entry, HandEvent) else []
+    return [*labelled([first], labels, about), *details]
+
+
+def _event_lines(
+    entry: Attempt | Notice | LostGuest | Failover | HandEvent | Incident,
+    when: Span,
+    now: datetime | None,
+    *,
+    with_notes: bool,
+) -> list[Line]:
     if isinstance(entry, Incident):
         return [line(when, Span(incident_text(entry), Tone.WARN if entry.upid else Tone.BAD))]
     if isinstance(entry, LostGuest):

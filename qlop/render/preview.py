@@ -11,6 +11,7 @@ from qlop.render.lookahead import lookahead_lines
 from qlop.render.plan import action_document, change_lines, plan_document, plan_lines, summary_line
 from qlop.render.preview_markdown import preview_markdown, removal_texts
 from qlop.text.json_value import Document, json_value
+from qlop.text.labelled import labelled
 from qlop.text.line import Line, Span, Tone, in_zone, line
 
 
@@ -31,6 +32,7 @@ def preview_lines(preview: Preview) -> list[Line]:
     ]
     body = [*removals, line(), *body] if removals else body
     lines = [*findings_lines(findings), *body, *([*later, line()] if later else []), summary]
+    lines = labelled(lines, preview.labels)
     return in_zone(lines, preview.zone, preview.seen_at) if preview.seen_at else lines
 
 

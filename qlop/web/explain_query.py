@@ -49,7 +49,7 @@ def explanations(view: View, name: str, *, with_note: bool = True) -> Answer:
     lines = subject_names.note_lines(named) if with_note and not is_said_below else []
     for explanation in found:
         shown = _with_incidents(view, explanation)
-        lines += [*explain.explanation_lines(shown, now=view.now), line.line()]
+        lines += [*explain.explanation_lines(shown, now=view.now, labels=view.labels), line.line()]
     return [*map(explain.explanation_document, found)], lines[:-1]
 
 

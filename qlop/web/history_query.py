@@ -35,7 +35,7 @@ def _incidents(view: View, name: str | None) -> Sequence[Incident]:
     stored = view.incidents()
     if name is None or not stored:
         return stored
-    named = view.named(name)
+    named = view.known_as(name)
     vmid = named.vmid or named.unmanaged_vmid
     return [incident for incident in stored if incident.is_about(name, vmid)]
 
@@ -47,7 +47,11 @@ def incidents(view: View, typed: str | None = None, since: str | None = None) ->
     chosen = [
         incident for incident in _incidents(view, name) if begin is None or incident.at >= begin
     ]
-    lines = history.history_lines(chosen, now=view.now) if chosen else [line.line("No incidents.")]
+    lines = (
+        history.history_lines(chosen, now=view.now, labels=view.labels)
+        if chosen
+        else [line.line("No incidents.")]
+    )
     return {"incidents": [*map(incident_document, chosen)]}, lines
 
 
@@ -78,7 +82,9 @@ def changes(
         return [], [*lines, line.line(f"No changes since {utc_text(begin)}.")]
     shown = found if is_whole else history_folding.folded(found)
     given = with_new_names(_orders(view)) if begin else ()
-    lines += history.history_lines(shown, now=view.now, with_notes=True, given=given)
+    lines += history.history_lines(
+        shown, now=view.now, with_notes=True, given=given, labels=view.labels
+    )
     if len(shown) < len(found):
         lines.append(line.line(line.Span("To see each backup, add --all.", line.Tone.DIM)))
     return [*history.history_document(found)], lines

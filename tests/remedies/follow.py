@@ -193,7 +193,7 @@ class _Following(stage.StoryRun):
                 text = f"break-glass {name}"
             case ["approve", key] if any(one.fingerprint == key for one in plan.fuses):
                 text = "acknowledge fuse"
-            case ["approve", *keys]:
+            case ["approve" | "undo", *keys]:
                 asks = {
                     approval_id(approval_key(one.action)): one for one in plan.awaiting_approval
                 }

@@ -127,6 +127,8 @@ class WatchReport:
     """Since when a guest has a lock without a task."""
     names: Mapping[VmId, str] = field(default_factory=dict)
     """The last known names of the guests that PVE lists without them."""
+    former_names: Mapping[VmId, tuple[str, ...]] = field(default_factory=dict)
+    """The earlier names of renamed guests. A new guest with the same VMID has none."""
     blackouts: tuple[Blackout, ...] = ()
     """Each is only in the report of the cycle that has found it."""
     crashes: tuple[Crash, ...] = ()

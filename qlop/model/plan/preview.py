@@ -13,6 +13,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, SubjectId, VmId
 from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import Change, Plan, Planned
+from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.verdict import Held, Hold, SubjectVerdict, held_in
 
 
@@ -61,6 +62,7 @@ class Preview:
     later: tuple[Planned, ...] = ()
     """Expected actions of later cycles."""
     later_is_whole: bool = True
+    labels: Labels = NO_LABELS
     findings: tuple[Finding, ...] = ()
     problem: str = ""
     """Why the plan is not reliable. Empty if it is."""

@@ -1,11 +1,12 @@
 """Find the guest that a person means.
 
-A name in the manifests always means that guest or service. Any other text must fit exactly one
+A name in the manifests means that guest or service, unless it has gone to another guest in PVE.
+Any other text must fit exactly one
 guest: its VMID, its name in PVE or in the manifests in any letter case, or ``NAME (VMID)``.
 """
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from qlop.model.ids import ReplicaId, VmId
@@ -41,6 +42,8 @@ class _Candidate:
     name: str
     vmid: VmId | None = None
     other_names: frozenset[str] = frozenset()
+    in_pve: str = ""
+    """Its present name in PVE, empty if that is unknown."""
     is_managed: bool = True
     is_replaced: bool = False
     """A replaced guest, or a copy. Both may have the name in PVE of the guest in use."""
@@ -54,8 +57,15 @@ class _Candidate:
         return self.name if self.vmid is None else f"{self.name} ({self.vmid})"
 
 
-def resolve(text: str, source: PlanInput | None, plan: Plan | None) -> Named:
+def resolve(
+    text: str,
+    source: PlanInput | None,
+    plan: Plan | None,
+    former: Mapping[VmId, Sequence[str]] | None = None,
+) -> Named:
     """Return the guest or service that ``text`` names, also as part of ``KIND/NAME``.
+
+    One of the ``former`` names in PVE means its guest, as long as nothing else has that name.
 
     Raises:
         AmbiguousNameError: if it fits several.
@@ -66,12 +76,41 @@ def resolve(text: str, source: PlanInput | None, plan: Plan | None) -> Named:
         plan = Plan(revision=source.desired.revision, actions=(), verdicts={}, unmanaged=())
     subject = parse_subject(text)
     if subject is None:
-        return _resolve(text, [*_candidates(source, plan)])
+        candidates = [*_candidates(source, plan)]
+        _refuse_swapped(text, candidates)
+        is_free = not any(guest.is_called(text) for guest in candidates)
+        if former and is_free:
+            candidates = [_with_names(guest, former) for guest in candidates]
+        return _resolve(text, candidates)
     if subject.kind in {SubjectKind.NODE, SubjectKind.POOL, *SURVIVE_KINDS}:
         return Named(name=text)
     first, slash, rest = subject.name.partition("/")
-    found = _resolve(first, [*_candidates(source, plan)])
+    candidates = [*_candidates(source, plan)]
+    if subject.kind is SubjectKind.GUEST:
+        _refuse_swapped(first, candidates)
+    found = _resolve(first, candidates)
     return replace(found, name=f"{subject.kind.value}/{found.name}{slash}{rest}")
+
+
+def _with_names(guest: _Candidate, former: Mapping[VmId, Sequence[str]]) -> _Candidate:
+    names = former.get(guest.vmid, ()) if guest.vmid else ()
+    return replace(guest, other_names=guest.other_names.union(names))
+
+
+def _refuse_swapped(text: str, candidates: Sequence[_Candidate]) -> None:
+    """Refuse a name that one guest has in the manifests, and only another one in PVE.
+
+    An old message means the first, and a person who looks at the GUI means the second.
+    """
+    first = next((guest for guest in candidates if guest.is_managed and guest.name == text), None)
+    if first is None or first.in_pve.casefold() in {"", text}:
+        return
+    for other in candidates:
+        if other.in_pve.casefold() == text and not other.is_replaced:
+            raise AmbiguousNameError(
+                f"{text} fits several guests: {first.in_pve} ({first.vmid}) has this name in the"
+                f" manifests, and guest {other.vmid} has it in PVE. Write the VMID."
+            )
 
 
 def _resolve(text: str, candidates: Sequence[_Candidate]) -> Named:
@@ -89,7 +128,9 @@ def _resolve(text: str, candidates: Sequence[_Candidate]) -> Named:
             return Named(name=one.name, vmid=one.vmid)
         case [one]:
             return Named(
-                name=str(one.vmid) if by_vmid else one.name,
+                name=one.name
+                if one.name.casefold() == text.casefold() and not by_vmid
+                else str(one.vmid),
                 note=f"qlop does not manage guest {one.vmid} ({one.name}).",
                 unmanaged_vmid=one.vmid,
             )
@@ -137,7 +178,10 @@ def _candidates(source: PlanInput, plan: Plan) -> Iterator[_Candidate]:
         is_replaced = want is None and ("@" in name or _replica_of(guest) in replicas)
         taken.add(vmid)
         known = frozenset(one for one in names if one and isinstance(one, str))
-        yield _Candidate(name=name, vmid=vmid, other_names=known, is_replaced=is_replaced)
+        in_pve = guest.name if guest is not None else ""
+        yield _Candidate(
+            name=name, vmid=vmid, other_names=known, in_pve=in_pve, is_replaced=is_replaced
+        )
     for service in sorted(source.desired.services.keys() - source.desired.guests.keys()):
         yield _Candidate(name=service)
     for vmid, guest in sorted(source.observed.guests.items()):
@@ -147,7 +191,7 @@ def _candidates(source: PlanInput, plan: Plan) -> Iterator[_Candidate]:
             # A missing guest has replaced this one, which has no verdict of its own.
             yield _Candidate(name=own, vmid=vmid, is_replaced=True)
         else:
-            yield _Candidate(name=guest.name, vmid=vmid, is_managed=False)
+            yield _Candidate(name=guest.name, vmid=vmid, in_pve=guest.name, is_managed=False)
 
 
 def _replica_of(guest: ObservedGuest | None) -> ReplicaId | None:

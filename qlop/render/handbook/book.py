@@ -45,7 +45,9 @@ def files(facts: Facts) -> Mapping[str, str]:
     pages[COVER] = _page(f"Handbook of {site}", _overview(facts))
     pages |= {file: _page(title, write(facts)) for file, (title, write) in _CHAPTERS.items()}
     for name, service in sorted(facts.desired.services.items()):
-        pages[cells.runbook_file(name)] = _page(f"Runbook: {name}", runbook.page(facts, service))
+        pages[cells.runbook_file(name)] = _page(
+            f"Runbook: {facts.label(name)}", runbook.page(facts, service)
+        )
     diagram = dependencies.diagram(facts)
     texts = {**pages, dependencies.FILE: diagram, HTML: html_document(pages, diagram)}
     return {file: MARK + text for file, text in texts.items() if text}
@@ -75,7 +77,7 @@ def _overview(facts: Facts) -> Iterator[str]:
         ("Runbook", "Purpose", "Owner", "Guests"),
         (
             (
-                cells.services([name]),
+                cells.services(facts, [name]),
                 cells.declared(service.annotations.get("purpose")),
                 cells.declared(service.annotations.get("owner")),
                 str(len(service.guests)),
@@ -97,16 +99,16 @@ def _open_points(facts: Facts) -> str:
             node for node in hardware if not facts.observed.is_online(node)
         ),
         "A managed guest was not found": cells.services(
-            {want.service for want in guests if want.name not in facts.managed}
+            facts, {want.service for want in guests if want.name not in facts.managed}
         ),
         "In no backup job": cells.services(
-            {want.service for want in guests if recovery.lacks_job(facts, want)}
+            facts, {want.service for want in guests if recovery.lacks_job(facts, want)}
         ),
         "No restore test has passed, or the last one failed": cells.services(
-            {want.service for want in guests if not recovery.is_proven(facts, want)}
+            facts, {want.service for want in guests if not recovery.is_proven(facts, want)}
         ),
         "No owner is declared": cells.services(
-            one.name for one in services if not one.annotations.get("owner")
+            facts, [one.name for one in services if not one.annotations.get("owner")]
         ),
         "Serial number or rack is not declared": ", ".join(
             node for node, about in hardware.items() if not (about.serial and about.rack)

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from qlop.model.ids import ServiceName
 from qlop.model.observed.state import ObservedGuest
+from qlop.render.handbook.facts import Facts
 from qlop.text import markdown
 from qlop.text.line import printable
 
@@ -36,9 +37,9 @@ def runbook_file(service: ServiceName) -> str:
     return f"runbook-{service}.md"
 
 
-def services(names: Iterable[ServiceName]) -> str:
+def services(facts: Facts, names: Iterable[ServiceName]) -> str:
     """Return services as links to their runbooks."""
-    return ", ".join(f"[{name}]({runbook_file(name)})" for name in sorted(names))
+    return ", ".join(f"[{facts.label(name)}]({runbook_file(name)})" for name in sorted(names))
 
 
 def table(heads: Sequence[str], rows: Iterable[Sequence[str]], *, empty: str = "") -> str:

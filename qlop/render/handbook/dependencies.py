@@ -30,16 +30,16 @@ def page(facts: Facts) -> Iterator[str]:
         (
             (
                 str(number),
-                cells.services([name]),
-                cells.services(facts.desired.services[name].depends_on),
-                cells.services(affected_by(facts, name)),
+                cells.services(facts, [name]),
+                cells.services(facts, facts.desired.services[name].depends_on),
+                cells.services(facts, affected_by(facts, name)),
             )
             for number, names in enumerate(steps, start=1)
             for name in names
         ),
     )
     if others := set(facts.desired.services).difference(*steps):
-        yield f"No dependencies are declared for: {cells.services(others)}."
+        yield f"No dependencies are declared for: {cells.services(facts, others)}."
 
 
 def affected_by(facts: Facts, name: ServiceName) -> set[ServiceName]:
@@ -58,7 +58,7 @@ def diagram(facts: Facts) -> str:
     steps = _steps(facts)
     if not steps:
         return ""
-    box = _LETTER * max(len(name) for names in steps for name in names) + 2 * _MARGIN
+    box = _LETTER * max(len(facts.label(name)) for names in steps for name in names) + 2 * _MARGIN
     places = _places(facts, steps, box)
     width = max(x for x, _ in places.values()) + box + _MARGIN
     height = max(y for _, y in places.values()) + _ROW // 2 + _MARGIN
@@ -79,7 +79,7 @@ def diagram(facts: Facts) -> str:
         parts.append(
             f'<rect x="{x}" y="{y - _BOX_HEIGHT // 2}" width="{box}" height="{_BOX_HEIGHT}" rx="6"'
             ' fill="#e8f0fa" stroke="#1b5ba8"/>'
-            f'<text x="{x + box // 2}" y="{y + 5}" text-anchor="middle">{name}</text>'
+            f'<text x="{x + box // 2}" y="{y + 5}" text-anchor="middle">{facts.label(name)}</text>'
         )
     return "\n".join([*parts, "</svg>\n"])
 

@@ -61,6 +61,14 @@ class Facts:
     records: Sequence[GuestRecord] = ()
 
     @cached_property
+    def _labels(self) -> Mapping[str, str]:
+        return {guest.name: guest.label for guest in self.records}
+
+    def label(self, name: str) -> str:
+        """Return what people read for a guest, or for a service that is called like its guest."""
+        return self._labels.get(name, name)
+
+    @cached_property
     def unmanaged(self) -> Mapping[VmId, GuestRecord]:
         """Return the guests without a manifest, except for temporary ones."""
         guests = {}

@@ -43,7 +43,7 @@ def page(facts: Facts) -> Iterator[str]:
             ("Guest", "File systems", "Lock", "Snapshots by people"),
             (
                 (
-                    cells.text(guest.name),
+                    cells.text(guest.label),
                     _space(guest),
                     cells.text(guest.lock),
                     _snapshots(facts, guest),
@@ -95,7 +95,7 @@ def _guest(facts: Facts, have: ObservedGuest) -> list[str]:
     kind = have.kind.noun
     return [
         cells.guest(have),
-        cells.services([want.service]) if want else other,
+        cells.services(facts, [want.service]) if want else other,
         f"{kind} template" if have.template else kind,
         cells.text(have.node),
         _cpus(have),

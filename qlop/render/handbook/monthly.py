@@ -76,7 +76,7 @@ def _declared(facts: Facts, want: DesiredGuest) -> _Guest:
         return replace(_other(facts, record.vmid, record), service=want.service)
     count = facts.backup_counts.get(want.name, 0)
     return _Guest(
-        name=want.name,
+        name=facts.label(want.name),
         service=want.service,
         backup=facts.backups.get(want.name) if want.name in facts.managed else None,
         backup_count=count,
@@ -149,7 +149,7 @@ def _tests(facts: Facts, month: Month, guests: Sequence[DesiredGuest]) -> str:
 
     def ended(result: TestResult) -> list[str]:
         return [
-            want.name
+            facts.label(want.name)
             for want in guests
             if any(
                 test.result is result and facts.day(test.at) in days

@@ -99,7 +99,7 @@ def _access(facts: Facts) -> Iterator[str]:
 
 def _declared(facts: Facts, name: ServiceName, *keys: str) -> list[str]:
     annotations = facts.desired.services[name].annotations
-    return [cells.services([name]), *(cells.declared(annotations.get(key)) for key in keys)]
+    return [cells.services(facts, [name]), *(cells.declared(annotations.get(key)) for key in keys)]
 
 
 def _rights(facts: Facts, privileges: Privileges) -> Iterator[tuple[str, str, str]]:

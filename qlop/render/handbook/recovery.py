@@ -64,7 +64,12 @@ def proofs(facts: Facts, names: Iterable[ServiceName]) -> str:
             "Problems",
         ),
         (
-            [want.name, _newest(facts, want), *_passed(facts, want), _problems(facts, want)]
+            [
+                facts.label(want.name),
+                _newest(facts, want),
+                *_passed(facts, want),
+                _problems(facts, want),
+            ]
             for want in guests
         ),
     )
@@ -78,7 +83,10 @@ def failovers(facts: Facts, names: Sequence[ServiceName]) -> Iterator[str]:
         yield "`qlop status --all` shows the present state. `qlop history` lists each failover."
         yield cells.table(
             ("Guest", "Data loss at most", "State when this was written"),
-            ([one.guest, _strictest([one.data_loss_max]), _outlook(facts, one)] for one in found),
+            (
+                [facts.label(one.guest), _strictest([one.data_loss_max]), _outlook(facts, one)]
+                for one in found
+            ),
         )
 
 
@@ -128,7 +136,7 @@ def _objectives(facts: Facts, service: DesiredService) -> list[str]:
         times.append(policy.restore_time_max)
         backup = f"{policy.schedule.text} to {policy.storage}; {_kept(policy.keep)}"
     return [
-        cells.services([service.name]),
+        cells.services(facts, [service.name]),
         _strictest(losses),
         _strictest(times),
         cells.text(backup) or _jobs_of_pve(facts, service),

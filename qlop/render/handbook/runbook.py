@@ -18,8 +18,10 @@ def page(facts: Facts, service: DesiredService) -> Iterator[str]:
     about = {
         "Purpose": cells.declared(service.annotations.get("purpose")),
         "Owner": cells.declared(service.annotations.get("owner")),
-        "Needs": cells.services(service.depends_on),
-        "A failure also affects": cells.services(dependencies.affected_by(facts, service.name)),
+        "Needs": cells.services(facts, service.depends_on),
+        "A failure also affects": cells.services(
+            facts, dependencies.affected_by(facts, service.name)
+        ),
         "Health checks": cells.declared(", ".join(map(check_text, service.checks))),
         "Maintenance windows": cells.text(", ".join(map(window_text, windows))),
         "Software": cells.text(service.provision.title if service.provision else ""),

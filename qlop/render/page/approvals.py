@@ -22,7 +22,8 @@ from qlop.model.ids import ServiceName
 from qlop.model.orders.orders import Order, kind_of
 from qlop.model.plan.change_text import of_step
 from qlop.model.plan.plan import PlanInput, Planned, PlannedAction
-from qlop.render.order import what_text, with_end
+from qlop.model.status.labels import NO_LABELS, Labels
+from qlop.render.order import labelled_text, with_end
 from qlop.render.plan import (
     IMPACT_TONES,
     IMPACT_WORDS,
@@ -48,7 +49,9 @@ def tonight(now: datetime, zone: str) -> tuple[datetime, datetime]:
 
 def approval_rows(situation: Situation, waiting: Sequence[Planned]) -> Fields:
     """Return the first actions that wait for approval."""
-    return first_rows(waiting, lambda planned: _approval(planned, situation.source))
+    return first_rows(
+        waiting, lambda planned: _approval(planned, situation.source, situation.labels)
+    )
 
 
 def values_text(old: str, new: str) -> str:
@@ -60,7 +63,7 @@ def values_text(old: str, new: str) -> str:
     return f"{old} → {new or NONE}".lstrip()
 
 
-def _approval(planned: Planned, source: PlanInput | None) -> Fields:
+def _approval(planned: Planned, source: PlanInput | None, labels: Labels) -> Fields:
     is_by_hand = undoes_change_by_hand(planned)
     commit = _commit(planned, source) if source is not None and not is_by_hand else None
     changes = [(one.key, values_text(one.old, one.new)) for _, one in of_step(planned)]
@@ -70,6 +73,7 @@ def _approval(planned: Planned, source: PlanInput | None) -> Fields:
         "impact": IMPACT_WORDS[planned.impact],
         "tone": IMPACT_TONES[planned.impact],
         "subject": asked_about(planned),
+        "reason": labels.text(planned.reason, [asked_about(planned)]),
         "is_guest": is_by_hand or isinstance(planned, PlannedAction),
         "may_keep": bool(planned.around.way.keys) if planned.around else is_by_hand,
         "loses_data": planned.impact is Impact.DATA_LOSS,
@@ -123,16 +127,17 @@ def _follows_manifest(planned: PlannedAction, source: PlanInput) -> bool:
 # Describe the orders in force for the page.
 
 
-def order_rows(orders: Sequence[Order]) -> Fields:
+def order_rows(orders: Sequence[Order], labels: Labels = NO_LABELS) -> Fields:
     """Return the orders that have an end, the newest first."""
-    return first_rows(sorted(with_end(orders), key=lambda order: order.at, reverse=True), _order)
+    newest_first = sorted(with_end(orders), key=lambda order: order.at, reverse=True)
+    return first_rows(newest_first, lambda order: _order(order, labels))
 
 
-def _order(order: Order) -> Fields:
+def _order(order: Order, labels: Labels) -> Fields:
     return {
         "id": order.id,
         "kind": kind_of(order),
-        "text": what_text(order),
+        "text": labelled_text(order, labels),
         "by": order.by,
         "reason": order.reason,
         "until": order.until,

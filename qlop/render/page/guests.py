@@ -18,6 +18,7 @@ from qlop.model.ids import GuestName
 from qlop.model.messages.text import short
 from qlop.model.orders.orders import Accept, BreakGlass, Freeze, Order, Revoke, Suspend
 from qlop.model.status.guest_record import GuestRecord, State
+from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Problem
 from qlop.model.status.status import SubjectStatus
@@ -84,6 +85,7 @@ def guest_list(situation: Situation, guests: Sequence[RatedGuest], wanted: Filte
             not wanted.search
             or wanted.finds(
                 guest.name,
+                guest.label,
                 guest.vmid,
                 guest.declared and guest.declared.service,
                 guest.node,
@@ -108,7 +110,7 @@ def _sorted(situation: Situation, guests: list[GuestRecord], sort: str) -> list[
 def _sort_value(situation: Situation, guest: GuestRecord, column: str) -> float | str | None:
     """Return the value in a column. ``web-2`` is before ``web-10``, and no backup is the oldest."""
     load, backup = situation.load_of(guest), guest.backup
-    if name := {"name": guest.name, "node": guest.node}.get(column):
+    if name := {"name": guest.label.casefold(), "node": guest.node}.get(column):
         return _DIGITS.sub(lambda number: number[0].zfill(12), name)
     if column == "backup" and backup is not None and backup.newest_at is not None:
         return backup.newest_at.timestamp()
@@ -145,7 +147,9 @@ def guest_view(view: View, situation: Situation, guest: GuestRecord) -> Fields:
             (disk.mountpoint, disk.used_bytes, disk.total_bytes) for disk in guest.file_systems
         ],
         "approvals": approval_rows(situation, waiting),
-        "orders": order_rows([order for order in status.orders if _concerns(order, guest)]),
+        "orders": order_rows(
+            [order for order in status.orders if _concerns(order, guest)], situation.labels
+        ),
     }
 
 
@@ -188,7 +192,7 @@ def applies_to(order: Order, guest: SubjectStatus) -> bool:
 def _concerns(order: Order, guest: GuestRecord) -> bool:
     if guest.declared is not None:
         return applies_to(order, guest.declared)
-    return isinstance(order, Accept) and order.subject == guest.name
+    return isinstance(order, Accept) and order.subject.endswith(f" ({guest.vmid})")
 
 
 def orders_for(orders: Sequence[Order], guest: GuestRecord) -> list[Order]:
@@ -197,11 +201,13 @@ def orders_for(orders: Sequence[Order], guest: GuestRecord) -> list[Order]:
     return [one for one in orders if (one.order if isinstance(one, Revoke) else one.id) in ids]
 
 
-def change_rows(entries: Sequence[history.Entry]) -> list[Fields]:
+def change_rows(entries: Sequence[history.Entry], labels: Labels = NO_LABELS) -> list[Fields]:
     """Return the last entries of a guest's history, the newest first."""
     rows: list[Fields] = []
     for entry in reversed(entries[-CHANGES_SHOWN:]):
-        (_time, *summary), *details = history.entry_lines(entry, now=None, with_notes=True)
+        (_time, *summary), *details = history.entry_lines(
+            entry, now=None, with_notes=True, labels=labels
+        )
         lines = line.document([tuple(summary), *details])
         rows.append({"at": history.time_of(entry), "lines": lines})
     return rows
@@ -214,7 +220,7 @@ def guest_row(situation: Situation, guest: GuestRecord) -> Fields:
     load = situation.load_of(guest)
     return {
         "name": guest.name,
-        "label": guest.short_name,
+        "label": situation.labels.beside_vmid(guest.name) if declared else guest.short_name,
         "vmid": declared.vmid if declared else guest.vmid,
         "node": guest.node,
         "state": situation.state_of(guest),

@@ -37,8 +37,12 @@ def service_list(view: View, situation: Situation, wanted: Filter) -> Fields:
     addresses = {name: _address(*both) for name, both in published.items()}
     ranks = {state: rank for rank, state in enumerate(GuestState)}
     found = sorted(
-        (name for name in states if wanted.finds(name, addresses.get(name))),
-        key=lambda name: (ranks[states[name]], name),
+        (
+            name
+            for name in states
+            if wanted.finds(name, situation.labels.of(name), addresses.get(name))
+        ),
+        key=lambda name: (ranks[states[name]], situation.labels.of(name).casefold()),
     )
     return wanted.page_of(
         found,
@@ -95,7 +99,7 @@ def service_view(view: View, situation: Situation, name: ServiceName) -> Fields:
             "guests": first_rows(survive, lambda one: outlook_document(one, situation.now)),
         },
         "approvals": approval_rows(situation, waiting),
-        "orders": order_rows(orders),
+        "orders": order_rows(orders, situation.labels),
     }
 
 

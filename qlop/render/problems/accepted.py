@@ -1,6 +1,6 @@
 """Silence the risks that a person has accepted, and say how to accept one."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from qlop.model.features.risks import RiskKind
@@ -20,22 +20,26 @@ _INCLUDED = {
 """Who accepts a risk also accepts the smaller ones of its kind."""
 
 
-def marked(found: Sequence[Problem], orders: Iterable[Order]) -> Sequence[Problem]:
+def marked(
+    found: Sequence[Problem], orders: Iterable[Order], renamed: Mapping[str, str] | None = None
+) -> Sequence[Problem]:
     """Return the problems. One that is accepted has its order, and needs nobody.
 
     Of a guest that was shut down from inside, only this stop is accepted, and no later crash.
+    ``renamed`` has the present subject for each earlier one.
     """
+    present = renamed or {}
     given: dict[tuple[str, str, str], Accept] = {}
     for order in orders:
         if isinstance(order, Accept):
             for risk in (order.risk, *_INCLUDED.get(order.risk, ())):
-                given[order.subject, risk, order.cause] = order
+                given[present.get(order.subject, order.subject), risk, order.cause] = order
     if not given:
         return found
 
     def judged(problem: Problem) -> Problem:
         for name, cause in _covering(problem):
-            order = given.get((name, problem.risk, cause))
+            order = given.get((present.get(name, name), problem.risk, cause))
             if order and not (problem.outage and problem.since and order.at < problem.since):
                 calm = replace(problem, need=Need.INFO, outage=None, fails_probe=False)
                 return replace(calm, accepted=order, part_of=())

@@ -4,6 +4,7 @@ from qlop.features.risks.show.in_daemon import is_complete
 from qlop.model.features.risks import RiskKind
 from qlop.model.orders.orders import Accept
 from qlop.model.status.problem import Proof
+from qlop.model.status.renamed_guests import new_subjects
 from qlop.model.status.status import Status
 from qlop.render.problems import space
 from qlop.render.problems.find import problems_of
@@ -35,7 +36,8 @@ def outlived(status: Status) -> list[Accept]:
 
     def is_over(order: Accept) -> bool:
         if order.risk in space.RISKS:
-            return levels.get(order.subject, len(space.RISKS)) < space.RISKS.index(order.risk)
+            subject = new_subjects(status).get(order.subject, order.subject)
+            return levels.get(subject, len(space.RISKS)) < space.RISKS.index(order.risk)
         return order not in used and (is_read or order.risk not in _OF_BACKUPS)
 
     return [*filter(is_over, orders)]

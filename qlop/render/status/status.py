@@ -34,6 +34,7 @@ from qlop.render.status.situation import Situation, situation_of
 from qlop.render.status_tables import unmanaged_lines as unmanaged_lines  # noqa: PLC0414 - for `--unmanaged`
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, Plain, json_value
+from qlop.text.labelled import labelled
 from qlop.text.line import Line, Span, Tone, in_zone, line
 from qlop.text.wrap import narrow_table, wrapped
 
@@ -59,10 +60,12 @@ def status_lines(
     briefing = briefing_of(situation, since=since, stale_after=stale_after)
     footer = wrapped(_footer(situation, is_whole=is_whole))
     height = None if is_whole else SCREEN_LINES - len(footer)
-    lines = briefing_lines(briefing, now=now, zone=status.zone, height=height)
+    lines = briefing_lines(
+        briefing, now=now, zone=status.zone, height=height, labels=situation.labels
+    )
     for title, section in _tables(situation).items() if is_whole else ():
         if section:
-            shown = [line(), line(Span(title, Tone.STRONG)), *section]
+            shown = [line(), line(Span(title, Tone.STRONG)), *labelled(section, situation.labels)]
             lines += wrapped(in_zone(shown, status.zone, now))
     return [*lines, *([line()] if is_whole else []), *footer]
 
@@ -99,13 +102,15 @@ def _tables(situation: Situation) -> dict[str, list[Line]]:
     return {
         risks.TITLE: _safe_lines(status, is_whole=True),
         "Accepted risks (to end one: `qlop revoke ID`)": [
-            line("  ", Span(one.id, Tone.DIM), f"  {order_text(one)}")
+            line("  ", Span(one.id, Tone.DIM), f"  {order_text(one, situation.labels)}")
             for one in status.orders
             if isinstance(one, Accept)
         ],
         "Kept": [line(f"  {', '.join(one.subjects)}: {one.message} {one.remedy}") for one in kept],
         "Maintenance": drain_lines(status.drains),
-        "Orders (to end one: `qlop revoke ID`)": order_lines(with_end(status.orders), now=now),
+        "Orders (to end one: `qlop revoke ID`)": order_lines(
+            with_end(status.orders), now=now, labels=situation.labels
+        ),
         "Guests": tables.guests_lines(status),
         "Nodes": tables.nodes_lines(status),
         "If a node fails": outlook_lines(status.survive, now)

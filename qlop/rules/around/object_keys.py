@@ -18,7 +18,7 @@ from qlop.model.units import format_span
 _Keys = dict[str, KeyValue]
 _NO_BACKUPS = WayToKeep(
     keys={"backup.enabled": False},
-    effect="qlop then has no backup job for this service, and makes no backups of it.",
+    effect="qlop no longer backs up this service.",
     is_for_service=True,
 )
 _HA_LIMITS = {"max_restart": "ha.maxRestart", "max_relocate": "ha.maxRelocate"}
@@ -76,7 +76,7 @@ def _of_backup(option: str, value: str, wanted: str) -> _Keys:
 def _schedule(event: str) -> str | None:
     """Return the schedule of a job for a manifest, in the person's spelling if that is valid."""
     try:
-        if parse_event(pve_calendar_event(parse_schedule(event))) == parse_event(event):
+        if parse_event(pve_calendar_event(parse_schedule(event).cron)) == parse_event(event):
             return event
     except ValueError:
         pass

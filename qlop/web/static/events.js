@@ -2,6 +2,7 @@
 
 import { Message, html, onlyProblems, searchField } from "./elements.js";
 import { ago, t, time } from "./format.js";
+import { shownName } from "./names.js";
 import { pages } from "./guest_list.js";
 import { filter, state } from "./state.js";
 
@@ -34,7 +35,7 @@ function row(event) {
   return html`<li>
     <time title=${ago(event.at)}>${time(event.at)}</time>
     <div>
-      <b>${event.subject}</b> <span class="badge ${event.tone}">${t(event.title)}</span>
+      <b>${shownName(event.subject)}</b> <span class="badge ${event.tone}">${t(event.title)}</span>
       <p><${Message} text=${event.message} /></p>
     </div>
   </li>`;

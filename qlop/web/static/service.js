@@ -2,6 +2,7 @@
 
 import { Badge, Chip, Fact, Message, Remedy, Section, guestLink, html, moreText, searchField, serviceLink } from "./elements.js";
 import { t } from "./format.js";
+import { shownName } from "./names.js";
 import { surviveWords } from "./guest.js";
 import { backupAge, guestTable, pages } from "./guest_list.js";
 import { Approvals, Orders } from "./orders.js";
@@ -10,7 +11,7 @@ import { SmallUptime, Uptime } from "./uptime.js";
 export function Services({ services }) {
   const row = (service) => html`<li key=${service.name}>
     <div>
-      <p class="name"><a href=${serviceLink(service.name)}><b>${service.name}</b></a> <${Badge} of=${service.state} /></p>
+      <p class="name"><a href=${serviceLink(service.name)}><b>${shownName(service.name)}</b></a> <${Badge} of=${service.state} /></p>
       <p class="minor">${t("{count} guest|{count} guests", { count: service.guests })}${service.address && ` · ${service.address}`}</p>
     </div>
     <${SmallUptime} of=${service.uptime} />
@@ -33,7 +34,7 @@ export function Service({ service, uptime, guests, route, access, backup, surviv
   const facts = [service.purpose, service.owner && `${t("Owner")}: ${service.owner}`, `${t("Manifest")}: ${service.manifest}`];
   return html`
     <div>
-      <div class="name"><h1>${service.name}</h1><${Badge} of=${service.state} /></div>
+      <div class="name"><h1>${shownName(service.name)}</h1><${Badge} of=${service.state} /></div>
       <p class="minor">${facts.filter(Boolean).join(" · ")}</p>
     </div>
     <${Uptime} key=${service.name} of=${uptime} />
@@ -94,7 +95,7 @@ function backupCard({ policy, guests }) {
   return html`<${Fact} title=${t("Backups")} tone=${tone} value=${value}>
     ${policy && html`<p class="minor">${t("Kept:")} ${policy.keep}${lossText(policy, " · ")}</p>`}
     ${guests.rows.map((one) => html`<p>
-      <a href=${guestLink(one.guest)}>${one.guest}</a>: ${backupAge(one)} <${Message} text=${one.message || one.problem} />
+      <a href=${guestLink(one.guest)}>${shownName(one.guest)}</a>: ${backupAge(one)} <${Message} text=${one.message || one.problem} />
     </p>`)}
     ${guests.total > guests.rows.length && html`<p class="minor">${moreText(guests)}: <code>qlop backups</code></p>`}
   <//>`;

@@ -86,12 +86,11 @@ KEPT = [
     (BACKUP, f"PUT {JOB} schedule=mon..fri", "thu,fri"),
     (BACKUP, f"PUT {JOB} storage=nas mode=stop", "mode: stop"),
     (BACKUP, f"PUT {JOB} prune-backups=keep-daily=9", "daily: 9"),
-    (BACKUP, f"PUT {JOB} enabled=0", "enabled: false"),
     (BACKUP, f"DELETE {JOB}", "enabled: false"),
     (HA, "PUT /cluster/ha/resources/vm:10000 max_restart=5", "maxRestart: 5"),
     (HA, "DELETE /cluster/ha/resources/vm:10000", "enabled: false"),
     (*CASES["replication"][:2], "every: 30m"),
-    (CASES["replication"][0], "DELETE /cluster/replication/10000-0", "nodes: [pve1, pve3]"),
+    (CASES["replication"][0], "DELETE /cluster/replication/10000-0", "enabled: false"),
     (*CASES["snapshots"], "keep: []"),
     (*CASES["placement"], "nodes: [pve1, pve2, pve3]"),
 ]

@@ -47,11 +47,11 @@ def load_test(
     """
     fresh_manifests.refresh(options.socket_of(given.config, given.overrides))
     socket = options.socket_of(given.config, given.overrides)
-    name = arguments.by_daemon(socket, name) or name
+    service = arguments.by_daemon(socket, name) or name
     reply, report = _ask(socket, name)
     if not last:
         order = RunLoadTest(
-            **order_options.head(given, end, default=ORDERED_FOR), service=ServiceName(name)
+            **order_options.head(given, end, default=ORDERED_FOR), service=ServiceName(service)
         )
         (recorded,) = order_options.deliver([order], given)
         terminal.show_note(f"The test is ordered. To stop it: `qlop revoke {recorded.id}`.")

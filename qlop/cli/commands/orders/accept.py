@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import daemon_client, options, order_options, terminal
+from qlop.cli import arguments, daemon_client, options, order_options, terminal
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.order_options import EndOptions, OrderOptions
 from qlop.cli.terminal import CommandError
@@ -43,7 +43,13 @@ def accept(
         return {**order_options.head(given, default=timedelta(days=1)), "until": until}
 
     problems = _problems(given)
-    orders = accepting.orders(names, problems, new_head)
+    meant = [
+        arguments.if_possible(name, given.config, given.overrides)
+        if accepting.may_be_renamed(name, problems)
+        else name
+        for name in names
+    ]
+    orders = accepting.orders(meant, problems, new_head)
     exit_code = order_options.give(orders, given, as_json=as_json)
     if note := accepting.guests_left_down(orders, problems):
         terminal.show_note(note)

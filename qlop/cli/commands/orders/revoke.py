@@ -60,7 +60,12 @@ def revoke(
             raise typer.BadParameter("--stay needs the name of a node, not the id of an order")
         return _revoke(revoking.with_confirmation(chosen[0], active), given, as_json=as_json)
     state = order_options.state_if_possible(given)
-    is_exact = name in state.nodes or revoking.is_named(name, active)
+    vmid = arguments.unmanaged_vmid(options.socket_of(given.config, given.overrides), name)
+    if vmid and name not in state.nodes:
+        name = revoking.for_unmanaged(name, vmid, active)
+    is_exact = name in state.nodes or (
+        name not in state.guests and revoking.is_named(name, active)
+    )
     wanted = revoking.Wanted.named(name if is_exact else state.name_of(name))
     chosen = [] if stay else wanted.chosen(active, state)
     is_node = wanted.prefix in {"", "node"} and wanted.name in state.nodes

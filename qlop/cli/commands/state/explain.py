@@ -42,5 +42,5 @@ def _explain_now(
     view = without_daemon.view_of_cluster(result, config, overrides)
     if not options.journal_of(config, overrides).exists():
         view = replace(view, records=lambda *_: ())
-    name = arguments.found_in(result, name).name  # This prints the note about the name.
+    arguments.found_in(result, name)  # This prints the note about the name.
     return without_daemon.ask(explain_query.explanations, view, name, with_note=False)

@@ -20,6 +20,8 @@ from qlop.model.ids import GuestName
 from qlop.model.messages.text import names_text
 from qlop.model.status.event import Event, EventKind
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
+from qlop.model.status.labels import NO_LABELS, Labels
+from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status, event_in
 from qlop.model.status.waits import key_of, need_in, newly_late
 from qlop.model.times.local_time import utc_seconds_text
@@ -57,7 +59,11 @@ HARMLESS = frozenset({BackupState.GOOD, BackupState.UNDECLARED})
 
 def backup_lines(status: Status, *, now: datetime) -> list[Line]:
     """Return a row for each guest: its newest backup, and what is wrong."""
-    backups = [*status.backups, *map(_known_backup, GuestRecords(status).others())]
+    labels = labels_of(status)
+    managed = (
+        replace(backup, guest=GuestName(labels.of(backup.guest))) for backup in status.backups
+    )
+    backups = [*managed, *map(_known_backup, GuestRecords(status).others())]
     notes = [line(Span(f"{names}: {text}", Tone.WARN)) for names, text in _risks(status, ())]
     if without := [
         found.guest
@@ -116,14 +122,17 @@ def _risks(status: Status, warned: Collection[str]) -> list[tuple[str, str]]:
         if found.shared_storage and found.guest not in warned:
             text = " ".join(shared_storage_warning(found.shared_storage))
             names.setdefault(text, []).append(found.guest)
-    return [(names_text(guests), text) for text, guests in names.items()]
+    labels = labels_of(status)
+    return [(names_text([*map(labels.of, guests)]), text) for text, guests in names.items()]
 
 
-def list_lines(found: GuestBackups, *, now: datetime) -> list[Line]:
+def list_lines(found: GuestBackups, *, now: datetime, labels: Labels = NO_LABELS) -> list[Line]:
     """Return a row for each backup of a guest. Its time can be given to ``--at``."""
     number = counted(len(found.backups), "backup")
     is_unknown = (found.unread or found.hidden) and not found.backups
-    title = line(Span(found.guest, Tone.STRONG), f": {'not known' if is_unknown else number}")
+    title = line(
+        Span(labels.of(found.guest), Tone.STRONG), f": {'not known' if is_unknown else number}"
+    )
     unread = [
         line(Span(f"  Storage {name} does not answer. It may have more.", Tone.BAD))
         for name in found.unread

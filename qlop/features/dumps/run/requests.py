@@ -98,7 +98,7 @@ def start(view: View, sent: object, by: str) -> Answer:
     except ValueError as error:
         raise NoAnswerError(400, f"This request is not valid: {error}\n") from error
     if isinstance(asked, RestoreRequest | TableRequest | CheckRequest) and asked.into:
-        asked = replace(asked, into=GuestName(view.named(asked.into).name))
+        asked = replace(asked, into=GuestName(view.known_as(asked.into).name))
     if view.dump_work is None:
         raise NoAnswerError(409, "This daemon only observes, so it takes no dumps.\n")
     try:

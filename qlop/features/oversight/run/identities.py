@@ -11,6 +11,7 @@ from qlop.model.reading import Known
 
 RESTORED_WITHIN = timedelta(days=30)
 """For so long, qlop remembers that the agent of a deleted VM has answered."""
+FORMER_NAMES_MAX = 10
 
 
 def follow(memory: Memory, guests: Mapping[VmId, ObservedGuest], now: datetime) -> None:
@@ -30,11 +31,25 @@ def follow(memory: Memory, guests: Mapping[VmId, ObservedGuest], now: datetime) 
             f"VM {vmid}",
             f"CT{vmid}",
         }:  # PVE's names for a guest without one.
-            memory.guests[vmid].name = guest.name
+            _rename(memory.guests[vmid], guest.name)
         if _learn_names(memory.guests[vmid], guest):
             new.append(memory.guests[vmid])
     if new:
         _inherit_agents(memory, new)
+
+
+def _rename(known: Remembered, name: str) -> None:
+    if known.name not in {"", name}:
+        former = [old for old in (*known.former_names, known.name) if old != name]
+        known.former_names = tuple(former[-FORMER_NAMES_MAX:])
+    known.name = name
+
+
+def former_names(memory: Memory) -> dict[VmId, tuple[str, ...]]:
+    """Return the earlier names of the guests that were renamed."""
+    return {
+        vmid: known.former_names for vmid, known in memory.guests.items() if known.former_names
+    }
 
 
 def missing_names(memory: Memory, guests: Mapping[VmId, ObservedGuest]) -> dict[VmId, str]:

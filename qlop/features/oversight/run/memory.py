@@ -23,6 +23,7 @@ class Remembered:
 
     hardware_id: str = ""
     name: str = ""
+    former_names: tuple[str, ...] = ()
     is_running: bool = False
     node: NodeName | None = None
     """Where it last ran."""

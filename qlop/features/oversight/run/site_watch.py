@@ -74,6 +74,7 @@ class SiteWatch:
             guests=tuple(guest for _, guest in sorted(memory.troubled.items())),
             silent=self._agents.awaited(),
             names=self._names,
+            former_names=identities.former_names(self._memory),
             pools=memory.pools,
             pool_healths=dict(self._pools.healths),
             unseen=tuple(limit for limit in Unseen if limit in memory.unseen),

@@ -99,7 +99,7 @@ def _headline(situation: Situation, doubt: str) -> tuple[str, Tone]:
     found = [
         f"{kind.value}: {first_names(names, 5) if kind is Doubt.LEFT_OFF else counted(len(names), 'guest')}."
         for kind in Doubt
-        if (names := situation.in_doubt(kind))
+        if (names := [*map(situation.labels.of, situation.in_doubt(kind))])
     ]
     if found:
         return f"{' '.join(found)} Nothing else is down.", Tone.WARN

@@ -2,9 +2,11 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime
 
 from qlop.model.messages.text import names_text, short
+from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.times.local_time import utc_text
 from qlop.render.plan import MESSAGE_LENGTH_MAX
 from qlop.render.problems import accepted
@@ -27,14 +29,16 @@ Block = list[Line]
 
 
 def briefing_lines(
-    briefing: Briefing, *, now: datetime, zone: str, height: int | None
+    briefing: Briefing, *, now: datetime, zone: str, height: int | None, labels: Labels = NO_LABELS
 ) -> list[Line]:
     """Return the lines. WAITS and DONE are shortened to fit ``height``. With None, nothing is.
 
     What is down or needs a person may take more lines than that.
     """
     is_whole, done = height is None, briefing.done or ()
-    layout = _Layout((*briefing.needs_you, *briefing.waits, *done), zone, now, is_whole=is_whole)
+    layout = _Layout(
+        (*briefing.needs_you, *briefing.waits, *done), zone, now, labels, is_whole=is_whole
+    )
     first = [
         *wrapped(line(Span(text, briefing.tone)) for text in briefing.headline.splitlines()),
         *layout.each_kind(briefing.down, is_down=True),
@@ -83,7 +87,10 @@ def _title(title: str, rows: Sequence[Row], *, is_read: bool) -> Line:
 class _Layout:
     """Puts the names of all rows into one column."""
 
-    def __init__(self, rows: Sequence[Row], zone: str, now: datetime, *, is_whole: bool) -> None:
+    def __init__(
+        self, rows: Sequence[Row], zone: str, now: datetime, labels: Labels, *, is_whole: bool
+    ) -> None:
+        self._labels = labels
         self._zone, self._now, self._is_whole = zone, now, is_whole
         widths = (len(self._names(row)) for row in rows)
         self._width = max((one for one in widths if one <= NAME_WIDTH_MAX), default=0)
@@ -111,7 +118,8 @@ class _Layout:
         return lines
 
     def _names(self, row: Row) -> str:
-        return ", ".join(row.names) if self._is_whole else names_text(row.names)
+        names = [*map(self._labels.of, row.names)]
+        return ", ".join(names) if self._is_whole else names_text(names)
 
     def _block(self, row: Row, *, is_down: bool = False) -> Block:
         """Return the names with the first note, and below it the rest."""
@@ -119,9 +127,12 @@ class _Layout:
         head: Line = (Span("  "), Span(f"{names:{self._width}}  " if names else "", Tone.STRONG))
         lines: list[Line] = []
         for note in row.notes:
-            lines += self._note(head, note, Tone.BAD if is_down else Tone.PLAIN)
+            message = self._labels.text(note.message, row.names)
+            shown = replace(note, message=message, remedy=self._labels.text(note.remedy))
+            lines += self._note(head, shown, Tone.BAD if is_down else Tone.PLAIN)
             if note.risk:
-                lines.append(line(Span(f"    {accepted.advice(note.risk, row.names)}", Tone.DIM)))
+                advice = self._labels.text(accepted.advice(note.risk, row.names))
+                lines.append(line(Span(f"    {advice}", Tone.DIM)))
             head = (Span("    Also: "),)
         return wrapped(lines)
 

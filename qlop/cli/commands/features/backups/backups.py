@@ -44,6 +44,7 @@ def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_jso
     from qlop.cli.commands.features.backups import read_list
     from qlop.controller.prediction.preview import problem_of
     from qlop.features.backups.show.backups import list_lines
+    from qlop.model.status.renamed_guests import labels_of
     from qlop.text.json_value import json_value
 
     seen, found = read_list.read(options.settings_of(config, overrides), name)
@@ -51,7 +52,8 @@ def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_jso
         terminal.show_json(json_value(found))
     else:
         now = seen.status.at + seen.status.cluster_ahead
-        terminal.show(shown for one in found for shown in list_lines(one, now=now))
+        labels = labels_of(seen.status)
+        terminal.show(shown for one in found for shown in list_lines(one, now=now, labels=labels))
     if problem := problem_of(seen):
         terminal.show_note(f"The list may be incomplete: {problem}")
     return options.ERROR if problem or any(one.unread or one.unreadable for one in found) else 0

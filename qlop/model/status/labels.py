@@ -1,0 +1,108 @@
+"""Show each managed guest under its name in PVE. All views ask here.
+
+The name in the manifests stays the identity of a guest: in orders, the journal, keys of problems,
+metrics and JSON. So a rename in the GUI changes only what people read.
+"""
+
+import re
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Final
+
+_WORD = r"[a-z0-9][a-z0-9-]*"
+_COMMANDS = "accept|approve|backups?|explain|history|import|keep|restart|restore|revoke|snapshot|suspend|undo"
+"""These take a guest as their first argument."""
+_MENTION = (
+    rf"(?P<command>`qlop (?:{_COMMANDS}) )(?P<argument>{_WORD})(?=[ `])"
+    r"|`[^`]*`"
+    rf"|(?<![\w./@:=-])(?P<name>{_WORD})(?: \((?P<vmid>\d+)\)|(?![\w/@-]|\.\w))"
+)
+_BEFORE_ANY = re.compile(r"\s*(because |: |This undoes a person's change: )?(Guest )?")
+_AFTER_ANY = (
+    " was ",
+    " is ",
+    " has ",
+    " does not ",
+    " differs ",
+    " matches ",
+    " stays ",
+    " may ",
+    " starts on ",
+    " moves to ",
+)
+_BEFORE_SUBJECT = (" of ", " for ", " in ", " on ", "Guest ", "guest ", "service ", "restart ")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Label:
+    """The name of a guest in PVE. It ``is_shared`` if it could also mean another guest."""
+
+    name: str
+    vmid: int
+    is_shared: bool = False
+
+
+@dataclass(frozen=True)
+class Labels:
+    """The guests with another name in PVE, by their names in the manifests."""
+
+    guests: Mapping[str, Label] = field(default_factory=dict)
+    quotes: tuple[str, ...] = ()
+    """What people have written, and messages may quote. It stays as it is."""
+
+    def of(self, name: str) -> str:
+        """Return what people read for a subject."""
+        label = self.guests.get(name)
+        if label is None:
+            return name
+        return f"{label.name} ({label.vmid})" if label.is_shared else label.name
+
+    def beside_vmid(self, name: str) -> str:
+        """Return the name for a place that shows the VMID too."""
+        return self.guests[name].name if name in self.guests else name
+
+    def quoting(self, *texts: str) -> "Labels":
+        """Return the labels for a message that quotes these texts."""
+        return replace(self, quotes=(*self.quotes, *texts))
+
+    def text(self, text: str, about: Collection[str] = (), *, is_lasting: bool = False) -> str:
+        """Return a message of qlop with the names in PVE. It is ``about`` these subjects.
+
+        Guests have names such as ``files`` or ``test``, so only a word in the place of a name is
+        replaced. The commands of a lasting text have the VMID: it may be read after a swap.
+        """
+        if not self.guests:
+            return text
+
+        def shown(match: re.Match[str]) -> str:
+            name = match["argument"] or match["name"]
+            label = self.guests.get(name)
+            if label is None:
+                return match[0]
+            if match["command"]:
+                is_unsafe = label.is_shared or is_lasting
+                return f"{match['command']}{label.vmid if is_unsafe else label.name}"
+            if match["vmid"]:
+                is_same = match["vmid"] == str(label.vmid)
+                return f"{label.name} ({label.vmid})" if is_same else match[0]
+            return self.of(name) if _is_name(match, is_subject=name in about) else name
+
+        return self._pattern.sub(shown, text)
+
+    @cached_property
+    def _pattern(self) -> re.Pattern[str]:
+        # A message quotes a reason after a colon, or in brackets.
+        quotes = sorted(filter(None, self.quotes), key=len, reverse=True)
+        quoted = (rf"(?:: |\(){re.escape(quote)}(?!\w)" for quote in quotes)
+        return re.compile("|".join((*quoted, _MENTION)))
+
+
+def _is_name(match: re.Match[str], *, is_subject: bool) -> bool:
+    before, after = match.string[: match.start()], match.string[match.end() :]
+    if is_subject and (not before or before.endswith(_BEFORE_SUBJECT)):
+        return True
+    return after.startswith(_AFTER_ANY) and _BEFORE_ANY.fullmatch(before) is not None
+
+
+NO_LABELS: Final = Labels()

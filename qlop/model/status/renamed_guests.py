@@ -1,0 +1,64 @@
+"""Find the guests of a status that were renamed in PVE."""
+
+import re
+from collections import Counter
+
+from qlop.model.status.guest_outage import is_missing
+from qlop.model.status.labels import NO_LABELS, Label, Labels
+from qlop.model.status.status import Status, SubjectStatus
+
+_HOST_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9.-]*")
+"""Such a name needs no quotes in a command."""
+
+
+def labels_of(status: Status | None) -> Labels:
+    """Return what people read for each guest with another name than its manifest."""
+    if status is None:
+        return NO_LABELS
+    # Until its adoption, the guest with the VMID of a manifest may be any other.
+    unmanaged = {guest.vmid for guest in status.unmanaged}
+    names = [
+        (guest, guest.name if guest.vmid in unmanaged else _name_in_pve(status, guest))
+        for guest in status.subjects
+    ]
+    renamed = [(guest, name) for guest, name in names if name != guest.name]
+    if not renamed:
+        return NO_LABELS
+
+    uses = Counter(guest.name.casefold() for guest in (*status.unmanaged, *status.unknown))
+    uses.update(node.name.casefold() for node in status.nodes)
+    for guest, name in names:
+        uses.update({guest.name, guest.service, guest.declared_name.casefold(), name.casefold()})
+    labels: dict[str, Label] = {}
+    for guest, name in renamed:
+        assert guest.vmid is not None, "a guest without a VMID has no name in PVE"
+        # A name of digits would be read as a VMID.
+        is_shared = uses[name.casefold()] > 1 or name.isdecimal()
+        labels[guest.name] = Label(name=name, vmid=guest.vmid, is_shared=is_shared)
+    return Labels(labels, tuple(order.reason for order in status.orders))
+
+
+def new_subjects(status: Status) -> dict[str, str]:
+    """Return the present ``NAME (VMID)`` for each earlier one. It is the subject of unmanaged guests."""
+    subjects = {}
+    for vmid, former in status.seen.former_names.items():
+        if (guest := status.guests.get(vmid)) is not None:
+            for name in {*former} - {guest.name}:
+                subjects[f"{name} ({vmid})"] = f"{guest.name} ({vmid})"
+    return subjects
+
+
+def _name_in_pve(status: Status, guest: SubjectStatus) -> str:
+    """Return the name in the manifests if there is no better one."""
+    # A copy, or a replaced guest, would look like the guest in use.
+    if guest.vmid is None or "@" in guest.name or "/" in guest.name:
+        return guest.name
+    in_pve = status.guests.get(guest.vmid)
+    if is_missing(guest):
+        return guest.declared_name if guest.declared_name and in_pve is None else guest.name
+    if in_pve is None or guest.power is None:
+        return guest.name
+    # PVE lists a guest without a name as `VM 104` or `CT104`.
+    if in_pve.name in {"", f"CT{guest.vmid}"} or not _HOST_NAME.fullmatch(in_pve.name):
+        return guest.declared_name or guest.name
+    return in_pve.name
