@@ -33,7 +33,7 @@ def said(site: InheritedSite, line: str, answer: str = "", *, fails: bool = Fals
     return " ".join(site.type(line, answer, fails=fails).split())
 
 
-def configure(site: InheritedSite, name: str, **options: str) -> None:
+def configure(site: InheritedSite, name: str, /, **options: str) -> None:
     site.in_gui(name, "PUT", "/config", **options)
 
 

@@ -43,25 +43,33 @@ def test_views_and_messages_have_the_new_name(tmp_path, keeps):
         site.type(f"qlop revoke {NEW}")
         site.wait(KEPT_S)
 
-        assert (site.tasks(NEW), site.tasks("docs"), site.sent) == ([], [], [])
-        assert spec_in_git(site, "erp-app").get("guestName") == (NEW if keeps else None)
+        assert site.messages == ([] if keeps else site.told("Keep it, or undo it?"))
+        if not keeps:
+            site.type(f"qlop keep {NEW} docs")
+            site.push("Keep the names")
+            site.type("qlop plan")
+            site.wait(KEPT_S)
+        assert (site.tasks(NEW), site.tasks("docs")) == ([], [])
+        assert spec_in_git(site, "erp-app")["guestName"] == NEW
         site.type(f"qlop handbook --out {tmp_path}/book")
         for page in (tmp_path / "book").glob("*.md"):
-            stale += stale_lines(page.read_text(), "erp-app")
+            rows = stale_lines(page.read_text(), "erp-app")
+            stale += [row for row in rows if not row.strip().startswith("qlop ")]
         site.in_gui(NEW, "POST", "/status/shutdown")
         site.wait(800)
         assert NEW in site.titles("was stopped in PVE")[0]
         for text in (*site.messages, site.type("qlop plan"), site.type("qlop status")):
             stale += stale_lines(text, "erp-app")
-        assert stale + stale_in_views(site) == []
+        stale += stale_in_views(site)
+        assert not stale, "\n".join(stale)
 
-        site.type(f"qlop undo {NEW.lower()}")
+        site.type(re.findall(r"`(qlop undo .*?)`", site.messages[-1])[0])
         site.wait(60)
         assert site.guest(NEW).is_running
 
 
 def test_swapped_name_hits_no_guest_and_printed_commands_work(tmp_path):
-    with adopted(tmp_path, "erp-app", "old-his", "lis") as site:
+    with adopted(tmp_path, "erp-app", "lis") as site:
         configure(site, "erp-app", name="erp-old", onboot="0")
         configure(site, "lis", name="erp-app", onboot="0")
         old, new = site.guest("erp-old"), site.guest("erp-app")
@@ -74,9 +82,12 @@ def test_swapped_name_hits_no_guest_and_printed_commands_work(tmp_path):
         offered = re.findall(r"`(qlop undo \S+)`", said(site, "qlop status"))
         assert offered == ["qlop undo erp-old", f"qlop undo {new.vmid}"]
 
-        site.type(offered[0])
+        site.type(offered[1])
         site.wait(60)
-        assert (old.config["onboot"], new.config["onboot"]) == ("1", "0")
+        assert (old.config["onboot"], new.config["onboot"]) == ("0", "1")
+
+        site.do(f"guest {old.vmid} delete", wait_s=200)
+        assert f"Guest erp-old ({old.vmid}) is missing" in said(site, "qlop status")
 
 
 def test_unmanaged_guest_keeps_its_accepted_risk_and_its_sent_problems(tmp_path):

@@ -127,6 +127,8 @@ class WatchReport:
     """Since when a guest has a lock without a task."""
     names: Mapping[VmId, str] = field(default_factory=dict)
     """The last known names of the guests that PVE lists without them."""
+    deleted_names: Mapping[VmId, str] = field(default_factory=dict)
+    """The last names of renamed, managed guests that no longer exist."""
     former_names: Mapping[VmId, tuple[str, ...]] = field(default_factory=dict)
     """The earlier names of renamed guests. A new guest with the same VMID has none."""
     blackouts: tuple[Blackout, ...] = ()

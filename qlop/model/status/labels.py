@@ -6,7 +6,7 @@ metrics and JSON. So a rename in the GUI changes only what people read.
 
 import re
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
@@ -14,7 +14,7 @@ _WORD = r"[a-z0-9][a-z0-9-]*"
 _COMMANDS = "accept|approve|backups?|explain|history|import|keep|restart|restore|revoke|snapshot|suspend|undo"
 """These take a guest as their first argument."""
 _MENTION = (
-    rf"(?P<command>`qlop (?:{_COMMANDS}) )(?P<argument>{_WORD})(?=[ `])"
+    rf"(?P<command>`qlop (?:{_COMMANDS}) )(?P<argument>{_WORD})(?P<rest>(?: [^`]*)?`)"
     r"|`[^`]*`"
     rf"|(?<![\w./@:=-])(?P<name>{_WORD})(?: \((?P<vmid>\d+)\)|(?![\w/@-]|\.\w))"
 )
@@ -42,6 +42,12 @@ class Label:
     vmid: int
     is_shared: bool = False
 
+    def argument(self, *, is_lasting: bool) -> str:
+        """Return the guest for a command. Later, its name or its VMID alone may mean another."""
+        if self.is_shared:
+            return str(self.vmid)
+        return f"'{self.name} ({self.vmid})'" if is_lasting else self.name
+
 
 @dataclass(frozen=True)
 class Labels:
@@ -50,27 +56,25 @@ class Labels:
     guests: Mapping[str, Label] = field(default_factory=dict)
     quotes: tuple[str, ...] = ()
     """What people have written, and messages may quote. It stays as it is."""
+    subjects: Mapping[str, str] = field(default_factory=dict)
+    """The present ``NAME (VMID)`` of unmanaged guests, for the earlier ones in orders."""
 
     def of(self, name: str) -> str:
         """Return what people read for a subject."""
         label = self.guests.get(name)
         if label is None:
-            return name
+            return self.subjects.get(name, name)
         return f"{label.name} ({label.vmid})" if label.is_shared else label.name
 
     def beside_vmid(self, name: str) -> str:
         """Return the name for a place that shows the VMID too."""
         return self.guests[name].name if name in self.guests else name
 
-    def quoting(self, *texts: str) -> "Labels":
-        """Return the labels for a message that quotes these texts."""
-        return replace(self, quotes=(*self.quotes, *texts))
-
     def text(self, text: str, about: Collection[str] = (), *, is_lasting: bool = False) -> str:
         """Return a message of qlop with the names in PVE. It is ``about`` these subjects.
 
         Guests have names such as ``files`` or ``test``, so only a word in the place of a name is
-        replaced. The commands of a lasting text have the VMID: it may be read after a swap.
+        replaced. A lasting text may be read days later.
         """
         if not self.guests:
             return text
@@ -81,8 +85,7 @@ class Labels:
             if label is None:
                 return match[0]
             if match["command"]:
-                is_unsafe = label.is_shared or is_lasting
-                return f"{match['command']}{label.vmid if is_unsafe else label.name}"
+                return match["command"] + label.argument(is_lasting=is_lasting) + match["rest"]
             if match["vmid"]:
                 is_same = match["vmid"] == str(label.vmid)
                 return f"{label.name} ({label.vmid})" if is_same else match[0]
@@ -100,6 +103,10 @@ class Labels:
 
 def _is_name(match: re.Match[str], *, is_subject: bool) -> bool:
     before, after = match.string[: match.start()], match.string[match.end() :]
+    if after.startswith(": ") and (not before or before.endswith(". ")):
+        return True
+    if before.endswith(" changes to "):
+        return True
     if is_subject and (not before or before.endswith(_BEFORE_SUBJECT)):
         return True
     return after.startswith(_AFTER_ANY) and _BEFORE_ANY.fullmatch(before) is not None

@@ -23,7 +23,7 @@ def labels_of(status: Status | None) -> Labels:
     ]
     renamed = [(guest, name) for guest, name in names if name != guest.name]
     if not renamed:
-        return NO_LABELS
+        return Labels(subjects=new_subjects(status))
 
     uses = Counter(guest.name.casefold() for guest in (*status.unmanaged, *status.unknown))
     uses.update(node.name.casefold() for node in status.nodes)
@@ -34,8 +34,10 @@ def labels_of(status: Status | None) -> Labels:
         assert guest.vmid is not None, "a guest without a VMID has no name in PVE"
         # A name of digits would be read as a VMID.
         is_shared = uses[name.casefold()] > 1 or name.isdecimal()
+        # Commands find a deleted guest only by its manifest or its VMID.
+        is_shared |= is_missing(guest) and name != guest.declared_name
         labels[guest.name] = Label(name=name, vmid=guest.vmid, is_shared=is_shared)
-    return Labels(labels, tuple(order.reason for order in status.orders))
+    return Labels(labels, tuple(order.reason for order in status.orders), new_subjects(status))
 
 
 def new_subjects(status: Status) -> dict[str, str]:
@@ -55,7 +57,8 @@ def _name_in_pve(status: Status, guest: SubjectStatus) -> str:
         return guest.name
     in_pve = status.guests.get(guest.vmid)
     if is_missing(guest):
-        return guest.declared_name if guest.declared_name and in_pve is None else guest.name
+        last = status.seen.deleted_names.get(guest.vmid) or guest.declared_name
+        return last if _HOST_NAME.fullmatch(last) and in_pve is None else guest.name
     if in_pve is None or guest.power is None:
         return guest.name
     # PVE lists a guest without a name as `VM 104` or `CT104`.

@@ -64,6 +64,14 @@ class Facts:
     def _labels(self) -> Mapping[str, str]:
         return {guest.name: guest.label for guest in self.records}
 
+    def argument(self, name: str) -> str:
+        """Return a guest for a command. Its name in the manifests also works after its deletion."""
+        guest = self.managed.get(GuestName(name))
+        if guest is None or guest.name.casefold() == name:
+            return name
+        is_taken = any(other.name.casefold() == name for other in self.observed.guests.values())
+        return str(guest.vmid) if is_taken else name
+
     def label(self, name: str) -> str:
         """Return what people read for a guest, or for a service that is called like its guest."""
         return self._labels.get(name, name)

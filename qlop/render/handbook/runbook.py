@@ -36,7 +36,7 @@ def page(facts: Facts, service: DesiredService) -> Iterator[str]:
     if own := service.annotations.get("runbook", "").strip():
         yield "## Instructions of the site"
         yield "\n".join(f"> {line}".rstrip() for line in own.splitlines())
-    yield from _repair(service)
+    yield from _repair(facts, service)
     yield from _dead_node(facts, service)
     yield from recovery.failovers(facts, [service.name])
     yield from _restore(facts, service)
@@ -49,20 +49,29 @@ def _guest(facts: Facts, name: GuestName) -> list[str]:
     about = facts.desired.cluster.inventory.get(have.node)
     place = ", ".join(filter(None, (about.rack, about.position))) if about else ""
     node = cells.text(f"{have.node} ({place})" if place else have.node)
-    return [name, str(have.vmid), node, network.connections(have), inventory.disks(have)]
+    return [
+        facts.label(name),
+        str(have.vmid),
+        node,
+        network.connections(have),
+        inventory.disks(have),
+    ]
 
 
-def _repair(service: DesiredService) -> Iterator[str]:
+def _repair(facts: Facts, service: DesiredService) -> Iterator[str]:
     yield "## The service does not work"
     first = " Check the services that it needs first." if service.depends_on else ""
     yield f"Read the reason, the remedy and the last changes.{first}"
     yield _commands(
-        *(f"qlop explain {name}" for name in (*sorted(service.depends_on), service.name)),
-        f"qlop history {service.name}",
+        *(
+            f"qlop explain {facts.argument(name)}"
+            for name in (*sorted(service.depends_on), service.name)
+        ),
+        f"qlop history {facts.argument(service.name)}",
     )
     which = " Use the name of the guest that has the problem." if len(service.guests) > 1 else ""
     yield f"If a guest hangs, restart it. This interrupts its users.{which}"
-    yield _commands(f"qlop restart {service.guests[0]}")
+    yield _commands(f"qlop restart {facts.argument(service.guests[0])}")
 
 
 def _dead_node(facts: Facts, service: DesiredService) -> Iterator[str]:
@@ -78,7 +87,7 @@ def _dead_node(facts: Facts, service: DesiredService) -> Iterator[str]:
 
 
 def _restore(facts: Facts, service: DesiredService) -> Iterator[str]:
-    guest = service.guests[0]
+    guest = facts.argument(service.guests[0])
     yield "## A guest or its data is lost"
     yield recovery.objectives(facts, [service.name])
     yield "These steps need a backup: see [recovery](recovery.md). If the guest was deleted:"

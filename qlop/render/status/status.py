@@ -8,6 +8,7 @@ from qlop.features.dumps.show.dumps import summary_document, summary_rows
 from qlop.features.gateways.show import gateways
 from qlop.features.protections.show import summary
 from qlop.features.risks.show import report as risks
+from qlop.features.risks.show.labelled import labelled_report
 from qlop.features.survive.show.outlook import outlook_document, outlook_lines
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
@@ -17,6 +18,7 @@ from qlop.model.orders.orders import Accept
 from qlop.model.status.down import outages
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Proof
+from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.times.local_time import local_text
 from qlop.model.units import counted
@@ -77,7 +79,8 @@ def _safe_lines(status: Status, *, is_whole: bool) -> list[Line]:
     if status.has_no_manifests:  # That status has no list of problems.
         lines += summary.fault_lines(status.protections)
     lines = in_zone(lines, status.zone, status.at)
-    return [*risks.report_lines(status.risks, is_whole=is_whole), *lines]
+    report = labelled_report(status.risks, labels_of(status))
+    return [*risks.report_lines(report, is_whole=is_whole), *lines]
 
 
 def _without_manifests(status: Status, safe: list[Line]) -> list[Line]:

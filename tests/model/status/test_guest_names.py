@@ -56,9 +56,14 @@ def test_name_of_an_unmanaged_guest_selects_no_managed_one(name: str) -> None:
 
 
 def test_name_in_the_manifests_wins_and_tells_of_the_unmanaged_guest() -> None:
-    found = named("db", DB, unmanaged(101, "db"))
+    found = named("db", replace(DB, name="db"), unmanaged(101, "db"))
 
     assert (found.vmid, "unmanaged guest 101" in found.note) == (10000, True)
+
+
+def test_name_that_only_another_guest_has_in_pve_is_refused() -> None:
+    with pytest.raises(AmbiguousNameError, match="guest 101 has it in PVE"):
+        named("db", DB, unmanaged(101, "db"))
 
 
 def test_name_in_pve_means_the_guest_in_use_after_a_replacement() -> None:

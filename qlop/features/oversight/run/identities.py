@@ -26,6 +26,7 @@ def follow(memory: Memory, guests: Mapping[VmId, ObservedGuest], now: datetime) 
     for vmid, guest in guests.items():
         if vmid not in memory.guests:
             memory.guests[vmid] = Remembered()
+            memory.deleted_names.pop(vmid, None)
         if guest.name not in {
             "",
             f"VM {vmid}",
@@ -75,6 +76,8 @@ def _is_another(guest: ObservedGuest, memory: Memory) -> bool:
 
 def _forget(memory: Memory, vmid: VmId, now: datetime) -> None:
     known = memory.guests.pop(vmid)
+    if known.replica and known.former_names:
+        memory.deleted_names[vmid] = known.name
     memory.troubled.pop(vmid, None)
     memory.crashes = [crash for crash in memory.crashes if crash.vmid != vmid]
     if known.has_answered:

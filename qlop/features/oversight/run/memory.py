@@ -71,6 +71,8 @@ class Memory:
     """The starts whose cause was not read yet."""
     lost_agents: dict[str, datetime] = field(default_factory=dict)
     """When a VM whose agent had answered was deleted, by its UUID and by its replica."""
+    deleted_names: dict[VmId, str] = field(default_factory=dict)
+    """The last names of renamed, managed guests, until another guest has their VMID."""
     pools: tuple[DamagedPool, ...] = ()
     unseen: set[Unseen] = field(default_factory=set)
 

@@ -74,6 +74,7 @@ class SiteWatch:
             guests=tuple(guest for _, guest in sorted(memory.troubled.items())),
             silent=self._agents.awaited(),
             names=self._names,
+            deleted_names={**self._memory.deleted_names},
             former_names=identities.former_names(self._memory),
             pools=memory.pools,
             pool_healths=dict(self._pools.healths),
