@@ -257,7 +257,7 @@ def entry_lines(
     when = Span(f"{utc_seconds_text(time_of(entry))}  ", Tone.DIM)
     if isinstance(entry, Order):
         text = (
-            end_text(entry, ended)
+            end_text(entry, ended, labels)
             if ended and isinstance(entry, Revoke)
             else order_text(entry, labels)
         )

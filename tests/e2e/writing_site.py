@@ -30,4 +30,5 @@ def writing_daemon(site: Site) -> Iterator[tuple[Daemon, Path]]:
         wait_until(
             lambda: any(getattr(one, "watched", ()) for one in site.records()), why=daemon.log
         )
+        wait_until(daemon.answers, why=daemon.log)  # An earlier command may have made the record.
         yield daemon, server

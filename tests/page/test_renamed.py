@@ -1,11 +1,10 @@
 """The page shows a renamed guest under its new name, and its buttons reach that guest."""
 
 import pytest
-from tests.simulated import node_commands
-from pvesim.accidents import colleague
-from pvesim.accidents.colleague import Step
 from playwright.sync_api import expect
 
+from pvesim.accidents import colleague
+from pvesim.accidents.colleague import Step
 from tests.e2e.served import managed_vm, serve_site, service, spec, wait_until
 from tests.e2e.writing_site import git, writing_daemon
 from tests.page.browser import chromium, visiting
@@ -17,13 +16,13 @@ pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # r
 def test_edited_job_of_a_renamed_guest_is_undone_and_kept(tmp_path):
     guests = managed_vm("erp", 10000), managed_vm("lab", 10001)
     with serve_site(tmp_path, spec(*guests), speed=10) as site:
-        for who in ("--users qlop@pve", "--tokens 'qlop@pve!daemon'"):
-            node_commands.run(site.cluster, f"pveum acl modify / {who} --roles Administrator")
         keys = {"changes": "{byHand: ask}", "backup": "{schedule: '02:30', storage: nas}"}
         site.declare(service("erp", **keys), service("lab", **keys))
         site.qlop("apply")
         for name in ("erp", "lab"):
-            job = Step(method="PUT", path=f"/cluster/backup/qlop-{name}", params={"schedule": "04:00"})
+            job = Step(
+                method="PUT", path=f"/cluster/backup/qlop-{name}", params={"schedule": "04:00"}
+            )
             colleague.act(site.cluster, "budi@pve", [job])
         site.do("root pve1 qm set 10000 --name Finance.lan")
         site.environment["QLOP_WEB_TOKENS"] = str(tmp_path / "tokens")
@@ -38,15 +37,13 @@ def test_edited_job_of_a_renamed_guest_is_undone_and_kept(tmp_path):
             visit.sign_in(token)
 
             expect(page.locator(".approval")).to_have_count(3, timeout=WAIT_MS)
-            print(page.locator("main").inner_text())
             page.get_by_role("button", name="Keep: Finance.lan").last.click()
             expect(dialog.locator("h2")).to_have_text("Keep: Finance.lan")
             dialog.get_by_role("button", name="Keep").click()
             page.get_by_role("button", name="Undo: lab").click()
-            print(dialog.inner_text())
             dialog.get_by_label("Reason").fill("a mistake")
             dialog.get_by_role("button", name="Undo").click()
-            wait_until(lambda: "04:00" not in repr(world.jobs["qlop-lab"]))
+            wait_until(lambda: "2:30" in repr(world.jobs["qlop-lab"]))
             expect(page.locator(".approval")).to_have_count(0, timeout=WAIT_MS)
 
             expect(page.locator(".node .chip", has_text="Finance.lan")).to_be_visible()
@@ -54,10 +51,9 @@ def test_edited_job_of_a_renamed_guest_is_undone_and_kept(tmp_path):
             expect(page.locator("tbody th")).to_have_text(["Finance.lan"])
             page.locator("tbody th a").click()
             expect(page.locator("h1")).to_have_text("Finance.lan")
-            print(page.wait_for_timeout(2000), page.locator("main").inner_text())
             page.get_by_role("link", name="Services").click()
             expect(page.locator("p.name a", has_text="Finance.lan")).to_be_visible()
 
-    assert "04:00" in repr(world.jobs["qlop-erp"])
+    assert "4:00" in repr(world.jobs["qlop-erp"])
     edit = git(server, "show", "main")
     assert ("guestName: Finance.lan" in edit, "04:00" in edit) == (True, True)

@@ -18,6 +18,7 @@ _MENTION = (
     r"|`[^`]*`"
     rf"|(?<![\w./@:=-])(?P<name>{_WORD})(?: \((?P<vmid>\d+)\)|(?![\w/@-]|\.\w))"
 )
+_PARTS = frozenset({"access", "backup-job", "survive"})
 _BEFORE_ANY = re.compile(r"\s*(because |: |This undoes a person's change: )?(Guest )?")
 _AFTER_ANY = (
     " was ",
@@ -31,7 +32,19 @@ _AFTER_ANY = (
     " starts on ",
     " moves to ",
 )
-_BEFORE_SUBJECT = (" of ", " for ", " in ", " on ", "Guest ", "guest ", "service ", "restart ")
+_BEFORE_SUBJECT = (
+    " of ",
+    " for ",
+    " in ",
+    " on ",
+    "Guest ",
+    "guest ",
+    "service ",
+    "restart ",
+    "suspend ",
+    "restore ",
+    "back up ",
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -60,7 +73,10 @@ class Labels:
     """The present ``NAME (VMID)`` of unmanaged guests, for the earlier ones in orders."""
 
     def of(self, name: str) -> str:
-        """Return what people read for a subject."""
+        """Return what people read for a subject, also for a part of a guest: ``backup-job/NAME``."""
+        kind, _, owner = name.partition("/")
+        if kind in _PARTS and owner in self.guests:
+            return f"{kind}/{self.of(owner)}"
         label = self.guests.get(name)
         if label is None:
             return self.subjects.get(name, name)
@@ -78,6 +94,10 @@ class Labels:
         """
         if not self.guests:
             return text
+        owners = {
+            subject.partition("/")[2] for subject in about if subject.partition("/")[0] in _PARTS
+        }
+        subjects = owners.union(about)
 
         def shown(match: re.Match[str]) -> str:
             name = match["argument"] or match["name"]
@@ -89,7 +109,7 @@ class Labels:
             if match["vmid"]:
                 is_same = match["vmid"] == str(label.vmid)
                 return f"{label.name} ({label.vmid})" if is_same else match[0]
-            return self.of(name) if _is_name(match, is_subject=name in about) else name
+            return self.of(name) if _is_name(match, is_subject=name in subjects) else name
 
         return self._pattern.sub(shown, text)
 

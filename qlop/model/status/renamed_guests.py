@@ -31,12 +31,13 @@ def labels_of(status: Status | None) -> Labels:
         uses.update({guest.name, guest.service, guest.declared_name.casefold(), name.casefold()})
     labels: dict[str, Label] = {}
     for guest, name in renamed:
-        assert guest.vmid is not None, "a guest without a VMID has no name in PVE"
+        vmid = guest.vmid or guest.last_vmid
+        assert vmid is not None, "a guest without a VMID has no name in PVE"
         # A name of digits would be read as a VMID.
         is_shared = uses[name.casefold()] > 1 or name.isdecimal()
         # Commands find a deleted guest only by its manifest or its VMID.
         is_shared |= is_missing(guest) and name != guest.declared_name
-        labels[guest.name] = Label(name=name, vmid=guest.vmid, is_shared=is_shared)
+        labels[guest.name] = Label(name=name, vmid=vmid, is_shared=is_shared)
     return Labels(labels, tuple(order.reason for order in status.orders), new_subjects(status))
 
 
@@ -52,12 +53,13 @@ def new_subjects(status: Status) -> dict[str, str]:
 
 def _name_in_pve(status: Status, guest: SubjectStatus) -> str:
     """Return the name in the manifests if there is no better one."""
+    vmid = guest.vmid or guest.last_vmid
     # A copy, or a replaced guest, would look like the guest in use.
-    if guest.vmid is None or "@" in guest.name or "/" in guest.name:
+    if vmid is None or "@" in guest.name or "/" in guest.name:
         return guest.name
-    in_pve = status.guests.get(guest.vmid)
+    in_pve = status.guests.get(vmid)
     if is_missing(guest):
-        last = status.seen.deleted_names.get(guest.vmid) or guest.declared_name
+        last = status.seen.deleted_names.get(vmid) or guest.declared_name
         return last if _HOST_NAME.fullmatch(last) and in_pve is None else guest.name
     if in_pve is None or guest.power is None:
         return guest.name

@@ -19,7 +19,7 @@ def with_labels(document: Plain, labels: Labels) -> Plain:
 
     def shown(value: Plain, *, is_message: bool = False) -> Plain:
         match value:
-            case str() if value in labels.guests:
+            case str() if labels.of(value) != value:
                 used[value] = labels.of(value)
                 return value
             case str() if is_message:

@@ -64,7 +64,7 @@ def test_memory_and_disk_are_named_and_the_memory_stays_until_one_approval_undoe
     assert "Keep it: `qlop import db`. Undo it: `qlop undo db` (needs a reboot)." in status
     site.qlop("apply", 3)
     assert (guest(site).config["memory"], guest(site).pending) == ("2048", {})
-    site.follow(status, "approve db", "")
+    site.follow(status, "undo db", "")
     site.qlop("apply")
     assert (guest(site).config["memory"], guest(site).pending) == ("1024", {})
     assert "scsi2" in guest(site).config
@@ -181,7 +181,7 @@ def test_shutdown_stays_is_no_outage_and_has_a_way_on(site):
     assert not guest(site).is_running
     assert f"by {PERSON}: power running -> stopped" in status
     assert "DOWN" not in status
-    site.follow(status, "approve db", "")
+    site.follow(status, "undo db", "")
     site.qlop("apply")
     assert guest(site).is_running
 

@@ -34,5 +34,5 @@ def test_restored_guest_has_the_changes_until_an_approval(tmp_path, command, is_
     assert in_use(site) == ("2048", True, True)
     status = site.qlop("status", None)
     assert "memory 1GiB -> 2GiB" in status
-    site.follow(status, "approve db", ""), site.qlop("apply", None)
+    site.follow(status, "undo db", ""), site.qlop("apply", None)
     assert in_use(site) == ("1024", False, False)
