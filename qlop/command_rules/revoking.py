@@ -41,6 +41,15 @@ def only_freezes(active: Sequence[Order], state: State) -> Sequence[Order]:
     return found
 
 
+def for_unmanaged(typed: str, vmid: str, active: Iterable[Order]) -> str:
+    """Return the VMID if an accepted risk has it or the name, which may be from before a rename."""
+    for order in active:
+        is_of_guest = isinstance(order, kind.Accept) and order.subject.endswith(")")
+        if is_of_guest and {typed, vmid} & _names(order):
+            return vmid
+    return typed
+
+
 def is_named(text: str, active: Iterable[Order]) -> bool:
     """Return whether an order has exactly this name."""
     return any(text in _names(order) for order in active)

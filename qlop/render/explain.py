@@ -12,6 +12,7 @@ from qlop.model.messages.text import after_colon
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.status.guest_record import GuestRecord
+from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.status.needs import need_of
 from qlop.model.subject import (
     SubjectKind,
@@ -28,10 +29,13 @@ from qlop.render.plan import NEED_WORDS, action_lines, verdict_document
 from qlop.render.status_tables import CONDITION_WORDS
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, json_value
+from qlop.text.labelled import labelled
 from qlop.text.line import Line, Span, Tone, line, table
 
 
-def explanation_lines(found: Explanation, *, now: datetime) -> list[Line]:
+def explanation_lines(
+    found: Explanation, *, now: datetime, labels: Labels = NO_LABELS
+) -> list[Line]:
     """Return an explanation as text."""
     warnings = found.verdict.warnings if found.verdict is not None else ()
     changes = [
@@ -42,7 +46,7 @@ def explanation_lines(found: Explanation, *, now: datetime) -> list[Line]:
     history = [
         line("    ", *shown)
         for entry in found.entries[-ENTRIES_SHOWN:]
-        for shown in entry_lines(entry, now=now)
+        for shown in entry_lines(entry, now=now, labels=labels)
     ]
     record = found.record
     sections = [
@@ -53,7 +57,7 @@ def explanation_lines(found: Explanation, *, now: datetime) -> list[Line]:
             *(line(Span("  Warning: ", Tone.WARN), warning) for warning in warnings),
         ],
         outlook_lines(found.survive, now),
-        _section("What will change", changes),
+        _section("What will change", labelled(changes, labels)),
         _manifest_lines(found),
         _observed_lines(found),
         _section("Health", _health_rows(found.health, now=now)),
@@ -63,7 +67,10 @@ def explanation_lines(found: Explanation, *, now: datetime) -> list[Line]:
         ),
         _section("History", history),
     ]
-    lines = [_title(found)]
+    sections[0] = labelled(sections[0], labels, [found.name])
+    lines = labelled([_title(found)], labels)
+    if found.name in labels.guests:
+        lines.append(line(Span(f"  Its name in the manifests is {found.name}.", Tone.DIM)))
     for section in sections:
         if section:
             lines += [*section, line()]

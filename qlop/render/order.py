@@ -1,6 +1,7 @@
 """Show orders: what is ordered, by whom, why, and until when."""
 
 from collections.abc import Iterable
+from dataclasses import replace
 from datetime import datetime
 from typing import assert_never
 
@@ -8,6 +9,7 @@ from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import Verb
 from qlop.model.orders import orders as kind
 from qlop.model.orders.orders import NO_END, Order, ReplicaOrder, approval_id, kind_of
+from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import counted
 from qlop.text.duration import age_text
@@ -180,16 +182,23 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
             assert_never(never)
 
 
-def order_text(order: Order) -> str:
+def order_text(order: Order, labels: Labels = NO_LABELS) -> str:
     """Return an order on one line: its content, author, end and reason."""
     is_endless = isinstance(order, kind.Revoke) or order.until == NO_END
     until = "" if is_endless else f" until {utc_text(order.until)}"
-    return f"{what_text(order)}, {_author_text(order, until)}"
+    return f"{labelled_text(order, labels)}, {_author_text(order, until)}"
 
 
-def end_text(end: kind.Revoke, ended: Order) -> str:
+def labelled_text(order: Order, labels: Labels) -> str:
+    """Return the content of an order, with the name that its guest has in PVE."""
+    if isinstance(order, kind.Accept):
+        order = replace(order, subject=labels.of(order.subject))
+    return labels.text(what_text(order), names_of(order))
+
+
+def end_text(end: kind.Revoke, ended: Order, labels: Labels = NO_LABELS) -> str:
     """Return on one line that somebody has ended an order, with the content of that order."""
-    return f'end "{what_text(ended)}", {_author_text(end)}'
+    return f'end "{labelled_text(ended, labels)}", {_author_text(end)}'
 
 
 def _author_text(order: Order, until: str = "") -> str:
@@ -201,12 +210,14 @@ def with_end(orders: Iterable[Order]) -> tuple[Order, ...]:
     return tuple(order for order in orders if order.until != NO_END)
 
 
-def order_lines(orders: Iterable[Order], *, now: datetime) -> list[Line]:
+def order_lines(
+    orders: Iterable[Order], *, now: datetime, labels: Labels = NO_LABELS
+) -> list[Line]:
     """Return a row per order: its id, content, remaining time, author and reason."""
     rows = [
         (
             Span(order.id, Tone.DIM),
-            Span(what_text(order), _tone(order)),
+            Span(labelled_text(order, labels), _tone(order)),
             Span(f"{age_text(order.until - now)} left, {_author_text(order)}"),
         )
         for order in orders

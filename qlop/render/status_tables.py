@@ -11,6 +11,7 @@ from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.outage import Cause
+from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import NodeStatus, ObjectStatus, Status, SubjectStatus
 from qlop.model.status.waits import need_in
 from qlop.model.units import GIB, counted
@@ -84,10 +85,10 @@ def _memory_text(node: NodeStatus) -> str:
 
 def guests_lines(status: Status) -> list[Line]:
     """Return a row per guest: its VMID, node and power, and whether it matches its manifest."""
-    records = GuestRecords(status)
+    records, labels = GuestRecords(status), labels_of(status)
     rows = [
         line(
-            guest.name,
+            labels.beside_vmid(guest.name),
             str(guest.vmid or "-"),
             guest.node or "-",
             _state_span(records.of(guest), power_text(guest)),
@@ -143,7 +144,7 @@ def snapshots_lines(records: GuestRecords, now: datetime) -> list[Line]:
         for snapshot in guest.snapshots or ():
             if not snapshot.ours:
                 age = f"{age_text(now - snapshot.taken_at)} old" if snapshot.taken_at else ""
-                rows.append(line(guest.name, snapshot.name, age, ""))
+                rows.append(line(guest.label, snapshot.name, age, ""))
     return narrow_table(rows) if rows else []
 
 

@@ -139,7 +139,7 @@ JSON_KEYS = {
         is_default restore_test""",
     "LoadTested": "at service index vmid name revision run stage result message figures",
     "FileSystem": "mountpoint used_bytes total_bytes",
-    "Named": "name vmid note",
+    "Named": "name vmid note unmanaged_vmid",
     "Nic": "slot mac properties",
     "NodeDrain": "node state cause is_declared moved guests expected_s warning",
     "NodeFailure": "node unplaced with_local_disks without_ha_rule is_proven",

@@ -25,10 +25,12 @@ from qlop.ports import PortError
 from qlop.render import event, history, plan
 from qlop.render.offer import offer_document
 from qlop.render.page import approvals, guests, overview, services
+from qlop.render.page.labels import with_labels
 from qlop.render.status import fleet
 from qlop.render.status.situation import Fields, Situation, first_rows, situation_of
 from qlop.text import line
 from qlop.text.json_value import Plain, json_value
+from qlop.text.labelled import labelled
 from qlop.version import full_version
 from qlop.web import health, history_query, journal_threads, page_orders
 from qlop.web.authorization import Caller, Refusal, Right
@@ -139,7 +141,7 @@ class Page:
             entries = history.with_orders(actions, orders)
         except PortError as error:
             return _answer(view, changes=[], problem=str(error))
-        return _answer(view, changes=guests.change_rows(entries), problem="")
+        return _answer(view, changes=guests.change_rows(entries, view.labels), problem="")
 
     async def _patch(self, request: web.Request) -> web.Response:
         """Answer with the edit that keeps the changes by hand. It has lines of the manifests."""
@@ -247,6 +249,10 @@ def _patch_offer(view: View, query: Mapping[str, str], caller: Caller | Refusal)
     watched = view.source.history.watched.get(guest.vmid)
     changes = watched.changes if watched is not None else ()
     states = {one.state for one in changes if not one.is_secret}
+    if view.plan and any(
+        edit.guest == guest.name and edit.way.keys for edit in view.plan.edits_around
+    ):
+        states.add(HandState.OPEN)
     if states.isdisjoint({HandState.OPEN, HandState.UNDONE}):
         return None
     return {
@@ -333,14 +339,14 @@ def _guest(view: View, situation: Situation, query: Mapping[str, str]) -> Fields
 
 
 def _plan(view: View, situation: Situation, _: Mapping[str, str]) -> Fields:
-    lines = plan.plan_lines(view.plan) if view.plan is not None else []
+    lines = labelled(plan.plan_lines(view.plan), view.labels) if view.plan is not None else []
     return {
         "approvals": approvals.approval_rows(situation, situation.status.awaiting_approval),
         "lines": first_rows(line.document(lines), limit=PLAN_LINES_SHOWN),
     }
 
 
-def _events(view: View, _situation: Situation, query: Mapping[str, str]) -> Fields:
+def _events(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:
     wanted = _filter_in(query)
     rows = [{**event.event_document(one), "tone": event.tone_of(one)} for one in view.events]
     found = [
@@ -348,7 +354,9 @@ def _events(view: View, _situation: Situation, query: Mapping[str, str]) -> Fiel
         for row in reversed(rows)
         if query.get("kind", "") in {"", row["title"]}
         and (not wanted.only_problems or row["tone"] in {line.Tone.BAD, line.Tone.WARN})
-        and wanted.finds(row["subject"], row["title"], row["message"])
+        and wanted.finds(
+            row["subject"], situation.labels.of(str(row["subject"])), row["title"], row["message"]
+        )
     ]
     return {
         "events": wanted.page_of(found, dict),
@@ -388,4 +396,5 @@ def _answer(view: View, **fields: object) -> web.Response:
             case _:
                 return value
 
-    return web.json_response(text=json.dumps(shown(json_value(fields)), separators=(",", ":")))
+    document = with_labels(json_value(fields), view.labels)
+    return web.json_response(text=json.dumps(shown(document), separators=(",", ":")))

@@ -29,10 +29,12 @@ from qlop.model.orders.orders import (
     Suspend,
 )
 from qlop.model.status.outage import CLUSTER
+from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status
 from qlop.model.status.view import Control, OfferedRestore
 from qlop.model.units import parse_span
 from qlop.render.page.approvals import tonight
+from qlop.render.plan import asked_about
 from qlop.render.problems import accepted
 from qlop.render.problems.find import problems_of
 from qlop.telemetry.clock import SystemIds
@@ -124,8 +126,9 @@ def _decision(form: Form, status: Status, head: Head) -> Approve:
     approval = Approve(**head, action=key)
     if form["kind"] == "refuse":
         return replace(approval, since=NO_END, until=approval.at + REFUSED_FOR)
-    if found.impact is Impact.DATA_LOSS and form.get("confirmation") != found.action.subject:
-        raise ValueError(f"Data may be lost. To confirm, type {found.action.subject}.")
+    name = labels_of(status).of(asked_about(found))
+    if found.impact is Impact.DATA_LOSS and form.get("confirmation") != name:
+        raise ValueError(f"Data may be lost. To confirm, type {name}.")
     if form["kind"] == "approve":
         return approval
     since, until = tonight(approval.at, status.zone)

@@ -23,6 +23,7 @@ from qlop.render import (
 from qlop.render.status import fleet
 from qlop.text import line
 from qlop.text.json_value import json_value
+from qlop.text.labelled import labelled
 from qlop.text.line import in_zone
 from qlop.text.route import Answer, NoAnswerError, Routes
 from qlop.web import explain_query, history_query, status_query
@@ -44,7 +45,7 @@ def _name(view: View, name: str) -> Answer:
 def _plan(view: View) -> Answer:
     if view.plan is None:
         raise explain_query.no_plan(view)
-    return plan.plan_document(view.plan), plan.plan_lines(view.plan)
+    return plan.plan_document(view.plan), labelled(plan.plan_lines(view.plan), view.labels)
 
 
 def _events(view: View) -> Answer:

@@ -157,7 +157,7 @@ CASES = {
             (60, "qlop", "start"),
         ),
     ),
-    "by_hand/question: qlop approve": Case("memory-by-hand-waits-for-a-choice"),
+    "by_hand/question: qlop undo": Case("memory-by-hand-waits-for-a-choice"),
     "by_hand/question: qlop revoke": Case(
         "memory-by-hand-waits-for-a-choice", ((100, "order", "refuse web 1h"),)
     ),

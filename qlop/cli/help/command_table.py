@@ -14,6 +14,7 @@ DAILY = {
     "plan": ("manifests.plan.plan", "Show what qlop would change after you edit a manifest"),
     "apply": ("manifests.apply.apply", "Apply the manifests once, without a daemon"),
     "approve": ("orders.approve.approve", "Allow or refuse a change that waits for you"),
+    "undo": ("orders.undo.undo", "Undo a change that was made in the GUI"),
     "suspend": ("orders.suspend.suspend", "Let qlop leave a guest alone while you work on it"),
     "revoke": ("orders.revoke.revoke", "End a suspension or a drain, or take back an approval"),
     "drain": (

@@ -32,7 +32,7 @@ _ADVICE = {
         "To let qlop do that, see policy.prune in docs/changes.md.",
         "To stop managing a guest: `qlop release NAME`",
     ),
-    "rollback revert undo": (
+    "rollback revert": (
         "To undo a change of the manifests: `git revert`, then push.",
         "For older data, see `qlop backups NAME` and `qlop restore --help`.",
         f"For a snapshot, see {_SNAPSHOT}.",

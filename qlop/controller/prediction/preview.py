@@ -29,6 +29,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.preview import Preview, Review
 from qlop.model.plan.questions import NONE, Questions
 from qlop.model.reading import Absent, Known
+from qlop.model.status.renamed_guests import labels_of
 from qlop.model.subject import SURVIVE_KINDS
 from qlop.ports import ErrorKind, Ids, PortError
 from qlop.pve.reads.limits import WantedReads
@@ -145,12 +146,14 @@ async def planned(
         if review is not Review.NONE:
             _check_assumed(result.plan.questions, asked.joined(read))
         check_read(result.plan.questions, asked, source.observed)
+    # The status of a reused plan has no guests.
+    preview = replace(with_future(result, past), labels=labels_of(seen.status))
     if review is Review.NONE:
-        return with_future(result, past)
+        return preview
     commit = result.status.commit
     is_other = review is Review.COMPARE and (commit is None or commit != seen.status.commit)
     base = Known(source.desired) if is_other else Absent()
-    return compared(with_future(result, past), result.source, base, past)
+    return compared(preview, result.source, base, past)
 
 
 def _reusable(seen: CycleResult, source: PlanInput) -> CycleResult:
@@ -190,6 +193,7 @@ def preview_of(result: CycleResult, later: Lookahead, records: Sequence[JournalR
         )
     return Preview(
         zone=result.status.zone,
+        labels=labels_of(result.status),
         node_failures=failures,
         plan=result.plan,
         is_seen_whole=observed is not None and observed.complete,

@@ -279,6 +279,7 @@ def _subject(
     is_off = name in plan.left_off
     should_run = want is not None and want.power is Power.RUNNING and not is_off
     is_in_service = want is not None and _is_in_service(want, guest, history) and not is_off
+    gone = history.vanished.get(want.replica) if want is not None else None
     found = SubjectStatus(
         name=name,
         service=service,
@@ -294,6 +295,10 @@ def _subject(
         power=_power(guest, observed) if guest is not None else None,
         verdict=verdict.verdict,
         warnings=verdict.warnings,
+        declared_name=str(want.options.get("name", want.options.get("hostname", "")))
+        if want
+        else "",
+        last_vmid=gone.guest.vmid if gone else None,
         stray_changes=plan.stray_changes.get(name, ""),
         has_pending=guest is not None
         and isinstance(guest.config, Known)

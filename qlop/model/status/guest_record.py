@@ -15,7 +15,9 @@ from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.usage import FileSystem
 from qlop.model.reading import Known
 from qlop.model.status.guest_outage import is_missing, outage_of
+from qlop.model.status.labels import Labels
 from qlop.model.status.outage import Outage
+from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.verdict import Hold, held_in
 
@@ -33,16 +35,20 @@ class State(Enum):
     """It has given no sign of life yet, or qlop can't see it."""
 
 
-class _Backups:
-    """The judged backups of a status. Only a view needs them by name, and no cycle does."""
+class _ForViews:
+    """The backups and labels of a status. Only a view needs them by name, and no cycle does."""
 
     def __init__(self, status: Status) -> None:
-        self._declared = status.backups
-        self.by_vmid = status.risks.other_backups if status.risks else {}
+        self._status = status
+        self.backups_by_vmid = status.risks.other_backups if status.risks else {}
 
     @cached_property
-    def by_name(self) -> dict[str, BackupStatus]:
-        return {backup.guest: backup for backup in self._declared}
+    def backups_by_name(self) -> dict[str, BackupStatus]:
+        return {backup.guest: backup for backup in self._status.backups}
+
+    @cached_property
+    def labels(self) -> Labels:
+        return labels_of(self._status)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,14 +74,14 @@ class GuestRecord:
     """None if they are unknown."""
     unmanaged: Unmanaged | None
     """Why qlop does not manage it. None if it is ``declared``."""
-    _backups: _Backups = field(compare=False, repr=False)
+    _for_views: _ForViews = field(compare=False, repr=False)
 
     @property
     def backup(self) -> BackupStatus | None:
         """Return how well the guest is backed up, None if this is unknown."""
-        if self.vmid is not None and self.vmid in self._backups.by_vmid:
-            return self._backups.by_vmid[self.vmid]
-        return self._backups.by_name.get(self.name)
+        if self.vmid is not None and self.vmid in self._for_views.backups_by_vmid:
+            return self._for_views.backups_by_vmid[self.vmid]
+        return self._for_views.backups_by_name.get(self.name)
 
     @property
     def power(self) -> Power | None:
@@ -90,6 +96,11 @@ class GuestRecord:
         return self.in_pve.lock if self.in_pve else ""
 
     @property
+    def label(self) -> str:
+        """Return the name that people read."""
+        return self._for_views.labels.of(self.name)
+
+    @property
     def short_name(self) -> str:
         """Return the name for a place that shows the VMID beside it."""
         return self.name.removesuffix(f" ({self.vmid})")
@@ -100,7 +111,7 @@ class GuestRecords:
 
     def __init__(self, status: Status) -> None:
         self._status = status
-        self._backups = _Backups(status)
+        self._for_views = _ForViews(status)
         self._troubled = {guest.vmid: guest for guest in status.seen.guests}
         self._hiding = {node.name for node in status.nodes if node.hides_guests}
 
@@ -199,7 +210,7 @@ class GuestRecords:
             stuck_since=status.seen.stuck.get(vmid) if vmid else None,
             snapshots=self._snapshots(in_pve) if in_pve and status.is_read else None,
             unmanaged=unmanaged,
-            _backups=self._backups,
+            _for_views=self._for_views,
         )
 
     def _snapshots(self, guest: ObservedGuest) -> tuple[ObservedSnapshot, ...] | None:

@@ -57,6 +57,10 @@ class SubjectStatus:
     verdict: Verdict
     warnings: tuple[str, ...] = ()
     """Differences that are reported and not corrected (``changes: report``)."""
+    last_vmid: VmId | None = field(default=None, repr=False)
+    """The VMID that a missing guest had."""
+    declared_name: str = field(default="", repr=False)
+    """The name in PVE that its manifest states, empty if it states none."""
     stray_changes: str = field(default="", repr=False)
     """The warning about pending values that no manifest names, with the command to discard them."""
     has_pending: bool = False

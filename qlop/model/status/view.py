@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Protocol
 
+from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.times.local_time import with_local_times
 
 if TYPE_CHECKING:
@@ -94,6 +95,15 @@ class View:
         """Return the time zone of the site, None before valid manifests were read."""
         return self.status.zone if self.status and self.status.revision is not None else None
 
+    @property
+    def labels(self) -> Labels:
+        """Return the names under which people read of the guests."""
+        if self.status is None:
+            return NO_LABELS
+        from qlop.model.status.renamed_guests import labels_of  # noqa: PLC0415
+
+        return labels_of(self.status)
+
     def named(self, text: str) -> Named:
         """Return the guest or service that a person means.
 
@@ -102,7 +112,20 @@ class View:
         """
         from qlop.model.status.guest_names import resolve  # noqa: PLC0415
 
-        return resolve(text, self.source and self.with_last_names(self.source), self.plan)
+        source = self.source and self.with_last_names(self.source)
+        former: dict[VmId, tuple[str, ...]] = {}
+        if self.status is not None:
+            former = {vmid: (name,) for vmid, name in self.status.seen.deleted_names.items()}
+            former.update(self.status.seen.former_names)
+        return resolve(text, source, self.plan, former)
+
+    def known_as(self, name: str) -> Named:
+        """Return the guest for a name that ``named`` has given. No swap makes that ambiguous."""
+        from qlop.model.status.guest_names import Named  # noqa: PLC0415
+
+        if self.status is None or self.status.guest_named(name) is None:
+            return self.named(name)
+        return Named(name=name, vmid=self.named(f"service/{name}").vmid)
 
     def with_last_names(self, source: PlanInput) -> PlanInput:
         """Return the data of the cycle for a view, in which each guest has its last known name."""

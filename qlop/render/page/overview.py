@@ -84,7 +84,9 @@ def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
         "outages": first_rows(incidents, partial(_incident, situation, briefing)),
         "totals": _totals(situation, guests),
         "parts": four_parts(situation, briefing),
-        "orders": order_rows([one for one in status.orders if one.id not in told]),
+        "orders": order_rows(
+            [one for one in status.orders if one.id not in told], situation.labels
+        ),
         "nodes": [_node(situation, node, on_node[node.name]) for node in status.nodes],
         "guests": guest_list(situation, guests, wanted),
         "storages": first_rows(storages, _storage, STORAGES_SHOWN),

@@ -18,6 +18,7 @@ from qlop.model.status.guest_record import GuestRecords
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import Cause
 from qlop.model.status.problem import Problem, Problems, Proof
+from qlop.model.status.renamed_guests import new_subjects
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
 from qlop.render.problems import (
     accepted,
@@ -44,7 +45,7 @@ def problems_of(status: Status, now: datetime | None = None) -> tuple[Problem, .
     found += drain.problems(status, found)
     if status.is_read:
         found += holds.planned_changes(status, found)
-    marked = accepted.marked(found, status.orders)
+    marked = accepted.marked(found, status.orders, new_subjects(status))
     return _with_parts(twins.explained(nodes.explained(marked, status), status))
 
 

@@ -14,9 +14,11 @@ from qlop.model.observed.usage import Load
 from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
+from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import CLUSTER, Cause, Outage, offline_remedy
 from qlop.model.status.problem import Doubt, Problem, Proof
+from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
 from qlop.model.status.waits import need_in
 from qlop.model.verdict import Act, Hold, held_in
@@ -70,6 +72,7 @@ class Situation:
     """What is wrong with the backups that a guest has or lacks, also if that is accepted."""
     source: PlanInput | None
     records: GuestRecords
+    labels: Labels = NO_LABELS
 
     def by_remedy(self, guests: Sequence[str]) -> dict[str, list[str]]:
         """Return the guests of an offline node, grouped by what they add to its remedy."""
@@ -145,6 +148,7 @@ def situation_of(
         outages=found,
         needing_person={name: one for one in reversed(urgent) for name in one.subjects},
         source=source,
+        labels=labels_of(status),
         records=GuestRecords(known),
         backups={backup.guest: backup for backup in known.backups},
         backup_problems={name: one for one in reversed(of_backups) for name in one.subjects},

@@ -1,6 +1,7 @@
 // Small elements that all views use. Preact inserts each value as text, never as HTML.
 
 import { number, percent, t } from "./format.js";
+import { shownName } from "./names.js";
 import { filter, isCurrent, state } from "./state.js";
 import htm from "./vendor/htm.js";
 import { h } from "./vendor/preact.js";
@@ -50,8 +51,8 @@ export const serviceLink = (name) => `#/service/${encodeURIComponent(name)}`;
 
 export function Chip({ name, of, href = guestLink(name) }) {
   const [tone, word] = describe(of);
-  return html`<a class="chip ${tone}" href=${href} aria-label="${name}: ${word}">
-    <${Icon} name=${tone} />${name}
+  return html`<a class="chip ${tone}" href=${href} aria-label="${shownName(name)}: ${word}">
+    <${Icon} name=${tone} />${shownName(name)}
   </a>`;
 }
 

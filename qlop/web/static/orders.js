@@ -2,6 +2,7 @@
 
 import { ListSection, Message, html } from "./elements.js";
 import { ago, clock, day, t, time, zoneName } from "./format.js";
+import { shownName } from "./names.js";
 import { KeepButton } from "./patch.js";
 import { Refusal, announce, ask, state, update } from "./state.js";
 import { Component, createRef } from "./vendor/preact.js";
@@ -59,14 +60,14 @@ function isTaken({ kind, target }) {
 export function OrderButton(order) {
   const [label] = wordsFor(order);
   return state.caller.may_order && isTaken(order) && html`<button class=${["approve", "restore"].includes(order.kind) && !order.approval?.undo ? "primary" : ""} disabled=${state.isLost}
-    aria-label="${label}: ${order.name ?? order.target}" onClick=${() => update({ order, notice: "" })}>${label}</button>`;
+    aria-label="${label}: ${shownName(order.name ?? order.target)}" onClick=${() => update({ order, notice: "" })}>${label}</button>`;
 }
 
 export function approvalRow(approval) {
   return html`
     ${approval.undo ? changeByHand(approval) : change(approval)}
     <span class="buttons">
-      ${approval.undo && html`<${KeepButton} name=${approval.subject} />`}
+      ${approval.may_keep && html`<${KeepButton} name=${approval.subject} />`}
       ${["approve", "tonight", "refuse"].map((kind) => html`<${OrderButton} kind=${kind} target=${approval.action}
         name=${approval.subject} approval=${approval} night=${state.site.tonight} />`)}
       ${!state.caller.may_order && !approval.undo && html`<code>qlop approve ${approval.id}</code>`}
@@ -89,7 +90,8 @@ function change({ summary, impact, tone, reason, changes, commit, hints = [] }) 
 }
 
 // The values of the request are those of Undo, so only its dialog shows them.
-function changeByHand({ reason, hints = [] }) {
+function changeByHand({ reason, hints = [], guest }) {
+  if (guest && state.caller.may_order) hints = hints.slice(1); // The first hint of a job has the commands of its buttons.
   return html`<div>
     <p><b><${Message} text=${reason} /></b></p>
     ${hints.map((text) => html`<p class="minor"><${Message} text=${text} /></p>`)}
@@ -157,15 +159,15 @@ export class OrderDialog extends Component {
     const hours = (count) => html`<option value="${count}h">${t("{count} hour|{count} hours", { count })}</option>`;
     return html`<dialog ref=${this.dialog} class="card" aria-labelledby="order" onClose=${() => update({ order: null })}>
       <form onSubmit=${this.submit}>
-        <h2 id="order">${label}: ${name}</h2>
+        <h2 id="order">${label}: ${shownName(name)}</h2>
         ${approval && (approval.undo && kind === "refuse" ? changeByHand(approval) : change(approval))}
         ${kind === "restore" && offeredBackup(offer)}
         <p>${effect}</p>
         ${kind === "refuse" && !approval.undo && approval.is_pending && html`<p class="text warn">${t("PVE has the new values already. Any restart applies them. So qlop alerts you instead of healing this guest by a restart.")}</p>`}
-        ${kind === "accept" && html`<label>${t("For")}<select name="target">${order.subjects.map((one) => html`<option>${one}</option>`)}</select></label>`}
+        ${kind === "accept" && html`<label>${t("For")}<select name="target">${order.subjects.map((one) => html`<option value=${one}>${shownName(one)}</option>`)}</select></label>`}
         <label>${t("Reason")}<input name="reason" maxlength="200" autocomplete="off" required /></label>
         ${kind === "suspend" && html`<label>${t("Duration")}<select name="duration">${[1, 4, 8, 24, 72].map(hours)}</select></label>`}
-        ${approval?.loses_data && kind !== "refuse" && html`<label>${t("Data may be lost. To confirm, type {name}", { name })}<input name="confirmation" autocomplete="off" required /></label>`}
+        ${approval?.loses_data && kind !== "refuse" && html`<label>${t("Data may be lost. To confirm, type {name}", { name: shownName(name) })}<input name="confirmation" autocomplete="off" required /></label>`}
         <p class="minor">${t("The order is recorded under the name {name}.", { name: state.caller.name })}</p>
         ${error && html`<p role="alert" class="text bad"><${Message} text=${error} /></p>`}
         <div class="buttons">

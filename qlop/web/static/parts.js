@@ -2,6 +2,7 @@
 
 import { Icon, Message, Remedy, guestLink, html, moreText } from "./elements.js";
 import { number, t } from "./format.js";
+import { shownName } from "./names.js";
 import { OrderButton, approvalRow } from "./orders.js";
 import { KeepButton } from "./patch.js";
 import { filter, isCurrent, state } from "./state.js";
@@ -81,7 +82,7 @@ function rows(list, { command = SHOW_ALL, isUrgent = false } = {}) {
 }
 
 function names(list) {
-  const name = ([text, isGuest], index) => html`${index > 0 && ", "}${isGuest ? html`<a href=${guestLink(text)}>${text}</a>` : text}`;
+  const name = ([text, isGuest], index) => html`${index > 0 && ", "}${isGuest ? html`<a href=${guestLink(text)}>${shownName(text)}</a>` : shownName(text)}`;
   return html`<p class="names">${list.rows.map(name)}${list.total > list.rows.length && html` <span class="minor">${moreText(list)}</span>`}</p>`;
 }
 
@@ -118,7 +119,7 @@ export function note({ topic, hold, message, remedy, order, risk, subjects, chan
       <p>${hold && state.language !== "en" ? `${t(hold)}. ` : topicOf(topic)}<${Message} text=${message} /></p>
       ${!hasButton && remedy.map(advice)}
     </div>
-    ${order && html`<${OrderButton} kind="revoke" target=${order} name=${`${name} ${message}`.trim()} />`}
+    ${order && html`<${OrderButton} kind="revoke" target=${order} name=${`${shownName(name)} ${message}`.trim()} />`}
     ${changed.map((guest) => html`<${KeepButton} name=${guest} isNamed=${changed.length > 1} />`)}
     ${risk && html`<${OrderButton} kind="accept" target=${subjects[0]} risk=${risk} subjects=${subjects} name=${message} />`}
   </div>`;

@@ -2,6 +2,7 @@
 
 import { Message, Section, html } from "./elements.js";
 import { t } from "./format.js";
+import { shownName } from "./names.js";
 import { Refusal, announce, ask, state, update } from "./state.js";
 import { Component, createRef } from "./vendor/preact.js";
 
@@ -11,8 +12,8 @@ const TONES = { "+": "text good", "-": "text bad", "@": "minor" };
 
 export function KeepButton({ name, isUndone = false, isNamed = false, isShown = state.caller.may_order }) {
   const label = labelFor(isUndone);
-  return isShown && html`<button class=${isUndone ? "" : "primary"} disabled=${state.isLost} aria-label="${label}: ${name}"
-    onClick=${() => update({ order: { kind: "keep", name, isUndone }, notice: "" })}>${isNamed ? `${label}: ${name}` : label}</button>`;
+  return isShown && html`<button class=${isUndone ? "" : "primary"} disabled=${state.isLost} aria-label="${label}: ${shownName(name)}"
+    onClick=${() => update({ order: { kind: "keep", name, isUndone }, notice: "" })}>${isNamed ? `${label}: ${shownName(name)}` : label}</button>`;
 }
 
 function labelFor(isUndone) {
@@ -94,7 +95,7 @@ export class KeepDialog extends Component {
     const row = (text) => html`<span class=${TONES[text[0]]}>${`${text}\n`}</span>`;
     return html`<dialog ref=${this.dialog} class="card" aria-labelledby="order" onClose=${() => update({ order: null })}>
       <form onSubmit=${this.submit}>
-        <h2 id="order">${labelFor(isUndone)}: ${name}</h2>
+        <h2 id="order">${labelFor(isUndone)}: ${shownName(name)}</h2>
         <div class="patch">
           ${!patch && html`<p class="minor" role="status">${t("Preparing the edit of the manifest…")}</p>`}
           ${[problem, summary, ...notes].filter(Boolean).map((text) => html`<p><${Message} text=${text} /></p>`)}

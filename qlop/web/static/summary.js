@@ -2,6 +2,7 @@
 
 import { Chip, Icon, Message, Remedy, guestLink, html, moreText } from "./elements.js";
 import { number, t, time } from "./format.js";
+import { shownName } from "./names.js";
 import { showGuests } from "./guest_list.js";
 import { OrderButton } from "./orders.js";
 import { note } from "./parts.js";
@@ -24,14 +25,15 @@ export function headline() {
   ].filter(Boolean);
   if (down.length) return bad(down.join(", "));
   const { total: count, rows: [name] } = site.guests_unknown;
-  if (count) return { tone: "warn", title: t("The state of {name} is unknown|The state of {count} guests is unknown", { count, name }) };
+  if (count) return { tone: "warn", title: t("The state of {name} is unknown|The state of {count} guests is unknown", { count, name: shownName(name) }) };
   const { total: off, rows: [first] } = site.guests_left_off;
-  if (off) return { tone: "warn", title: t("{name} was stopped in PVE|{count} guests were stopped in PVE", { count: off, name: first }) };
+  if (off) return { tone: "warn", title: t("{name} was stopped in PVE|{count} guests were stopped in PVE", { count: off, name: shownName(first) }) };
   if (site.problem) return { tone: "warn", title: t("Nothing is down, but qlop has a problem") };
   return { tone: "good", title: t("Nothing is down") };
 }
 
-export function outageTitle({ cause, subject: name, node }) {
+export function outageTitle({ cause, subject, node }) {
+  const name = shownName(subject);
   return {
     "cluster-unreadable": t("The state of the cluster is unknown"),
     "no-quorum": t("The cluster has no quorum"),
@@ -134,7 +136,7 @@ function outageRow(outage) {
       ${groups.rows.map((group) => guestGroup(group, outage.node))}
       ${groups.total > groups.rows.length && html`<button class="chip" onClick=${() => showGuests({ node: outage.node })}>${moreText(groups)}</button>`}
       ${downGuests(t("Dependent guests, also down:"), outage.dependents)}
-      ${others.rows.map((one) => note({ ...one, message: `${one.name}: ${one.message}` }))}
+      ${others.rows.map((one) => note({ ...one, message: `${shownName(one.name)}: ${one.message}` }))}
       ${rest(others)}
       ${warnings.rows.map((text) => html`<p class="minor"><${Message} text=${text} /></p>`)} ${rest(warnings)}
     </div>

@@ -1,6 +1,6 @@
 """Sort the problems into rows: what is down, what needs a person and what only waits."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from qlop.model.messages.text import names_text
 from qlop.model.status.needs import Need
@@ -52,6 +52,10 @@ def _entries(problem: Problem) -> list[Entry]:
     return about(problem.subjects, note)
 
 
+def _listed(situation: Situation, names: Iterable[str]) -> str:
+    return names_text([*map(situation.labels.of, names)])
+
+
 def _outages(situation: Situation) -> Iterator[Entry]:
     """Yield each node, guest or route that is down, with the reason. The message has its name."""
     down = situation.outages
@@ -62,12 +66,12 @@ def _outages(situation: Situation) -> Iterator[Entry]:
         problem = problems[outage.subject]
         detail = problem.message
         if guests:
-            detail = f"{detail} Its guests: {names_text(guests)}.".strip()
+            detail = f"{detail} Its guests: {_listed(situation, guests)}.".strip()
         since = f"(since {utc_text(outage.since)})" if outage.since else ""
         message = " ".join(filter(None, (outage.message, detail, since)))
         groups = situation.by_remedy(guests)
         remedies = (
-            f"{names_text(names)}: {text}" if text and len(groups) > 1 else text
+            f"{_listed(situation, names)}: {text}" if text and len(groups) > 1 else text
             for text, names in groups.items()
         )
         remedy = "\n".join(filter(None, (outage.remedy, *remedies)))

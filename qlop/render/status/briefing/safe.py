@@ -6,10 +6,12 @@ from datetime import datetime
 
 from qlop.features.protections.show import summary
 from qlop.features.risks.show import node_loss
+from qlop.features.risks.show.labelled import labelled_report
 from qlop.model.features.risks import GuestAtRisk, Loss, RiskKind, RiskReport
 from qlop.model.messages.text import first_names, names_text, sentence, short
 from qlop.model.status.outage import CLUSTER
 from qlop.model.status.problem import Problem
+from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status
 from qlop.model.units import counted
 from qlop.text.duration import age_text
@@ -48,15 +50,21 @@ def safety_of(
     status: Status, now: datetime, problems: Sequence[Problem] = ()
 ) -> tuple[Safety, ...]:
     """Return a few lines. ``qlop status --all`` has the details and the remedies."""
-    accepted = [one for one in problems if one.accepted]
+    labels = labels_of(status)
+    accepted = [
+        replace(problem, subjects=(labels.of(problem.subject),))
+        for problem in problems
+        if problem.accepted
+    ]
     report, tested = status.risks, _restore_tests(status, now)
     if report is None or report.unread:
         why = f" {sentence(report.unread[:1].upper() + report.unread[1:])}" if report else ""
         text = f"Backups and the failure of a node: not read.{why}"
         return Safety(topic="backups", text=text, tone=Tone.WARN), tested, *_accepted(accepted)
-    backups = _backups(report)
     elsewhere = [one for one in accepted if one.risk == RiskKind.NO_RECENT_BACKUP.value]
     without = report.guests_with(RiskKind.NO_RECENT_BACKUP)
+    report = labelled_report(report, labels)
+    backups = _backups(report)
     if without and {one.name_and_vmid for one in without} <= {
         one.accepted_as for one in elsewhere
     }:
@@ -131,7 +139,10 @@ def _restore_tests(status: Status, now: datetime) -> Safety:
         with_data = max(len(tests), status.wanted - len(helpers))
         text, tone = f"{len(tests)} of {with_data}, the last one {age} ago.", Tone.PLAIN
     if failed := [one.name for one in tests if not one.backup_works]:
-        text, tone = f"{text} Failed: {names_text(failed)}.", Tone.BAD
+        text, tone = (
+            f"{text} Failed: {names_text([*map(labels_of(status).of, failed)])}.",
+            Tone.BAD,
+        )
     return Safety(topic="restore", text=f"Restore tested: {text}", tone=tone)
 
 
