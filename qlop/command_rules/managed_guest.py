@@ -44,7 +44,7 @@ def target_of(source: PlanInput, status: Status, named: Named, *, in_pve: str) -
         name = service.guests[0]
     want, subject = source.desired.guests.get(GuestName(name)), status.guest_named(name)
     if subject is None and named.unmanaged_vmid is None:
-        raise CommandError(f"Guest {name} was not found.", "`qlop status --all` lists all guests.")
+        raise CommandError(f"Guest {name} was not found.", "Check its name, or use its VMID.")
     if want is None or subject is None or awaits_adoption(subject):
         raise CommandError(
             f"qlop does not manage {name}, so it never changes this guest.",

@@ -5,25 +5,27 @@ Only the module of the command that runs is imported. To import all takes over a
 
 DAILY = {
     "status": ("state.status.status", "Show what is down, what needs you, and what qlop has done"),
-    "explain": (
-        "state.explain.explain",
-        "Show the state of one guest, the reason, and what to do",
-    ),
+    "explain": ("state.explain.explain", "Show the state of one guest, the reason, and what to do"),
     "history": ("state.history.history", "Show who changed what, and when"),
-    "new": ("manifests.new.new", "Write the manifest of a new VM or container"),
-    "plan": ("manifests.plan.plan", "Show what qlop would change after you edit a manifest"),
-    "apply": ("manifests.apply.apply", "Apply the manifests once, without a daemon"),
+    "keep": ("orders.keep.keep", "Keep a change that was made in the GUI"),
+    "undo": ("orders.undo.undo", "Undo a change that was made in the GUI"),
     "approve": ("orders.approve.approve", "Allow or refuse a change that waits for you"),
+    "accept": ("orders.accept.accept", "Accept a risk, so that it is silent"),
+    "snapshot": ("features.backups.snapshot.snapshot", "Take a snapshot for some days, before an update"),
     "suspend": ("orders.suspend.suspend", "Let qlop leave a guest alone while you work on it"),
     "revoke": ("orders.revoke.revoke", "End a suspension or a drain, or take back an approval"),
-    "drain": (
-        "features.drain.drain.drain",
-        "Move all guests away from a node, to patch or repair it",
-    ),
     "backup": ("features.backups.backup.backup", "Back up a guest or service now"),
     "restore": ("recovery.restore.restore", "Restore a guest, or one file, from a backup"),
-}
+}  # fmt: skip
 GROUPS = {
+    "manifests": {
+        "new": ("manifests.new.new", "Write the manifest of a new VM or container"),
+        "plan": ("manifests.plan.plan", "Show what qlop would change after you edit a manifest"),
+        "apply": ("manifests.apply.apply", "Apply the manifests once, without a daemon"),
+        "validate": ("manifests.validate.validate", "Check manifests"),
+        "schema": ("manifests.schema.schema", "Print the JSON Schema of manifests, for editors"),
+        "report": ("manifests.report.report", "Show what a commit has changed"),
+    },
     "install": {
         "setup": ("installation.setup.setup", "Connect qlop to a cluster"),
         "prepare": ("prepare.application", "Set up dumps or restore tests"),
@@ -45,8 +47,6 @@ GROUPS = {
         "rename-cluster": ("ownership.rename.rename_cluster", "Keep the guests of a renamed cluster"),
     },
     "inspect": {
-        "report": ("manifests.report.report", "Show what a commit has changed"),
-        "accept": ("orders.accept.accept", "Accept a risk, so that it is silent"),
         "output": ("features.software.output", "Show the output of a playbook or update"),
         "patching": ("features.software.patching", "Show what the monthly patching has done"),
         "backups": ("features.backups.backups.backups", "List the backups of guests"),
@@ -56,8 +56,6 @@ GROUPS = {
         "mcp": ("state.mcp.mcp", "Let an AI assistant read the status"),
     },
     "testing": {
-        "validate": ("manifests.validate.validate", "Check manifests"),
-        "schema": ("manifests.schema.schema", "Print the JSON Schema of manifests, for editors"),
         "load-test": ("features.load_tests.load_test", "Run the load test of a service"),
         "restore-test": ("features.restore_tests.restore_test", "Test the restore of a guest"),
         "test-copy": ("features.restore_tests.copy_guest", "Copy a guest to the test network"),
@@ -65,6 +63,7 @@ GROUPS = {
         "sim": ("simulation.sim.application", "Run a simulated cluster"),
     },
     "moving": {
+        "drain": ("features.drain.drain.drain", "Move all guests away from a node, to patch or repair it"),
         "maintain": ("features.drain.maintain.maintain", "Drain, patch and reboot nodes in turn"),
         "failback": ("recovery.failback.failback", "Give a repaired node its guests back"),
         "rebalance": ("features.drain.rebalance.rebalance", "Move VMs from full nodes to emptier ones"),
@@ -77,9 +76,7 @@ GROUPS = {
         "waf": ("features.gateways.waf", "Show what the web application firewall blocks"),
     },
     "recovery": {
-        "snapshot": ("features.backups.snapshot.snapshot", "Take a snapshot for some days, before an update"),
         "restart": ("features.healing.restart.restart", "Restart a guest or service"),
-        "keep": ("orders.keep.keep", "Keep changes from the GUI, or a removed guest"),
         "recreate": ("recovery.recreate.recreate", "Create an empty guest for a missing one"),
         "confirm-missing": ("recovery.confirm_missing.confirm_missing", "Confirm the list of missing guests"),
         "dump": ("features.dumps.dumps.dump", "Take a dump of databases now"),

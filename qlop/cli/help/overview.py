@@ -32,8 +32,8 @@ def answer(arguments: list[str]) -> int | None:
 def overview_text() -> str:
     """Return the help of ``qlop`` itself. It fits on a screen of 24 lines, with the prompt."""
     return (
-        f"{PURPOSE}\nUsage: qlop COMMAND [--help] | --version | --install-completion\n"
-        "Daily jobs. Begin with `qlop status`, or with `qlop setup` on the first day.\n"
+        "Usage: qlop COMMAND [--help] | --version | --install-completion\n"
+        "Watch and manage the guests of Proxmox VE. Begin with `qlop setup`. Daily jobs:\n"
         + _rows({name: text for name, (_, text) in DAILY.items()})
         + "More commands, in groups. To describe those of one group: `qlop recovery`.\n"
         + _rows({f"{name}:": " ".join(group) for name, group in GROUPS.items()})

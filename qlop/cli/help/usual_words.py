@@ -5,8 +5,12 @@ from qlop.model.messages.text import misspelled
 
 _SNAPSHOT = "docs/daily.md#go-back-to-a-snapshot"
 _ADVICE = {
-    "list ls ps get guest guests vm vms ct qm pct nodes services top watch state stat": (
+    "list ls ps get guest guests vm vms ct qm pct nodes services top state stat": (
         "`qlop status --all` lists the nodes and guests.",
+    ),
+    "watch watcher monitor": (
+        "To get messages about a cluster that qlop does not change: `qlop setup --read-only NODE`",
+        "That sets up a watcher: see docs/watch.md. For a live view: `qlop status --watch`",
     ),
     "show describe info why health": (
         "`qlop explain NAME` shows one guest with its health, and `qlop status --all` shows all.",
@@ -17,22 +21,26 @@ _ADVICE = {
         "The log of the daemon: `journalctl -u qlop`",
     ),
     "stop shutdown halt poweroff down kill": (
-        "To stop a guest, write `power: stopped` and `onBoot: false` in its manifest.",
+        "Shut the guest down in the GUI. If it should stay off: `qlop keep NAME`",
+        "Without `byHand: ask` or `keep`, first run `qlop suspend NAME`, or qlop starts it again.",
         "To stop all changes by qlop: `qlop suspend --all --for 2h`",
     ),
     "start boot poweron": (
-        "To start a guest, write `power: running` in its manifest.",
+        "Start the guest in the GUI. If qlop then asks, and it should stay on: `qlop keep NAME`",
+        "Without `byHand: ask` or `keep`, write `power: running` in its manifest instead.",
         "To start the daemon: `systemctl start qlop`",
     ),
     "reboot reset": (
-        "`qlop restart NAME` restarts a guest. For a node, see `qlop maintain --help`.",
+        "`qlop restart NAME` restarts a guest. For a VM that hangs, add `--reset`.",
+        "For a node, see `qlop maintain --help`.",
     ),
     "delete destroy remove rm del prune purge": (
-        "To delete a guest, remove its manifest. Then shut the guest down and remove it in PVE.",
-        "To let qlop do that, see policy.prune in docs/changes.md.",
+        "Shut the guest down and remove it in the GUI. Then run `qlop forget NAME`.",
+        "To keep its disks for a while, see docs/daily.md#retire-a-service.",
         "To stop managing a guest: `qlop release NAME`",
     ),
-    "rollback revert undo": (
+    "rollback revert": (
+        "To undo a change that was made in the GUI: `qlop undo NAME`",
         "To undo a change of the manifests: `git revert`, then push.",
         "For older data, see `qlop backups NAME` and `qlop restore --help`.",
         f"For a snapshot, see {_SNAPSHOT}.",
@@ -40,18 +48,23 @@ _ADVICE = {
     "snapshots": (
         "Before an update: `qlop snapshot NAME --for 3d`.",
         "For regular snapshots, write `snapshots: {schedule: daily}` in the manifest.",
-        f"`qlop explain NAME` then lists them. To go back to one, see {_SNAPSHOT}.",
+        f"`qlop explain NAME` lists all snapshots. To go back to one, see {_SNAPSHOT}.",
     ),
     "migrate move mv evacuate cordon maintenance": (
-        "To move one guest, write `placement: {nodes: [pve2]}` in its manifest.",
-        "Remove this line afterwards, or the guest can't leave pve2 in a drain.",
+        "Migrate one guest in the GUI. It stays there, unless its manifest forbids that node.",
         "To move all guests away from a node: `qlop drain NODE`",
     ),
     "sync deploy up reconcile refresh reload": (
         "The daemon applies the manifests by itself. Without a daemon: `qlop apply`",
     ),
-    "edit set scale resize": ("Edit the manifest. `qlop plan` shows what would change.",),
-    "create add clone": ("`qlop new NAME` writes the manifest of a new guest.",),
+    "edit set scale resize": (
+        "Change the guest in the GUI. If qlop then asks: `qlop keep NAME`",
+        "Or edit the manifest. `qlop plan` shows what would change.",
+    ),
+    "create add clone": (
+        "Create or clone the guest in the GUI. Then run `qlop adopt NAME`.",
+        "To let qlop create it, write its manifest with `qlop new NAME`.",
+    ),
     "init login connect config configure": ("`qlop setup` connects qlop to a cluster.",),
     "check lint test verify": (
         "`qlop validate` checks manifests, and `qlop doctor` checks the installation.",
@@ -66,7 +79,7 @@ _ADVICE = {
     "unadopt unmanage": ("`qlop release NAME` stops managing a guest.",),
     "export": ("`qlop import --all` writes manifests for existing guests.",),
     "update upgrade patch": (
-        "For guests, see osUpdates in docs/software.md. For nodes: `qlop maintain --help`",
+        "For guests, see `qlop patching`. For nodes: `qlop maintain --help`",
         "For qlop itself, see docs/install.md#upgrade.",
     ),
     "ssh exec shell console": ("qlop opens no shell. Use SSH, or the console of PVE.",),

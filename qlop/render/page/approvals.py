@@ -22,8 +22,16 @@ from qlop.model.ids import ServiceName
 from qlop.model.orders.orders import Order, kind_of
 from qlop.model.plan.change_text import of_step
 from qlop.model.plan.plan import PlanInput, Planned, PlannedAction
-from qlop.render.order import what_text, with_end
-from qlop.render.plan import IMPACT_TONES, IMPACT_WORDS, approval_document, other_applied
+from qlop.model.status.labels import Labels
+from qlop.render.order import labelled_text, with_end
+from qlop.render.plan import (
+    IMPACT_TONES,
+    IMPACT_WORDS,
+    approval_document,
+    asked_about,
+    other_applied,
+    undoes_change_by_hand,
+)
 from qlop.render.status.situation import Fields, Situation
 
 NIGHT_BEGINS, NIGHT_ENDS = time(1), time(5)
@@ -41,7 +49,9 @@ def tonight(now: datetime, zone: str) -> tuple[datetime, datetime]:
 
 def approval_rows(situation: Situation, waiting: Sequence[Planned]) -> Fields:
     """Return the first actions that wait for approval."""
-    return situation.folded(waiting, lambda planned: _approval(planned, situation.source))
+    return situation.folded(
+        waiting, lambda planned: _approval(planned, situation.source, situation.labels)
+    )
 
 
 def values_text(old: str, new: str) -> str:
@@ -53,8 +63,8 @@ def values_text(old: str, new: str) -> str:
     return f"{old} → {new or NONE}".lstrip()
 
 
-def _approval(planned: Planned, source: PlanInput | None) -> Fields:
-    is_by_hand = isinstance(planned, PlannedAction) and planned.is_by_hand
+def _approval(planned: Planned, source: PlanInput | None, labels: Labels) -> Fields:
+    is_by_hand = undoes_change_by_hand(planned)
     commit = _commit(planned, source) if source is not None and not is_by_hand else None
     changes = [(one.key, values_text(one.old, one.new)) for _, one in of_step(planned)]
     changes += (("", text) for text in other_applied(planned))
@@ -62,7 +72,10 @@ def _approval(planned: Planned, source: PlanInput | None) -> Fields:
         **approval_document(planned),
         "impact": IMPACT_WORDS[planned.impact],
         "tone": IMPACT_TONES[planned.impact],
-        "is_guest": isinstance(planned, PlannedAction),
+        "subject": asked_about(planned),
+        "reason": labels.text(planned.reason, [asked_about(planned)]),
+        "is_guest": is_by_hand or isinstance(planned, PlannedAction),
+        "may_keep": bool(planned.around.way.keys) if planned.around else is_by_hand,
         "loses_data": planned.impact is Impact.DATA_LOSS,
         "undo": _undo_cost(planned) if is_by_hand else None,
         "is_pending": _is_pending(planned),
@@ -116,16 +129,15 @@ def _follows_manifest(planned: PlannedAction, source: PlanInput) -> bool:
 
 def order_rows(situation: Situation, orders: Sequence[Order]) -> Fields:
     """Return the orders that have an end, the newest first."""
-    return situation.folded(
-        sorted(with_end(orders), key=lambda order: order.at, reverse=True), _order
-    )
+    newest_first = sorted(with_end(orders), key=lambda order: order.at, reverse=True)
+    return situation.folded(newest_first, lambda order: _order(order, situation.labels))
 
 
-def _order(order: Order) -> Fields:
+def _order(order: Order, labels: Labels) -> Fields:
     return {
         "id": order.id,
         "kind": kind_of(order),
-        "text": what_text(order),
+        "text": labelled_text(order, labels),
         "by": order.by,
         "reason": order.reason,
         "until": order.until,

@@ -8,6 +8,7 @@ from qlop.features.dumps.show.dumps import summary_document, summary_rows
 from qlop.features.gateways.show import gateways
 from qlop.features.protections.show import summary
 from qlop.features.risks.show import report as risks
+from qlop.features.risks.show.labelled import labelled_report
 from qlop.features.survive.show.outlook import outlook_document, outlook_lines
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
@@ -17,6 +18,7 @@ from qlop.model.orders.orders import Accept
 from qlop.model.status.down import outages
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Proof
+from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.times.local_time import local_text
 from qlop.model.units import counted
@@ -34,6 +36,7 @@ from qlop.render.status.situation import Situation, situation_of
 from qlop.render.status_tables import unmanaged_lines as unmanaged_lines  # noqa: PLC0414 - for `--unmanaged`
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, Plain, json_value
+from qlop.text.labelled import labelled
 from qlop.text.line import Line, Span, Tone, in_zone, line
 from qlop.text.wrap import narrow_table, wrapped
 
@@ -59,10 +62,12 @@ def status_lines(
     briefing = briefing_of(situation, since=since, stale_after=stale_after)
     footer = wrapped(_footer(situation, is_whole=is_whole))
     height = None if is_whole else SCREEN_LINES - len(footer)
-    lines = briefing_lines(briefing, now=now, zone=status.zone, height=height)
+    lines = briefing_lines(
+        briefing, now=now, zone=status.zone, height=height, labels=situation.labels
+    )
     for title, section in _tables(situation).items() if is_whole else ():
         if section:
-            shown = [line(), line(Span(title, Tone.STRONG)), *section]
+            shown = [line(), line(Span(title, Tone.STRONG)), *labelled(section, situation.labels)]
             lines += wrapped(in_zone(shown, status.zone, now))
     return [*lines, *([line()] if is_whole else []), *footer]
 
@@ -74,7 +79,8 @@ def _safe_lines(status: Status, *, is_whole: bool) -> list[Line]:
     if status.has_no_manifests:  # That status has no list of problems.
         lines += summary.fault_lines(status.protections)
     lines = in_zone(lines, status.zone, status.at)
-    return [*risks.report_lines(status.risks, is_whole=is_whole), *lines]
+    report = labelled_report(status.risks, labels_of(status))
+    return [*risks.report_lines(report, is_whole=is_whole), *lines]
 
 
 def _without_manifests(status: Status, safe: list[Line]) -> list[Line]:
@@ -99,13 +105,15 @@ def _tables(situation: Situation) -> dict[str, list[Line]]:
     return {
         risks.TITLE: _safe_lines(status, is_whole=True),
         "Accepted risks (to end one: `qlop revoke ID`)": [
-            line("  ", Span(one.id, Tone.DIM), f"  {order_text(one)}")
+            line("  ", Span(one.id, Tone.DIM), f"  {order_text(one, situation.labels)}")
             for one in status.orders
             if isinstance(one, Accept)
         ],
         "Kept": [line(f"  {', '.join(one.subjects)}: {one.message} {one.remedy}") for one in kept],
         "Maintenance": drain_lines(status.drains),
-        "Orders (to end one: `qlop revoke ID`)": order_lines(with_end(status.orders), now=now),
+        "Orders (to end one: `qlop revoke ID`)": order_lines(
+            with_end(status.orders), now=now, labels=situation.labels
+        ),
         "Guests": tables.guests_lines(status),
         "Nodes": tables.nodes_lines(status),
         "If a node fails": outlook_lines(status.survive, now)

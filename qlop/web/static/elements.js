@@ -2,6 +2,7 @@
 
 import { Folded } from "./folded.js";
 import { number, percent, t } from "./format.js";
+import { shownName } from "./names.js";
 import { filter, isCurrent, state } from "./state.js";
 import htm from "./vendor/htm.js";
 import { h } from "./vendor/preact.js";
@@ -51,8 +52,8 @@ export const serviceLink = (name) => `#/service/${encodeURIComponent(name)}`;
 
 export function Chip({ name, of, href = guestLink(name) }) {
   const [tone, word] = describe(of);
-  return html`<a class="chip ${tone}" href=${href} aria-label="${name}: ${word}">
-    <${Icon} name=${tone} />${name}
+  return html`<a class="chip ${tone}" href=${href} aria-label="${shownName(name)}: ${word}">
+    <${Icon} name=${tone} />${shownName(name)}
   </a>`;
 }
 

@@ -2,6 +2,7 @@
 
 import { Message, Remedy, Section, html } from "./elements.js";
 import { t } from "./format.js";
+import { shownName } from "./names.js";
 import { Refusal, announce, ask, state, update } from "./state.js";
 import { Component, createRef } from "./vendor/preact.js";
 
@@ -19,7 +20,7 @@ function wordsFor(step) {
 }
 
 function title(step, { name, snapshot }) {
-  return `${wordsFor(step)[0]}: ${[name, snapshot].filter(Boolean).join(", ")}`;
+  return `${wordsFor(step)[0]}: ${[shownName(name), snapshot].filter(Boolean).join(", ")}`;
 }
 
 export function WorkButton({ step, target }) {

@@ -5,6 +5,7 @@ import { Icon, Message, Remedy, guestLink, html } from "./elements.js";
 import { Folded } from "./folded.js";
 import { number, t } from "./format.js";
 import { SnapshotButtons } from "./guest_work.js";
+import { shownName } from "./names.js";
 import { OrderButton, approvalRow } from "./orders.js";
 import { KeepButton } from "./patch.js";
 import { filter, isCurrent, state } from "./state.js";
@@ -73,7 +74,7 @@ function rows(list, { shown, isUrgent = false } = {}) {
 }
 
 function names(list) {
-  const name = ([text, isGuest], index) => html`${index > 0 && ", "}${isGuest ? html`<a href=${guestLink(text)}>${text}</a>` : text}`;
+  const name = ([text, isGuest], index) => html`${index > 0 && ", "}${isGuest ? html`<a href=${guestLink(text)}>${shownName(text)}</a>` : shownName(text)}`;
   return html`<p class="names"><${Folded} list=${list} row=${name} tag="span" shown=${NAMES_SHOWN} /></p>`;
 }
 
@@ -113,7 +114,7 @@ export function note({ topic, hold, message, remedy, steps, order, snapshot, ris
       ${steps && html`<${Folded} list=${steps} tag="p" shown=${steps.shown} row=${(text) => advice(text, 1)} />`}
     </div>
     <${SnapshotButtons} target=${snapshot} />
-    ${order && html`<${OrderButton} kind="revoke" target=${order} name=${`${name} ${message}`.trim()} />`}
+    ${order && html`<${OrderButton} kind="revoke" target=${order} name=${`${shownName(name)} ${message}`.trim()} />`}
     ${changed.map((guest) => html`<${KeepButton} name=${guest} isNamed=${changed.length > 1} />`)}
     ${risk && html`<${OrderButton} kind="accept" target=${subjects[0]} risk=${risk} subjects=${subjects} name=${message} />`}
   </div>`;

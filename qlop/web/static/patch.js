@@ -3,6 +3,7 @@
 import { Answers } from "./answers.js";
 import { Message, Section, html } from "./elements.js";
 import { t } from "./format.js";
+import { shownName } from "./names.js";
 import { Refusal, announce, ask, state, update } from "./state.js";
 import { Component, createRef } from "./vendor/preact.js";
 
@@ -12,8 +13,8 @@ const TONES = { "+": "text good", "-": "text bad", "@": "minor" };
 
 export function KeepButton({ name, isUndone = false, isNamed = false, isShown = state.caller.may_order }) {
   const label = labelFor(isUndone);
-  return isShown && html`<button class=${isUndone ? "" : "primary"} disabled=${state.isLost} aria-label="${label}: ${name}"
-    onClick=${() => update({ order: { kind: "keep", name, isUndone }, notice: "" })}>${isNamed ? `${label}: ${name}` : label}</button>`;
+  return isShown && html`<button class=${isUndone ? "" : "primary"} disabled=${state.isLost} aria-label="${label}: ${shownName(name)}"
+    onClick=${() => update({ order: { kind: "keep", name, isUndone }, notice: "" })}>${isNamed ? `${label}: ${shownName(name)}` : label}</button>`;
 }
 
 function labelFor(isUndone) {
@@ -118,7 +119,7 @@ export class KeepDialog extends Component {
     const row = (text) => html`<span class=${TONES[text[0]]}>${`${text}\n`}</span>`;
     return html`<dialog ref=${this.dialog} class="card" aria-labelledby="order" onClose=${() => update({ order: null })}>
       <form onSubmit=${this.submit}>
-        <h2 id="order">${action}: ${name}</h2>
+        <h2 id="order">${action}: ${shownName(name)}</h2>
         <div class="patch">
           ${!patch && html`<p class="minor" role="status">${request ? t("Checking the guest…") : t("Preparing the edit of the manifest…")}</p>`}
           ${[problem, summary, ...effects, ...notes].filter(Boolean).map((text) => html`<p><${Message} text=${text} /></p>`)}

@@ -2,6 +2,7 @@
 
 import { Message, Section, guestLink, html } from "./elements.js";
 import { t, time } from "./format.js";
+import { shownName } from "./names.js";
 import { OrderButton } from "./orders.js";
 
 const UNFOLDED_MAX = 10;
@@ -54,7 +55,7 @@ function table(guests) {
 function row({ name, vmid, state, packages, kept_back, needs_reboot, reason, remedy }) {
   const [tone, word] = resultOf(state);
   return html`<tr key=${name}>
-    <th scope="row"><a href=${guestLink(name)}>${name}</a></th>
+    <th scope="row"><a href=${guestLink(name)}>${shownName(name)}</a></th>
     <td><span class="badge ${tone}">${word}</span></td>
     <td class="why">
       ${packages > 0 && html`<p>${t("{count} package|{count} packages", { count: packages })}</p>`}

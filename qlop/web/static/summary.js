@@ -4,6 +4,7 @@ import { Answers, besideAnswers } from "./answers.js";
 import { Chip, Icon, Message, Remedy, guestLink, html, moreText } from "./elements.js";
 import { Folded } from "./folded.js";
 import { number, t, time } from "./format.js";
+import { shownName } from "./names.js";
 import { showGuests } from "./guest_list.js";
 import { WorkButton } from "./guest_work.js";
 import { OrderButton } from "./orders.js";
@@ -27,14 +28,15 @@ export function headline() {
   ].filter(Boolean);
   if (down.length) return bad(down.join(", "));
   const { total: count, rows: [name] } = site.guests_unknown;
-  if (count) return { tone: "warn", title: t("The state of {name} is unknown|The state of {count} guests is unknown", { count, name }) };
+  if (count) return { tone: "warn", title: t("The state of {name} is unknown|The state of {count} guests is unknown", { count, name: shownName(name) }) };
   const { total: off, rows: [first] } = site.guests_left_off;
-  if (off) return { tone: "warn", title: t("{name} was stopped in PVE|{count} guests were stopped in PVE", { count: off, name: first }) };
+  if (off) return { tone: "warn", title: t("{name} was stopped in PVE|{count} guests were stopped in PVE", { count: off, name: shownName(first) }) };
   if (site.problem) return { tone: "warn", title: t("Nothing is down, but qlop has a problem") };
   return { tone: "good", title: t("Nothing is down") };
 }
 
-export function outageTitle({ cause, subject: name, node }) {
+export function outageTitle({ cause, subject, node }) {
+  const name = shownName(subject);
   return {
     "cluster-unreadable": t("The state of the cluster is unknown"),
     "no-quorum": t("The cluster has no quorum"),
@@ -132,7 +134,7 @@ function outageRow(outage) {
       ${groups.rows.map((group) => guestGroup(group, outage.node))}
       ${groups.total > groups.rows.length && html`<button class="chip" onClick=${() => showGuests({ node: outage.node })}>${moreText(groups)}</button>`}
       ${downGuests(t("Dependent guests, also down:"), outage.dependents)}
-      <${Folded} list=${others} tag="p" onPhone=${2} row=${(one) => note({ ...one, message: `${one.name}: ${one.message}` })} />
+      <${Folded} list=${others} tag="p" onPhone=${2} row=${(one) => note({ ...one, message: `${shownName(one.name)}: ${one.message}` })} />
       <${Folded} list=${warnings} tag="p" onPhone=${2} row=${(text) => html`<p class="minor"><${Message} text=${text} /></p>`} />
     </div>
     <${WorkButton} step="reset" target=${outage.reset} />

@@ -6,11 +6,11 @@ from typing import Annotated
 import typer
 
 from qlop.cli import options, order_options, read_cluster, terminal
-from qlop.cli.commands.ownership.claim import CLAIMED_FOR
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.ownership import run_adoption
 from qlop.cli.ownership.run_adoption import MarkOrder
 from qlop.command_rules import renaming
+from qlop.command_rules.claiming import CLAIMED_FOR
 from qlop.command_rules.renaming import HardwareIds
 from qlop.controller.cycle import CycleResult
 from qlop.model.history.records import OURS
