@@ -5,9 +5,9 @@ from functools import cached_property
 
 from qlop.model.guest.trouble import SUDDEN_STOPS
 from qlop.model.ids import VmId
+from qlop.model.messages.labels import Labels
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
-from qlop.model.status.labels import Labels
 from qlop.model.status.outage import Cause
 from qlop.model.status.problem import DOWN, Problem, Proof
 from qlop.model.status.renamed_guests import labels_of

@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.messages.text import first_names, sentence
-from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.status.problem import Problem, Proof
 from qlop.model.status.topic import Topic
 from qlop.model.units import counted

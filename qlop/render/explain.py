@@ -8,11 +8,11 @@ from qlop.features.backups.show.backups import backup_row
 from qlop.features.survive.show.outlook import outlook_document, outlook_lines
 from qlop.model.evidence import Evidence
 from qlop.model.guest.health import Condition, Health
+from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.messages.text import after_colon
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.status.guest_record import GuestRecord
-from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.status.needs import need_of
 from qlop.model.subject import (
     SubjectKind,

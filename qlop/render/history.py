@@ -36,9 +36,9 @@ from qlop.model.history.records import (
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, Upid, VmId
+from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.orders.orders import Order, Revoke
 from qlop.model.orders.renames import with_new_names
-from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.subject import access_of
 from qlop.model.times.local_time import utc_seconds_text
 from qlop.render import by_hand

@@ -7,11 +7,11 @@ from typing import assert_never
 
 from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import Verb
+from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.orders import orders as kind
 from qlop.model.orders.base import ReplicaOrder
 from qlop.model.orders.orders import NO_END, Order, approval_id, kind_of
 from qlop.model.orders.timed_snapshot import KeepSnapshot
-from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import counted
 from qlop.text.duration import age_text

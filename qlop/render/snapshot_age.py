@@ -1,27 +1,43 @@
 """Name the snapshots that people may have forgotten."""
 
-from datetime import datetime
+from dataclasses import dataclass
+from datetime import datetime, timedelta
 
 from qlop.model.messages.text import first_names
 from qlop.model.orders.timed_snapshot import OLD
-from qlop.model.status.guest_record import GuestRecords
+from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.status import Status
 
 _NAMES_MAX = 3
 
 
-def old_text(status: Status, now: datetime) -> str:
-    """Return a sentence with the guests that have such a snapshot, the oldest first, or nothing."""
-    oldest: dict[str, datetime] = {}
-    for guest in GuestRecords(status):
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OldSnapshot:
+    """A snapshot that a person took more than a month ago."""
+
+    guest: GuestRecord
+    name: str
+    age: timedelta
+
+
+def old_snapshots(records: GuestRecords, now: datetime) -> list[OldSnapshot]:
+    """Return the old snapshots of all guests, the oldest first."""
+    old = []
+    for guest in records:
         for snapshot in guest.snapshots_of_people:
-            if snapshot.taken_at is not None and now - snapshot.taken_at > OLD:
-                name = guest.short_name
-                oldest[name] = min(snapshot.taken_at, oldest.get(name, now))
-    if not oldest:
+            age = now - (snapshot.taken_at or now)
+            if age > OLD:
+                old.append(OldSnapshot(guest=guest, name=snapshot.name, age=age))
+    return sorted(old, key=lambda snapshot: snapshot.age, reverse=True)
+
+
+def old_text(status: Status, now: datetime) -> str:
+    """Return a sentence with the guests that have such a snapshot, or nothing."""
+    texts: dict[str, str] = {}
+    for snapshot in old_snapshots(GuestRecords(status), now):
+        guest = snapshot.guest
+        name = guest.label if guest.declared else guest.short_name
+        texts.setdefault(guest.name, f"{name} ({snapshot.age.days} days)")
+    if not texts:
         return ""
-    names = [
-        f"{name} ({(now - oldest[name]).days} days)"
-        for name in sorted(oldest, key=oldest.__getitem__)
-    ]
-    return f"Old snapshots: {first_names(names, _NAMES_MAX)}."
+    return f"Old snapshots: {first_names([*texts.values()], _NAMES_MAX)}."

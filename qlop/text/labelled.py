@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterable
 
-from qlop.model.status.labels import Labels
+from qlop.model.messages.labels import Labels
 from qlop.text.line import Line, Span, Tone
 
 

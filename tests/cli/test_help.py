@@ -40,6 +40,10 @@ def test_group_describes_its_commands(capsys, group):
 
 
 def test_command_also_works_after_its_group(capsys):
+    assert shown(capsys, "manifests", "schema") == shown(capsys, "schema")
+
+
+def test_command_still_works_after_the_group_of_an_earlier_release(capsys):
     assert shown(capsys, "testing", "schema") == shown(capsys, "schema")
 
 
@@ -87,7 +91,7 @@ def test_words_for_completion_are_up_to_date():
 @pytest.mark.parametrize(
     ("typed", "expected"),
     [
-        ("re", "revoke restore release rename rename-cluster report restore-test rebalance restart recreate restore-dump recovery"),
+        ("re", "revoke restore report release rename rename-cluster restore-test rebalance restart recreate restore-dump recovery"),
         ("fre", ""),
         ("network ", "access vpn waf"),
         ("network vpn new", "new-key new-peer"),

@@ -9,8 +9,8 @@ from qlop.controller.keep.live_guest import LiveGuest
 from qlop.manifest.export import edit
 from qlop.manifest.export.edit import Edit, EditError, Verb
 from qlop.manifest.export.text import flow_text
-from qlop.manifest.inherit.resolve import Entry
 from qlop.manifest.load import Loaded, load
+from qlop.manifest.schema.validate import Entry
 from qlop.manifest.yaml.paths import value_at
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_files import SourceTree

@@ -12,6 +12,7 @@ from qlop.model.features.survive import Ha, Replication, Survival
 from qlop.model.guest import node_device
 from qlop.model.ids import NodeName
 from qlop.model.messages.finding import Finding
+from qlop.model.times.intervals import INTERVALS
 from qlop.model.units import format_span
 
 # Convert ``survive``, ``ha`` and ``replication``. The first one switches on both others.
@@ -83,8 +84,8 @@ def _interval(origins: ValueOrigins, spec: ServiceSpec, wanted: Survival) -> Ite
     if every is None or wanted.replication is None:
         return
     path = ("replication", "every")
-    if every not in survive.INTERVALS:
-        shorter = max((one for one in survive.INTERVALS if one < every), default=survive.MINUTE)
+    if every not in INTERVALS:
+        shorter = max((one for one in INTERVALS if one < every), default=survive.MINUTE)
         message = (
             "the interval must be whole minutes that divide an hour, or hours that divide a day"
         )

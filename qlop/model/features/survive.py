@@ -6,16 +6,11 @@ from enum import Enum
 
 from qlop.model.evidence import Fact
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
+from qlop.model.times.intervals import INTERVALS, event_of
 
 # Describe how the guests of a service survive the failure of their node.
 
 MINUTE = timedelta(minutes=1)
-
-INTERVALS = tuple(
-    MINUTE * minutes
-    for minutes in (1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30, 60, 120, 180, 240, 360, 480, 720, 1440)
-)
-"""The intervals that divide an hour or a day. Only for these does PVE have an even schedule."""
 
 DEFAULT_INTERVAL = 15 * MINUTE
 
@@ -35,8 +30,7 @@ class Replication:
     @property
     def schedule(self) -> str:
         """Return the interval as a calendar event of PVE."""
-        hours, minutes = divmod(self.every // MINUTE, 60)
-        return f"*/{minutes}" if not hours else f"*/{hours}:00" if hours < 24 else "00:00"
+        return event_of(self.every)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

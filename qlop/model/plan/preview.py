@@ -12,8 +12,8 @@ from qlop.model.features.drain import NodeFailure
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, SubjectId, VmId
 from qlop.model.messages.finding import Finding
+from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.plan.plan import Change, Plan, Planned
-from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.verdict import Held, Hold, SubjectVerdict, held_in
 
 

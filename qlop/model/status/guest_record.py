@@ -10,13 +10,13 @@ from qlop.model.features.backups import BackupStatus
 from qlop.model.features.oversight import TroubledGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, VmId
+from qlop.model.messages.labels import Labels
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.usage import FileSystem
 from qlop.model.orders.timed_snapshot import SnapshotState, TimedSnapshot
 from qlop.model.reading import Known
 from qlop.model.status.guest_outage import is_missing, outage_of
-from qlop.model.status.labels import Labels
 from qlop.model.status.outage import Outage
 from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status, SubjectStatus

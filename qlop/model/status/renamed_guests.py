@@ -3,8 +3,8 @@
 import re
 from collections import Counter
 
+from qlop.model.messages.labels import NO_LABELS, Label, Labels
 from qlop.model.status.guest_outage import is_missing
-from qlop.model.status.labels import NO_LABELS, Label, Labels
 from qlop.model.status.status import Status, SubjectStatus
 
 _HOST_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9.-]*")

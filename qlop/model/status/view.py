@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Protocol
 
-from qlop.model.status.labels import NO_LABELS, Labels
+from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.status.ownership_answer import OwnershipAnswers
 from qlop.model.times.local_time import with_local_times
 

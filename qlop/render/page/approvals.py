@@ -19,10 +19,10 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.wording import NONE
 from qlop.model.ids import ServiceName
+from qlop.model.messages.labels import Labels
 from qlop.model.orders.orders import Order, kind_of
 from qlop.model.plan.change_text import of_step
 from qlop.model.plan.plan import PlanInput, Planned, PlannedAction
-from qlop.model.status.labels import Labels
 from qlop.render.order import labelled_text, with_end
 from qlop.render.plan import (
     IMPACT_TONES,

@@ -15,10 +15,10 @@ from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.risks import RiskKind
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName
+from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.messages.text import short
 from qlop.model.orders.orders import Accept, BreakGlass, Freeze, Order, Revoke, Suspend
 from qlop.model.status.guest_record import GuestRecord, State
-from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Problem
 from qlop.model.status.status import SubjectStatus

@@ -3,7 +3,7 @@
 Links and buttons need the name in the manifests. So such fields stay, and the page gets their labels.
 """
 
-from qlop.model.status.labels import Labels
+from qlop.model.messages.labels import Labels
 from qlop.text.json_value import Plain
 
 _WORDED_BY_QLOP = frozenset(

@@ -18,6 +18,7 @@ from qlop.model.status.problem import Problem, Proof
 from qlop.render.page import answers, guest_buttons
 from qlop.render.page.approvals import approval_rows
 from qlop.render.plan import MESSAGE_LENGTH_MAX
+from qlop.render.snapshot_age import OldSnapshot, old_snapshots
 from qlop.render.status.briefing.briefing import DONE_FOR, Briefing
 from qlop.render.status.briefing.rows import Note, Row
 from qlop.render.status.situation import ROWS_MAX, Fields, Situation
@@ -51,6 +52,7 @@ def four_parts(situation: Situation, briefing: Briefing) -> Fields:
         "safe": briefing.safe,
         "risks": listed([*map(_of_risk, risks)]),
         "losses": listed([*map(_of_loss, losses.values())]),
+        "snapshots": listed([*map(_of_snapshot, old_snapshots(situation.records, situation.now))]),
         "accepted": listed(
             [_accepted(one, one.accepted) for one in situation.problems if one.accepted]
         ),
@@ -150,6 +152,15 @@ def _accepted(problem: Problem, order: Accept) -> Row:
     return Row(
         names=problem.subjects, notes=(Note(topic="accepted", message=message, order=order.id),)
     )
+
+
+def _of_snapshot(snapshot: OldSnapshot) -> Row:
+    note = Note(
+        topic="old-snapshot",
+        message=f"Snapshot {snapshot.name} is {snapshot.age.days} days old.",
+        remedy="It grows with each write. If nobody needs it, delete it in PVE.",
+    )
+    return Row(names=(snapshot.guest.name,), notes=(note,))
 
 
 def _of_loss(guests: Sequence[GuestLoss]) -> Row:

@@ -10,12 +10,12 @@ from qlop.model.features.backups import BackupStatus
 from qlop.model.features.risks import RiskKind
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName
+from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.observed.usage import Load
 from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.guest_outage import is_missing
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
-from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import CLUSTER, Cause, Outage, offline_remedy
 from qlop.model.status.problem import Doubt, Problem, Proof

@@ -5,13 +5,13 @@ from dataclasses import asdict, replace
 
 from qlop.model.archives import backup_job
 from qlop.model.archives.retention import parse_retention
-from qlop.model.features.survive import INTERVALS, Replication
 from qlop.model.ids import VmId
 from qlop.model.observed import ha_objects
 from qlop.model.plan.edit_around import KeyValue, WayToKeep
 from qlop.model.plan.plan import PlanInput
 from qlop.model.subject import SubjectKind
 from qlop.model.times.calendar_event import parse_event
+from qlop.model.times.intervals import INTERVALS, event_of
 from qlop.model.times.schedule import cron_line, parse_schedule, pve_calendar_event
 from qlop.model.units import format_span
 
@@ -91,7 +91,7 @@ def _of_copy(option: str, value: str) -> _Keys:
         return {"replication.rate": int(value) if value else None}
     if option == "schedule":
         for every in INTERVALS:
-            if parse_event(Replication(every=every).schedule) == parse_event(value):
+            if parse_event(event_of(every)) == parse_event(value):
                 return {"replication.every": format_span(every)}
     return {}
 

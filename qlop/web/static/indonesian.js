@@ -81,6 +81,7 @@ export default {
   "Waits": "Menunggu",
   "Done": "Selesai",
   "Show {count} more": "Tampilkan {count} lagi",
+  "Snapshots that are older than a month": "Snapshot yang berumur lebih dari sebulan",
   "Show fewer": "Tampilkan lebih sedikit",
   "What guests lose if their node dies": "Yang hilang dari guest jika node-nya mati",
   "Safe?": "Aman?",

@@ -25,7 +25,7 @@ export function OpenParts({ approvals, waiting_approvals: waitingApprovals, need
 }
 
 // These parts ask nothing of a person, so the nodes come before them.
-export function ReportParts({ done, safe, risks, losses, accepted }) {
+export function ReportParts({ done, safe, risks, losses, snapshots, accepted }) {
   const since = state.route.query.get("since") ?? "";
   return html`<div class="card parts">
     <${Part} title=${t("Safe?")}>
@@ -33,6 +33,7 @@ export function ReportParts({ done, safe, risks, losses, accepted }) {
         ${safe.map(safety)}
         ${risks.total > 0 && html`<details><summary>${t("Reasons, and what to do")}</summary><ul class="rows">${rows(risks, { isUrgent: true })}</ul></details>`}
         ${losses.total > 0 && html`<details><summary>${t("What guests lose if their node dies")}</summary><ul class="rows">${rows(losses)}</ul></details>`}
+        ${snapshots.total > 0 && html`<details><summary>${t("Snapshots that are older than a month")}</summary><ul class="rows">${rows(snapshots)}</ul></details>`}
         ${accepted.total > 0 && html`<details><summary>${t("Accepted risks")}</summary><ul class="rows">${rows(accepted)}</ul></details>`}
       </div></li>
     <//>

@@ -2,7 +2,7 @@
 
 import pytest
 
-from qlop.model.status.labels import Label, Labels
+from qlop.model.messages.labels import Label, Labels
 
 REASON = "copy of files for files (105)"
 LABELS = Labels(

@@ -17,10 +17,10 @@ from qlop.model.features.backups import (
 )
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.ids import GuestName
+from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.messages.text import names_text
 from qlop.model.status.event import Event, EventKind
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
-from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status, event_in
 from qlop.model.status.waits import key_of, need_in, newly_late

@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import TypeVar
 
 from qlop.model.features.risks import GuestAtRisk, GuestLoss, RiskReport
-from qlop.model.status.labels import Labels
+from qlop.model.messages.labels import Labels
 
 Guest = TypeVar("Guest", GuestAtRisk, GuestLoss)
 

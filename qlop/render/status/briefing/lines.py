@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
 
+from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.messages.text import names_text, short
-from qlop.model.status.labels import NO_LABELS, Labels
 from qlop.model.times.local_time import utc_text
 from qlop.render.plan import MESSAGE_LENGTH_MAX
 from qlop.render.problems import accepted
