@@ -19,6 +19,7 @@ from qlop.model.archives.archives import Archive
 from qlop.model.features.dumps import DumpTask, StoredDump
 from qlop.model.features.protections.replicas import LastSeen
 from qlop.model.features.protections.report import ProtectionReport
+from qlop.model.features.software import PatchRound
 from qlop.model.history.incident import Incident
 from qlop.model.history.records import JournalRecord
 from qlop.model.messages.finding import Finding
@@ -35,7 +36,7 @@ FILES = {
     "damaged-backup": Archive, "dump": StoredDump, "dump-task": DumpTask, "failover": LastSeen,
     "fleet-report": ClusterReport, "maintenance": Progress, "outbox": Outbox, "oversight": Memory,
     "server-copy": ServerRecord, "uptime": ServiceUptime, "vm-copy": VmRecord, "warning": Finding,
-    "incident": Incident, "nodes": NodeMemory, "protections": ProtectionReport,
+    "incident": Incident, "nodes": NodeMemory, "protections": ProtectionReport, "patching": PatchRound,
 }  # fmt: skip
 
 

@@ -166,7 +166,7 @@ def test_node_has_the_same_number_of_guests_as_on_the_page() -> None:
 @pytest.mark.parametrize(
     ("name", "first"),
     [
-        ("guest-destroyed-by-hand", "DOWN"),
+        ("guest-destroyed-by-hand", CALM + "(1)"),
         ("missing-bridge", CALM + "(1)"),
         ("drain-guest-fits-nowhere", CALM + "(0)\nWAITS (1)"),
     ],

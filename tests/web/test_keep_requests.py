@@ -47,7 +47,7 @@ def test_request_is_refused(tmp_path, right, watches, bodies, code):
         assert {session.post(f"{address}keep", json=body).status_code for body in bodies} == {code}
 
 
-def test_form_of_earlier_releases_keeps_the_edit_that_was_seen(tmp_path, monkeypatch):
+def test_form_of_earlier_releases_keeps_the_edit_that_was_seen(tmp_path):
     (tmp_path / "ani").write_text(line_of("word", Right.OPERATE))
     asked = []
 
@@ -56,8 +56,7 @@ def test_form_of_earlier_releases_keeps_the_edit_that_was_seen(tmp_path, monkeyp
             asked.append(arguments)
             return Offer(patch=Patch(guest="db"))
 
-    monkeypatch.setattr(Obedient, "edits", Edits(), raising=False)
-    daemon = Obedient(seen=replace(VIEW, status=QUIET))
+    daemon = Obedient(seen=replace(VIEW, status=QUIET), edits=Edits())
     with serving(daemon, tmp_path) as address, requests.Session() as session:
         session.trust_env = False
         session.headers["Authorization"] = "Bearer word"

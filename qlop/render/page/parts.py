@@ -139,7 +139,7 @@ def _note(note: Note, row: Row) -> Fields:
         "hold": note.hold,
         "snapshot": guest_buttons.decision_target(note.snapshot),
         "message": message,
-        "remedy": note.remedy.replace(SEE_COMMANDS, _SEE_REASONS).splitlines(),
+        "remedy": [_SEE_REASONS] if note.remedy is SEE_COMMANDS else note.remedy.splitlines(),
         "order": note.order,
         "risk": note.risk,
         "changed": row.names[:NAMES_SHOWN] if note.topic == "by-hand" else (),
