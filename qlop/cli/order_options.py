@@ -22,6 +22,7 @@ from qlop.model import units
 from qlop.model.action.action_id import action_name
 from qlop.model.guest.guest import Power
 from qlop.model.ids import ActionId, OrderId
+from qlop.model.messages.labels import NO_LABELS, Label, Labels
 from qlop.model.orders.active_orders import Orders, in_force, orders_of
 from qlop.model.orders.orders import (
     BreakGlass,
@@ -164,7 +165,7 @@ def give(orders: Iterable[Order], given: OrderOptions, *, as_json: bool) -> int:
     Raises:
         PortError: ``DENIED`` if the user may not give orders.
     """
-    return show(deliver(orders, given), as_json=as_json)
+    return show(deliver(orders, given), given, as_json=as_json)
 
 
 def request(route: str, form: Mapping[str, str], given: OrderOptions) -> tuple[Order, ...] | None:
@@ -183,21 +184,36 @@ def request(route: str, form: Mapping[str, str], given: OrderOptions) -> tuple[O
     return _orders_in(answer, daemon)
 
 
-def show(recorded: Sequence[Order], *, as_json: bool) -> int:
+def show(recorded: Sequence[Order], given: OrderOptions, *, as_json: bool) -> int:
     """Print the orders that were given, and return the exit code."""
     if as_json:
         terminal.show_json([order_document(order) for order in recorded])
         return 0
-    terminal.show(confirmation(recorded))
+    terminal.show(confirmation(recorded, labels_at(given)))
     return 0
 
 
-def confirmation(orders: Iterable[Order]) -> list[Line]:
+def labels_at(given: OrderOptions) -> Labels:
+    """Return the names of the guests that were renamed in PVE. Only a daemon knows them."""
+    reply = daemon_client.ask(options.socket_of(given.config, given.overrides), "page", "labels")
+    if not isinstance(reply, DaemonReply) or not isinstance(reply.document, dict):
+        return NO_LABELS
+    labels = {}
+    for guest, label in reply.document.items():
+        match label:
+            case [str(name), int(vmid), bool(is_shared)]:
+                labels[guest] = Label(name=name, vmid=vmid, is_shared=is_shared)
+            case _:
+                pass
+    return Labels(labels)
+
+
+def confirmation(orders: Iterable[Order], labels: Labels) -> list[Line]:
     """Return a line for each order that was given."""
     return [
         line(f"Ended: order {one.order}")
         if isinstance(one, Revoke)
-        else line("order ", Span(one.id, Tone.STRONG), f": {order_text(one)}")
+        else line("order ", Span(one.id, Tone.STRONG), f": {order_text(one, labels)}")
         for one in orders
     ]
 

@@ -5,6 +5,7 @@ from datetime import timedelta
 
 from qlop.command_rules import missing
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OwnerMark, signed_description
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.command_error import CommandError
@@ -44,7 +45,25 @@ def claimed(source: PlanInput, name: str, vmid: int) -> tuple[DesiredGuest, Obse
         raise CommandError(f"guest {vmid} does not exist")
     if problem := why_not(builder, want, guest):
         raise CommandError(problem)
+    _refuse_second_copy(builder, want, guest)
     return want, guest
+
+
+def _refuse_second_copy(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> None:
+    """Refuse a guest that qlop would start while another copy may serve the users."""
+    if guest.power is Power.RUNNING or want.power is not Power.RUNNING:
+        return
+    for match in builder.lookalikes.of(want):
+        other = match.guest
+        if other.vmid == guest.vmid or other.power is Power.STOPPED:
+            continue
+        raise CommandError(
+            f"guest {other.vmid} may be {want.name} too, and is not shut down."
+            f" qlop would start guest {guest.vmid} beside it.",
+            f"If guest {other.vmid} is a copy, claim that one, or shut it down first."
+            f" If it is another guest, first start guest {guest.vmid} in PVE,"
+            f" or run `qlop not-ours {other.vmid}`.",
+        )
 
 
 def claim_orders(

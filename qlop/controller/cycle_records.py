@@ -83,7 +83,7 @@ async def settle_dead_nodes(executor: "Executor", observed: Observed, history: H
 
 async def stop_overruled(executor: "Executor", source: PlanInput, status: Status) -> None:
     """Stop qlop's own restarts that block a reset. The end of each task is recorded as its result."""
-    if status.stalled:  # No reset could follow.
+    if status.stops_orders:  # No reset could follow.
         return
     for restart in urgent_reset.overruled_restarts(source):
         if restart.upid is not None:

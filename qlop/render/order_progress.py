@@ -116,7 +116,7 @@ def progress(
     guests = source.desired.guests.values()
     want = next((one for one in guests if (one.service, one.index) == order.replica), None)
     is_off = want is not None and _is_off(order, want, source, status)
-    if status.stalled:
+    if status.stops_orders:
         return stalled(status.stalled, is_off=is_off)
     if want is None:
         return OrderProgress(Stage.HELD, "The guest is not in the manifests that are in force.")

@@ -1,6 +1,7 @@
 """Answer the requests of commands that only read. Features have their own."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
 from qlop.model.history.selection import (
@@ -20,9 +21,10 @@ from qlop.render import (
     plan,
     site_progress,
 )
+from qlop.render.order import subject_of
 from qlop.render.status import fleet
 from qlop.text import line
-from qlop.text.json_value import json_value
+from qlop.text.json_value import Plain, json_value
 from qlop.text.labelled import labelled
 from qlop.text.line import in_zone
 from qlop.text.route import Answer, NoAnswerError, Routes
@@ -40,6 +42,14 @@ def _name(view: View, name: str) -> Answer:
     except AmbiguousNameError as error:
         return {"error": str(error)}, [line.line(str(error))]
     return json_value(found), [line.line(found.name)]
+
+
+def _labels(view: View) -> Answer:
+    labels = view.labels.guests
+    document: Plain = {
+        name: [label.name, label.vmid, label.is_shared] for name, label in labels.items()
+    }
+    return document, [line.line(f"{name}: {label.name}") for name, label in labels.items()]
 
 
 def _plan(view: View) -> Answer:
@@ -85,7 +95,10 @@ def progress_of(view: View, wanted: str) -> order_progress.OrderProgress:
     found = order_progress.REVOKED
     if order in fold(orders):
         found = order_progress.progress(order, view.source, view.status, view.records)
-    return found
+    labels, about = view.labels, [subject_of(order)]
+    return replace(
+        found, message=labels.text(found.message, about), remedy=labels.text(found.remedy)
+    )
 
 
 def _progress(view: View) -> Answer:
@@ -120,6 +133,7 @@ ROUTES: Routes = {
     "GET /status/all/since/{since}": partial(status_query.briefing, is_whole=True),
     "GET /time-zone": _time_zone,
     "GET /names/{name}": _name,
+    "GET /page/labels": _labels,
     "GET /plan": _plan,
     "GET /explain/{name}": explain_query.explanations,
     "GET /events": _events,

@@ -37,7 +37,7 @@ def test_change_stays_after_a_refusal_and_is_undone_after_an_approval(
     assert site.world.guests[10000].config["memory"] == "8192"
     site.qlop("revoke erp-app")
 
-    follow(guide, site, "qlop approve")
+    follow(guide, site, "qlop undo")
 
     assert site.world.guests[10000].config["memory"] == "1024"
 

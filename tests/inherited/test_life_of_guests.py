@@ -178,7 +178,7 @@ def test_guest_that_is_restored_under_another_vmid_can_be_claimed(tmp_path):
         for vmid in (130, 131):
             site.do(f"restore {old} as {vmid} by budi@pve", wait_s=200)
         press(site, {"not-ours": 131})
-        assert [kind for kind, _ in buttons(site)] == ["claim", "not-ours", "restore", "forget"]
+        assert [kind for kind, _ in buttons(site)] == ["claim", "not-ours", "forget"]
 
         shown = press(site, {"claim": 130, "name": name})
         site.sleep_through(60)
@@ -205,3 +205,36 @@ def test_backup_from_before_the_adoption_is_claimed_only_as_it_was_shown(tmp_pat
         press(site, claim)
 
         assert "service=wiki" in site.guest("wiki").config["description"]
+
+
+def test_claim_starts_no_copy_beside_one_that_runs(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        site.do("guest 104 delete by budi@pve", wait_s=60)
+        for vmid in (130, 131):
+            site.do(f"restore 104 as {vmid} by budi@pve", wait_s=200)
+        copies = site.cluster.world.guests
+        site.as_root("qm start 130", copies[130].node)
+
+        assert "guest 130 may be erp-app too" in site.type("qlop claim erp-app 131", fails=True)
+        assert "guest 130" in send(site, {"claim": 131, "name": "erp-app"})["error"]
+        press(site, {"claim": 130, "name": "erp-app"})
+
+        assert "service=erp-app" in copies[130].config["description"]
+        assert (copies[130].is_running, copies[131].is_running) == (True, False)
+
+
+def test_deletion_of_a_hung_vm_ends_no_outage(tmp_path):
+    with adopted(tmp_path, "erp-app", "dns", keeps=True) as site:
+        site.do("guest 104 hang", wait_s=500)
+        site.in_gui("erp-app", "POST", "/status/stop")
+        site.sleep_through(90)
+        site.in_gui("erp-app", "DELETE")
+        site.sleep_through(60)
+        site.stop_daemon()
+        site.start_daemon()
+        site.sleep_through(180)
+
+        assert probe(site)
+        assert site.told("Resolved: Guest erp-app") == []
+        press(site, {"forget": "erp-app"})
+        assert not probe(site)

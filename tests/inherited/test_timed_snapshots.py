@@ -174,3 +174,40 @@ def test_snapshot_follows_a_migration(tmp_path):
         site.type("qlop snapshot erp-db --delete")
 
         assert not site.guest("erp-db").snapshots
+
+
+def test_typo_in_another_manifest_hides_no_result(tmp_path):
+    with adopted(tmp_path, APP, "dns") as site:
+        site.manifest("dns").write_text(site.manifest("dns").read_text() + "  typo: 1\n")
+        site.push("Edit dns")
+
+        take(site)
+        assert "needs you" not in shown(site, f"qlop restart {APP} --reset")
+        assert "qmreset" in site.tasks(APP)[-1].upid
+
+
+def test_snapshot_whose_description_was_edited_is_not_deleted_unasked(tmp_path):
+    with adopted(tmp_path, APP) as site:
+        site.add(APP, CHECK)
+        name = take(site, "--for 3m")
+        description = "DO NOT DELETE\n" + site.guest(APP).snapshots[name]["description"]
+        site.in_gui(APP, "PUT", f"/snapshot/{name}/config", description=description)
+
+        site.sleep_through(600)
+
+        assert [*site.guest(APP).snapshots] == [name]
+
+
+def test_order_is_confirmed_with_the_new_name_of_its_guest(tmp_path):
+    with adopted(tmp_path, APP) as site:
+        site.in_gui(APP, "PUT", "/config", name="ledger")
+        site.sleep_through(60)
+
+        for line in (
+            "snapshot ledger --for 1d",
+            "restart ledger --reset",
+            "suspend ledger --for 1h",
+        ):
+            output = site.type(f"qlop {line}")
+            (confirmation,) = re.findall(r"^order .*", output, re.MULTILINE)
+            assert "ledger" in confirmation

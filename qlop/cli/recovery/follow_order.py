@@ -92,10 +92,10 @@ def follow(
 ) -> int:
     """Do the rest of ``give`` for orders that are stored already."""
     if not should_wait(wait=wait, as_json=as_json):
-        return order_options.show(stored, as_json=as_json)
+        return order_options.show(stored, given, as_json=as_json)
     recorded = [order for order in stored if isinstance(order, Followed)]
     new = (order for order in stored if not isinstance(order, Revoke))
-    terminal.show_on_stderr(order_options.confirmation(new))
+    terminal.show_on_stderr(order_options.confirmation(new, order_options.labels_at(given)))
     has_daemon = daemon_client.ask(options.socket_of(given.config, given.overrides), "time-zone")
     try:
         with step_bar(terminal.error_console()) as show:

@@ -1,5 +1,6 @@
 """Write files completely or not at all, and keep copies of existing ones."""
 
+import os
 from datetime import datetime
 from pathlib import Path
 
@@ -16,8 +17,16 @@ def write(path: Path, text: str, mode: int) -> None:
     atomic_file.write(path, text.encode(), mode)
 
 
+def rewrite(path: Path, text: str) -> None:
+    """Write an existing file, with the mode and the owner that a person may have given it."""
+    before = path.stat()
+    write(path, text, before.st_mode & 0o777)
+    if os.geteuid() == 0:
+        os.chown(path, before.st_uid, before.st_gid)
+
+
 def keep_copy(path: Path, now: datetime) -> Path:
     """Copy ``path`` to a new name beside it, with the same mode, and return this name."""
     copy = path.with_name(f"{path.name}.{now:%Y-%m-%d-%H%M%S}")
-    write(copy, path.read_text(encoding="utf-8"), path.stat().st_mode & 0o777)
+    atomic_file.write(copy, path.read_bytes(), path.stat().st_mode & 0o777)
     return copy

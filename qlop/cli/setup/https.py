@@ -114,7 +114,7 @@ def _are_own_files(web: WebSettings, config: Path) -> bool:
     used = [web.certificate_file, web.key_file]
     if used != [*_own_files(config).values()] or any(file.is_symlink() for file in used):
         return False
-    if not web.certificate_file.exists():
+    if not web.certificate_file.exists() or web.certificate_file.stat().st_size == 0:
         return True
     return certificate.is_from_setup(certificate.read_certificate(web.certificate_file))
 

@@ -32,7 +32,7 @@ def put(config: Path, name: str, values: Mapping[str, Yaml]) -> None:
         text = _text(wanted)
         copy = files.keep_copy(config, datetime.now(UTC))
         terminal.say(f"The old settings, with their comments, are in {copy}.")
-    files.write(config.resolve(), text, files.PUBLIC_MODE)
+    files.rewrite(config.resolve(), text)
 
 
 def _edited(text: str, name: str, values: Mapping[str, Yaml]) -> str:

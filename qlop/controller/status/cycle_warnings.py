@@ -8,6 +8,7 @@ from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
+from qlop.model.status.status import OLD_REVISION
 
 
 def of_pve_and_journal(remark: str, history: History) -> tuple[Finding, ...]:
@@ -39,5 +40,5 @@ def stalled(active: ActiveManifests, observed: Observed, plan: Plan, *, leading:
     if not leading:
         return "another qlop holds the lease"
     if not active.is_current:
-        return "the newest manifests have errors; the last valid revision stays in force"
+        return OLD_REVISION
     return ""

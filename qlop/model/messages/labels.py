@@ -41,6 +41,7 @@ _BEFORE_SUBJECT = (
     "guest ",
     "service ",
     "restart ",
+    "reset ",
     "suspend ",
     "restore ",
     "back up ",

@@ -18,7 +18,7 @@ TAKE_WITHIN = timedelta(minutes=2)
 OLD = timedelta(days=30)
 """When a snapshot without an end is old. It keeps all data that was overwritten since then."""
 
-_MARK = re.compile(r"^qlop-order=(\S+)$", re.MULTILINE)
+_MARK = re.compile(r"Taken by qlop for .*\nqlop-order=(\S+)\s*")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,8 +51,11 @@ class KeepSnapshot(ReplicaOrder):
 
 
 def order_in(description: str) -> str:
-    """Return the order that the description of a snapshot names, empty if it names none."""
-    mark = _MARK.search(description)
+    """Return the order that the description of a snapshot names, empty if it names none.
+
+    A person who adds a line, such as "DO NOT DELETE", has taken the snapshot over.
+    """
+    mark = _MARK.fullmatch(description)
     return mark[1] if mark else ""
 
 

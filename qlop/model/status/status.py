@@ -39,6 +39,7 @@ from qlop.model.times.windows import Opening
 from qlop.model.verdict import Converged, Verdict
 
 STANDBY_NOT_READY = "standby-not-ready"
+OLD_REVISION = "the newest manifests have errors; the last valid revision stays in force"
 ONLY_WATCHES = (
     "This qlop only watches, and changes nothing. To manage guests, run `qlop setup NODE`"
 )
@@ -288,6 +289,11 @@ class Status:
         """Return whether the directory or repository of the manifests is missing or empty."""
         codes = {"manifests-none", "manifests-missing"}
         return self.revision is None and any(one.code in codes for one in self.findings)
+
+    @property
+    def stops_orders(self) -> bool:
+        """Return whether no order is carried out. A typo in a new commit stops none."""
+        return self.stalled not in {"", OLD_REVISION}
 
     def guest_named(self, name: str) -> SubjectStatus | None:
         """Return the status of a guest, None if there is no such guest."""

@@ -32,7 +32,8 @@ def of_guest(situation: Situation, guest: GuestRecord) -> list[Fields]:
         buttons += [_button(AnswerKind.CLAIM, guest, vmid) for vmid in part.to_claim]
         buttons += [_button(AnswerKind.NOT_OURS, guest, vmid) for vmid in part.to_exclude]
     if situation.may_restore(guest.name):
-        buttons.append(_button(AnswerKind.RESTORE, guest))
+        if held is None or not held.to_exclude:  # A restore is refused beside a possible copy.
+            buttons.append(_button(AnswerKind.RESTORE, guest))
         if held is not None and held.reason is Hold.MISSING:
             buttons.append(_button(AnswerKind.FORGET, guest))
     return buttons

@@ -68,7 +68,9 @@ def with_lookalikes(builder: PlanBuilder, want: DesiredGuest, missing: Held) -> 
     return replace(
         missing,
         message=f"{missing.message} But {_named(want, _lookalikes(builder, want, 0))}.",
-        remedy=Remedy(doubt.remedy, " ", missing.remedy),
+        remedy=Remedy(
+            doubt.remedy, " Only after that answer can it be restored. ", missing.remedy
+        ),
         to_claim=doubt.to_claim,
         to_exclude=doubt.to_exclude,
     )

@@ -118,3 +118,17 @@ def test_comments_stay_in_each_layout(qlop, tmp_path, web):
 
     assert config.read_text().count("#") == web.count("#")
     assert yaml.safe_load(config.read_text())["web"]["https_listen"] == "0.0.0.0:9651"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+def test_settings_keep_their_mode_and_their_comment_survives(qlop, tmp_path, encoding):
+    settings = tmp_path / "qlop.yaml"
+    settings.write_text(SETTINGS, encoding=encoding)
+    settings.chmod(0o640)
+    (tmp_path / "page-certificate.pem").touch()
+
+    qlop("setup", "--https")
+
+    assert "https_listen" in yaml.safe_load(settings.read_text())["web"]
+    assert settings.stat().st_mode & 0o777 == 0o640
+    assert "# Ask Ani first." in max(tmp_path.glob("qlop.yaml*")).read_text(encoding=encoding)

@@ -105,12 +105,14 @@ def test_crash_does_not_improve_the_count_of_backups(desk: WatchDesk) -> None:
 
 
 def test_backup_that_has_become_late_is_sent(desk: WatchDesk) -> None:
-    desk.root_runs("pvesh create /cluster/backup --schedule 01:00 --storage nas --all 1")
+    desk.root_runs(
+        "pvesh create /cluster/backup --id nightly --schedule 01:00 --storage nas --all 1"
+    )
     desk.skip_days(1)
     with desk.daemon():
         desk.wait(200)
         assert desk.told("erp (100)") == []
-    desk.do("lock 100 snapshot")
+    desk.root_runs("pvesh set /cluster/backup/nightly --exclude 100")
     desk.skip_days(9)
     with desk.daemon():
         desk.wait(900)
@@ -201,7 +203,7 @@ def test_job_that_fails_on_a_disabled_storage_is_in_the_first_message(desk):
     desk.skip_days(9)
     with desk.daemon():
         desk.wait(900)
-        assert len(desk.told("nas is disabled")) == 1, desk.sent
+        assert len(desk.told("storage 'nas' is disabled")) == 1, desk.sent
 
 
 def test_managing_daemon_knows_what_the_watcher_has_seen(tmp_path):

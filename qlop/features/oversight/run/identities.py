@@ -1,13 +1,16 @@
 """Keep the memory of each guest with that guest, when VMIDs are reused and guests are restored."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.features.oversight.run.memory import Memory, Remembered
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
+from qlop.model.status.status import Status
 
 RESTORED_WITHIN = timedelta(days=30)
 """For so long, qlop remembers that the agent of a deleted VM has answered."""
@@ -35,8 +38,24 @@ def follow(memory: Memory, guests: Mapping[VmId, ObservedGuest], now: datetime) 
             _rename(memory.guests[vmid], guest.name)
         if _learn_names(memory.guests[vmid], guest):
             new.append(memory.guests[vmid])
+    if memory.deleted_while_down:
+        memory.deleted_while_down -= {known.replica for known in memory.guests.values()}
     if new:
         _inherit_agents(memory, new)
+
+
+def with_lasting_outages(status: Status, memory: Memory) -> Status:
+    """Let no deletion end an outage. People delete a broken guest in order to restore it."""
+    if not memory.deleted_while_down:
+        return status
+    subjects = []
+    for guest in status.subjects:
+        was_down = f"{guest.service}/{guest.index}" in memory.deleted_while_down
+        if was_down and guest.is_deleted_by_hand:
+            subjects.append(replace(guest, is_deleted_by_hand=False, is_in_service=True))
+        else:
+            subjects.append(guest)
+    return replace(status, subjects=tuple(subjects))
 
 
 def _rename(known: Remembered, name: str) -> None:
@@ -78,7 +97,9 @@ def _forget(memory: Memory, vmid: VmId, now: datetime) -> None:
     known = memory.guests.pop(vmid)
     if known.replica and known.former_names:
         memory.deleted_names[vmid] = known.name
-    memory.troubled.pop(vmid, None)
+    down = memory.troubled.pop(vmid, None)
+    if known.replica and down and not down.is_accepted and down.trouble is not Trouble.UNEXPLAINED:
+        memory.deleted_while_down.add(known.replica)
     memory.crashes = [crash for crash in memory.crashes if crash.vmid != vmid]
     if known.has_answered:
         memory.lost_agents |= dict.fromkeys(_names(known), now)

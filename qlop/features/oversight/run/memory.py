@@ -73,6 +73,8 @@ class Memory:
     """When a VM whose agent had answered was deleted, by its UUID and by its replica."""
     deleted_names: dict[VmId, str] = field(default_factory=dict)
     """The last names of renamed, managed guests, until another guest has their VMID."""
+    deleted_while_down: set[str] = field(default_factory=set)
+    """The replicas whose guests were down when somebody deleted them."""
     pools: tuple[DamagedPool, ...] = ()
     unseen: set[Unseen] = field(default_factory=set)
 

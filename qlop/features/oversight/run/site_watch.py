@@ -81,6 +81,7 @@ class SiteWatch:
             unseen=tuple(limit for limit in Unseen if limit in memory.unseen),
         )
         status = last_names.in_status(status, self._names)
+        status = identities.with_lasting_outages(status, memory)
         if source.observed.complete and (memory.crashes or memory.troubled or status.unhealthy):
             records = GuestRecords(replace(status, watched=report))
             wishes.give_up_unwanted(memory, records)
