@@ -249,6 +249,7 @@ def restart_in_outage(stage: Stage, names: Names) -> None:
     """A new daemon neither repeats nor resolves the alarms."""
     _hang(stage, names, _HANG_S)
     stage.await_alarms()
+    stage.truth.restarts.append(stage.truth.world.now)
     stage.site.stop_daemon()
     stage.site.start_daemon()
     stage.wait(240)

@@ -226,6 +226,9 @@ class Oracle:
         for span in outages:
             seconds = span.seconds(until=self.truth.world.now)
             hidden_s = seconds if self.due_at(span) is None else self._seconds_in_gaps(span)
+            if any(span.begin <= at <= span.end for at in self.truth.restarts):
+                # A new daemon counts the time until its own first verdict as unknown.
+                hidden_s = min(seconds, hidden_s + ERROR_S)
             unseen_s += hidden_s
             true_s += seconds - hidden_s
         self.counts["true downtime"] += round(true_s)

@@ -80,6 +80,8 @@ class Truth:
         self.causes: dict[str, Cause] = {}
         self.stated: set[Fact] = set()
         self.spans: list[Span] = []
+        self.restarts: list[float] = []
+        """When qlop was restarted without a pause."""
         self.is_sampling = True
         self._open: dict[Fact, Span] = {}
         self._unsaved: set[str] = set()
