@@ -51,6 +51,8 @@ def test_phone_has_the_problems_first_and_opens_each_list(browser, busy_day):
         expect(page.locator(".more", has_text=" more")).to_have_count(0)
         expect(page.locator(".guests tbody tr")).to_have_count(len(names))
         expect(page.get_by_role("region", name="Safe?")).to_contain_text("is 400 days old")
+        for place in ("Datacenter > Backup", "press Backup now", "under Hardware or Resources"):
+            expect(page.get_by_role("region", name="Safe?")).to_contain_text(place)
         expect(page.get_by_role("main")).not_to_contain_text("status --all")
         visit.check_accessibility()
 

@@ -32,6 +32,7 @@ _AFTER_ANY = (
     " starts on ",
     " moves to ",
 )
+_ONLY_OF_GUESTS = (" stays down", " still need its snapshot", " was changed in PVE at ")
 _BEFORE_SUBJECT = (
     " of ",
     " for ",
@@ -110,6 +111,8 @@ class Labels:
             if match["vmid"]:
                 is_same = match["vmid"] == str(label.vmid)
                 return f"{label.name} ({label.vmid})" if is_same else match[0]
+            if match.string.endswith((f" {label.vmid} (", f" {label.vmid} is "), 0, match.start()):
+                return label.name
             return self.of(name) if _is_name(match, is_subject=name in subjects) else name
 
         return self._pattern.sub(shown, text)
@@ -126,7 +129,7 @@ def _is_name(match: re.Match[str], *, is_subject: bool) -> bool:
     before, after = match.string[: match.start()], match.string[match.end() :]
     if after.startswith(": ") and (not before or before.endswith(". ")):
         return True
-    if before.endswith(" changes to "):
+    if before.endswith(" changes to ") or after.startswith(_ONLY_OF_GUESTS):
         return True
     if is_subject and (not before or before.endswith(_BEFORE_SUBJECT)):
         return True

@@ -57,5 +57,5 @@ def remedy(timed: TimedSnapshot) -> str:
         command(*words, "--delete"),
         ". To keep it longer: ",
         command(*words, "--extend", "3d"),
-        ".",
+        ". The page has buttons for both.",
     )

@@ -54,7 +54,7 @@ function spanChoice(label) {
 function questions(step) {
   return html`
     <p class=${step === "reset" ? "text warn" : ""}>${wordsFor(step)[1]}</p>
-    <label>${t("Reason")}<input name="reason" maxlength="200" autocomplete="off" required=${step === "reset"} /></label>
+    <label>${step === "reset" ? t("Reason") : t("Reason (optional)")}<input name="reason" maxlength="200" autocomplete="off" required=${step === "reset"} /></label>
     ${step === "extend" && spanChoice(t("Longer by"))}
     ${step === "take" && html`
       ${spanChoice(t("Keep it for"))}

@@ -25,7 +25,7 @@ export function Patch({ name, isAsked, is_open: isOpen, is_undone: isUndone, may
   const needsButton = isOpen && !(isAsked && state.caller.may_order);
   return (needsButton || isUndone) && html`<${Section} title=${t("Keep the changes from PVE")}>
     <div class="card patch">
-      <p>${t("This command writes them into the manifest:")} <code>qlop keep ${name}${needsButton ? "" : " --undone"}</code></p>
+      ${!state.caller.may_order && html`<p>${t("This command writes them into the manifest:")} <code>qlop keep ${name}${needsButton ? "" : " --undone"}</code></p>`}
       ${mayRead && html`<p class="buttons">
         <${KeepButton} name=${name} isShown=${needsButton} />
         <${KeepButton} name=${name} isShown=${isUndone} isUndone />
@@ -119,12 +119,12 @@ export class KeepDialog extends Component {
     const row = (text) => html`<span class=${TONES[text[0]]}>${`${text}\n`}</span>`;
     return html`<dialog ref=${this.dialog} class="card" aria-labelledby="order" onClose=${() => update({ order: null })}>
       <form onSubmit=${this.submit}>
-        <h2 id="order">${action}: ${shownName(name)}</h2>
+        <h2 id="order">${action}: ${request?.adopt ? name : shownName(name)}</h2>
         <div class="patch">
           ${!patch && html`<p class="minor" role="status">${request ? t("Checking the guest…") : t("Preparing the edit of the manifest…")}</p>`}
           ${[problem, summary, ...effects, ...notes].filter(Boolean).map((text) => html`<p><${Message} text=${text} /></p>`)}
           ${lines.length > 0 && html`<pre lang="en">${lines.join("\n")}</pre>`}
-          ${diff && html`<pre lang="en">${diff.trimEnd().split(/\r?\n/).map(row)}</pre>`}
+          ${diff && html`<pre class="diff" lang="en" tabindex="0">${diff.trimEnd().split(/\r?\n/).map(row)}</pre>`}
           ${diff && !mayWrite && this.forCheckout(patch)}
           ${diff && !mayWrite && request?.adopt && html`<p>${t("After the push, press Adopt again.")}</p>`}
           <${Answers} of=${answers?.filter(({ kind }) => kind !== "restore")} isNamed />

@@ -19,6 +19,11 @@ LABELS = Labels(
     [
         ("Guest files is missing.", "Guest Old.lan is missing."),
         ("Guest nas is missing.", "Guest files (106) is missing."),
+        ("VM 105 (files) no longer exists.", "VM 105 (Old.lan) no longer exists."),
+        ("VM 106 (nas) no longer exists.", "VM 106 (files) no longer exists."),
+        ("Guest 105 is files, but", "Guest 105 is Old.lan, but"),
+        ("Does files still need its snapshot?", "Does Old.lan still need its snapshot?"),
+        ("If pve1 fails, files stays down.", "If pve1 fails, Old.lan stays down."),
         ("write 3 files in files (105)", "write 3 files in Old.lan (105)"),
         ("`qlop undo files`, `qlop keep nas`", "`qlop undo Old.lan`, `qlop keep 106`"),
     ],

@@ -299,7 +299,7 @@ class DataCheck:
             case.guest,
             kind,
             message,
-            f"Make one now, on {storage}:"
+            f"Make one now, on {storage}: press Backup now in PVE, or run"
             if storage
             else self._without_storage(case, _NO_STORAGE),
             commands=partial(commands.backup_now, storage) if storage else None,
@@ -320,7 +320,8 @@ class DataCheck:
             remedy = f"Write `storage: {storage}` under `backup` in their manifests."
         elif guest.vmid in self._found.managed:
             remedy = (
-                f'Write `backup: {{schedule: "02:30", storage: {storage}}}` in their manifests.'
+                f"Add them to a job on {storage}, under Datacenter > Backup."
+                f' Or write `backup: {{schedule: "02:30", storage: {storage}}}` in their manifests.'
             )
         else:
             remedy = f"Add them to a job on {storage}, or create a job with this command. {commands.KEEPS}"
@@ -335,7 +336,7 @@ class DataCheck:
         return remedy if self._observed.is_online(node) else f"First bring {node} back."
 
     def _include_disks(self, guest: ObservedGuest) -> str:
-        if guest.vmid in self._found.managed:
+        if guest.vmid in self._found.only_by_manifest:
             return "Write `backup: true` for these disks in the manifests."
         return "Edit each disk under Hardware or Resources, and turn on Backup."
 

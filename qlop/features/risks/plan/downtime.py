@@ -28,11 +28,11 @@ def add_starts(found: Findings, guests: Sequence[ObservedGuest]) -> None:
             continue
         if guest.config.value.options.get("onboot") != "1":
             message = "Not started when their node boots"
-            if guest.vmid in found.managed:
+            if guest.vmid in found.only_by_manifest:
                 remedy = "Write `onBoot: true` in their manifests."
                 found.add(guest, RiskKind.NO_START, message, remedy)
             else:
-                remedy = "Turn on Start at boot:"
+                remedy = "Turn on Start at boot under Options in PVE, or run"
                 found.add(guest, RiskKind.NO_START, message, remedy, commands=_set_onboot)
 
 

@@ -18,6 +18,8 @@ class Findings:
     """The risks that were found so far. ``managed`` has the names of the managed guests."""
 
     managed: Mapping[VmId, GuestName]
+    only_by_manifest: frozenset[VmId] = frozenset()
+    """qlop would undo a change that people make to these guests in the GUI."""
     _guests: dict[Risk, list[tuple[ObservedGuest, str, bool]]] = field(default_factory=dict)
     _commands: dict[Risk, Commands] = field(default_factory=dict)
 

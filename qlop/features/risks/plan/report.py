@@ -79,7 +79,7 @@ def report_of(
         {one.guest: one for one in status.backups if not one.is_guest_missing} if status else {}
     )
     judged = {vmid: states[name] for vmid, name in managed.items() if name in states}
-    found = Findings(managed)
+    found = Findings(managed, _only_by_manifest(source.desired, managed))
     data = DataCheck(found, source, facts, judged, memory)
     backed_up = sum(map(data.add, running))
     for guest in guests:
@@ -116,6 +116,15 @@ def report_of(
             guest.vmid: data.backup_of(guest) for guest in guests if guest.vmid not in judged
         },
     )
+
+
+def _only_by_manifest(desired: Desired, managed: Mapping[VmId, GuestName]) -> frozenset[VmId]:
+    vmids = set()
+    for vmid, name in managed.items():
+        want = desired.guests.get(name)
+        if want is None or not want.change_policy.asks_by_hand:
+            vmids.add(vmid)
+    return frozenset(vmids)
 
 
 def _helpers(desired: Desired, managed: Mapping[VmId, GuestName]) -> set[VmId]:
