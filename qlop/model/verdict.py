@@ -180,6 +180,8 @@ class Held:
     """The hold ends with a task that runs or is planned, such as a backup. That may take hours."""
     repeats_backup: bool = field(default=False, compare=False, repr=False)
     """It is the pause after a backup that has failed."""
+    is_told_with_round: bool = field(default=False, compare=False, repr=False)
+    """The table and the message of a round of patching name it, so it is no problem of its own."""
     waits_for: tuple[str, ...] = field(default=(), compare=False)
     """The subjects that are the cause of the hold, as far as they are known."""
     with_restart: tuple[str, ...] = field(default=(), repr=False)

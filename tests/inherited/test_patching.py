@@ -139,3 +139,32 @@ def test_failures_stop_the_round_and_only_broken_guests_ask(tmp_path, monkeypatc
         bench.wait_until(lambda: not bench.site.guest("erp-app").snapshots)
         assert is_patched(bench, "erp-app")
         assert rows(bench)["erp-app"]["state"] == "updated"
+
+
+def test_guest_that_hangs_at_boot_fails_before_the_next_one_begins(tmp_path):
+    with benches.opened(tmp_path, part("booking", "intranet")) as bench:
+        site = bench.site
+        commit_entry(bench)
+        bench.grant_as_printed()
+        bench.in_guest("booking", "touch /run/reboot-required")
+        bench.accident("booking", "hang-at-boot")
+        bench.skip_to("tue", 22, week=2)
+        site.wait(90)
+        assert (tasks(bench, "booking"), tasks(bench, "intranet")) == (
+            ["qmsnapshot", "qmreboot"],
+            [],
+        )
+
+        bench.skip_to("tue", 22, 11)
+        bench.wait_until(lambda: is_patched(bench, "intranet"))
+        site.in_gui("intranet", "PUT", "/config", name="portal")
+        message = message_after_window(bench)
+
+        (snapshot,) = site.guest("booking").snapshots
+        assert "Failed: booking." in message
+        assert "did not answer" in message
+        assert "Updated: portal" in message
+        assert snapshot in rows(bench)["booking"]["remedy"]
+        assert snapshot in bench.status()
+        assert rows(bench)["intranet"]["state"] == "updated"
+        assert "intranet" not in bench.run("qlop patching")

@@ -48,7 +48,7 @@ def problems(status: Status, now: datetime, are_down: Collection[str]) -> Proble
     for subject, held in sorted(kept, key=lambda row: row[1].until or now):
         yield _deletion(subject, held, now)
     for subject, held in holds:
-        if held.reason is not Hold.TOMBSTONED:
+        if held.reason is not Hold.TOMBSTONED and not held.is_told_with_round:
             for hold in holds_of(subject):
                 yield _hold(status, hold, is_down=subject.name in are_down)
 

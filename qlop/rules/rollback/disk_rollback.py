@@ -10,6 +10,7 @@ from qlop.model.action.action import RollbackSnapshot, StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import PROMPT, Trial, TrialRole, has_lost_volume
@@ -138,6 +139,8 @@ def _why_ask(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, tri
     if builder.undecided.get(want.name):
         return "somebody has changed the guest in PVE"
     condition, _ = condition_of(builder, want)
+    if condition is not Condition.UNHEALTHY and _is_unread_after_update(builder, guest, trial):
+        return "qlop can't read the guest, and only a person can tell whether it is broken"
     if condition is Condition.HEALTHY:
         return "the guest works now"
     if why := has_worked.why(builder, guest, trial):
@@ -147,6 +150,11 @@ def _why_ask(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, tri
     if late_rollback.is_watch_long_over(builder, want, guest, trial):
         return "the watch ended long ago"
     return other_causes.doubt(builder, want, guest, trial)
+
+
+def _is_unread_after_update(builder: PlanBuilder, guest: ObservedGuest, trial: Trial) -> bool:
+    is_update = trial.run is not None and trial.run.kind is RunKind.UPDATE
+    return is_update and not isinstance(builder.source.observed.guest_runs.get(guest.vmid), Known)
 
 
 def _is_revised(

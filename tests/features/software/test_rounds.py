@@ -8,15 +8,16 @@ import pytest
 from qlop.features.software.plan.round_results import followed
 from qlop.features.software.run.guest_system import parse_release
 from qlop.model.features.software import OsUpdates, PatchedGuest, PatchRound, PatchState
+from qlop.model.guest.guest_run import RunKind, RunState
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Outcome
 from qlop.model.observed.account import TokenRights
 from qlop.model.orders.orders import Scope, ScopeKind, Suspend
 from qlop.model.reading import Known
 from qlop.model.times import windows
-from qlop.model.verdict import held_in
+from qlop.model.verdict import Hold, held_in
 from tests import builders as b
-from tests.features.software.test_plans import HEAD, OUTDATED, ended, site, window
+from tests.features.software.test_plans import HEAD, OUTDATED, ended, record, site, window
 from tests.planner import planning
 from tests.planner import three_replicas as three
 
@@ -167,3 +168,23 @@ def test_round_ends_only_after_its_last_update():
 
     assert after(*cycles) == ([PatchState.RUNNING], False)
     assert after(*cycles, seen(PatchState.UPDATED)) == ([PatchState.UPDATED], True)
+
+
+def test_guest_that_was_rolled_back_is_no_longer_updated():
+    cycles = seen(PatchState.UPDATED, is_open=True), seen(PatchState.UPDATED)
+    other_window = replace(seen(PatchState.PLANNED), opened_at=b.NOW + timedelta(days=1))
+
+    assert after(*cycles, *[seen(PatchState.PLANNED)] * 2)[0] == [PatchState.NOT_REACHED]
+    assert after(*cycles, other_window)[0] == [PatchState.UPDATED]
+
+
+@pytest.mark.parametrize("hours", [0, 5])
+def test_failed_check_is_held_in_and_after_the_window(hours):
+    source = in_round(hours)
+    failed = Known(record("", RunKind.UPDATE_CHECK, state=RunState.FAILED))
+    observed = replace(source.observed, guest_runs=dict.fromkeys(source.observed.guests, failed))
+
+    plan = planning.audited(replace(source, observed=observed))
+
+    holds = {subject.subject: held_in(subject.verdict) for subject in plan.all_verdicts}
+    assert holds["os-updates/web-1"].reason is Hold.RUN_FAILED

@@ -50,7 +50,7 @@ def plan_update(
         return _second_attempt(builder, one, updates, step, failure)
     if failed:
         return Proposal(held=failed_runs.hold_of_others(failed))
-    is_open, held = builder.window(updates.windows)[0], _check_hold(one, check)
+    is_open, held = builder.window(updates.windows)[0], check_hold(one, check)
     if is_open and _is_outdated(builder, check, since):
         step = run_step(one, RunKind.UPDATE_CHECK, "the window for updates is open")
         return Proposal(steps=(step,), held=held)
@@ -181,7 +181,8 @@ def _as_trial(
     return Proposal(held=replace(proposal.held, remedy=remedy))
 
 
-def _check_hold(one: RunGuest, check: GuestRun | None) -> Held | None:
+def check_hold(one: RunGuest, check: GuestRun | None) -> Held | None:
+    """Return the hold of a guest whose last check for updates has failed."""
     if check is None or check.state is not RunState.FAILED:
         return None
     return Held(

@@ -1,19 +1,21 @@
 """Patch all guests in the window of the defaults, and describe each in a row of one table.
 
-Only a failed installation is a hold, because it needs a decision. All other reasons are rows.
+Only failures are holds, and only a failed installation has its own message. The rest are rows.
 """
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import cached_property
 
-from qlop.features.software.plan import failed_runs, left_out, os_updates
-from qlop.features.software.plan.run_steps import RunGuest
-from qlop.model.desired.state import DesiredService
+from qlop.features.software.plan import after_update, failed_runs, left_out, os_updates
+from qlop.features.software.plan.run_steps import RunGuest, run_guest
+from qlop.model.action.action import UpdatePackages
+from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.features.software import PatchedGuest, PatchRound, PatchState
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState, run_fingerprint
 from qlop.model.history.trial import TrialResult
 from qlop.model.ids import GuestName
-from qlop.model.messages.text import names_text, sentence
+from qlop.model.messages.text import sentence
 from qlop.model.reading import Known
 from qlop.model.times.windows import spans_around
 from qlop.model.verdict import Converged, held_in
@@ -50,6 +52,8 @@ class RoundPlan:
         proposal = Proposal()
         if name in failed:
             remedy = "Correct the cause, and approve a new attempt."
+            if after_update.is_silent(target):
+                remedy = after_update.way_back(builder, target)
             row = replace(row, state=PatchState.FAILED, reason=failed[name], remedy=remedy)
         elif os_updates.is_updating(builder, target):
             row = replace(row, state=PatchState.RUNNING)
@@ -59,6 +63,8 @@ class RoundPlan:
             row, proposal = self._plan_readable(
                 self._with_result(row, target), target, guests, failed
             )
+        if held := os_updates.check_hold(target, target.runs.get(RunKind.UPDATE_CHECK)):
+            proposal = replace(proposal, held=replace(held, is_told_with_round=True))
         if name not in failed and self._round is not None and not self._round.is_open:
             _release_snapshot(builder, target)
         self._rows[name] = replace(row, needs_reboot=self._needs_reboot(target))
@@ -70,12 +76,39 @@ class RoundPlan:
             return None
         rows = []
         for name, want in sorted(self._builder.source.desired.guests.items()):
-            row = self._rows.get(name) or left_out.of_other(self._builder, want)
+            row = self._rows.get(name) or self._row_of_other(want)
             is_due = self._round.is_open and row.state is PatchState.PLANNED and not row.reason
             if is_due and (held := held_in(self._builder.verdicts[name].verdict)):
                 row = replace(row, reason=held.message)
             rows.append(row)
         return replace(self._round, guests=tuple(rows))
+
+    def _row_of_other(self, want: DesiredGuest) -> PatchedGuest:
+        """Return the row of a guest without a plan. Its update may be why it does not run."""
+        builder = self._builder
+        row, guest = left_out.of_other(builder, want), builder.ownership.owned.get(want.replica)
+        if guest is None or want.service not in self._broken:
+            return row
+        target = run_guest(builder, want, guest)
+        failure = failed_runs.failures(builder, [target], RunKind.UPDATE).get(want.name)
+        if failure is None or not takes_part(target.service):
+            return row
+        remedy = after_update.way_back(builder, target)
+        return replace(row, state=PatchState.FAILED, reason=failure, remedy=remedy)
+
+    @cached_property
+    def _awaited(self) -> GuestName | None:
+        """Return a guest that is not back yet. A bad kernel must not reach all guests at once."""
+        builder = self._builder
+        for replica in sorted(builder.source.history.trials):
+            want, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
+            if (
+                want
+                and guest
+                and after_update.is_awaited(builder, run_guest(builder, want, guest))
+            ):
+                return want.name
+        return None
 
     def _plan_readable(
         self,
@@ -91,9 +124,13 @@ class RoundPlan:
         if self._round is None or not self._round.is_open:
             return row, Proposal()
         if len(self._broken) >= FAILURES_MAX:
-            reason = f"The round has stopped, because {names_text(self._broken)} have failed."
+            reason = f"The round has stopped, because {len(self._broken)} updates have failed."
             return replace(row, reason=row.reason or reason), Proposal()
         proposal = os_updates.plan_update(self._builder, target, guests, failed, since=self._since)
+        installs = any(isinstance(step.action, UpdatePackages) for step in proposal.steps)
+        if installs and self._awaited:
+            reason = f"The update waits for {self._awaited}, which must first work again."
+            return replace(row, reason=reason), Proposal()
         if proposal.held is not None and not row.reason:
             row = replace(row, reason=proposal.held.message)
         return row, Proposal(steps=proposal.steps)

@@ -7,7 +7,14 @@ record or a failed update is reported, and the guest is still healed and changed
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from qlop.features.software.plan import failed_runs, left_out, os_updates, provision, unreachable
+from qlop.features.software.plan import (
+    after_update,
+    failed_runs,
+    left_out,
+    os_updates,
+    provision,
+    unreachable,
+)
 from qlop.features.software.plan.patch_round import RoundPlan, takes_part
 from qlop.features.software.plan.run_steps import RunGuest, run_guest
 from qlop.model.action import expect
@@ -141,6 +148,10 @@ class SoftwarePlan:
         elif not one.unread:
             proposal = os_updates.plan_update(builder, one, guests, failed)
             self._add_routine(SubjectKind.OS_UPDATES, one, proposal)
+        elif one.want.name in failed and after_update.is_silent(one):
+            remedy = after_update.way_back(builder, one)
+            held = Held(reason=Hold.RUN_FAILED, message=failed[one.want.name], remedy=remedy)
+            builder.set_object_verdict(subject, held)
         elif (
             not failed and started is not None and builder.source.now < started + agent_limits.BOOT
         ):

@@ -33,6 +33,8 @@ def followed(before: PatchRound, seen: PatchRound, now: datetime, *, was_off: bo
         old = earlier.get((row.name, row.vmid))
         if old is not None and is_closing and row.state is not PatchState.RUNNING:
             old = _at_close(old, was_off=was_off)
+        if old is not None and seen.opened_at == before.opened_at:
+            old = _unless_undone(old, row)
         rows.append(_merged(old, row) if old else row)
     closed_at, ended_at = before.closed_at, before.ended_at
     if is_closing:
@@ -69,6 +71,14 @@ def _at_close(row: PatchedGuest, *, was_off: bool) -> PatchedGuest:
         return row
     reason = _WAS_OFF if was_off else f"The window has closed. {row.reason}".strip()
     return replace(row, state=PatchState.NOT_REACHED, reason=reason, remedy=_NEXT_TIME)
+
+
+def _unless_undone(old: PatchedGuest, new: PatchedGuest) -> PatchedGuest:
+    """Return the earlier row, unless the guest was read and no longer has its update."""
+    if old.state is not PatchState.UPDATED or new.state is not PatchState.PLANNED:
+        return old
+    reason = "It was rolled back or restored, and no longer has its update."
+    return replace(new, state=PatchState.NOT_REACHED, reason=reason, remedy=_NEXT_TIME)
 
 
 def _merged(old: PatchedGuest, new: PatchedGuest) -> PatchedGuest:

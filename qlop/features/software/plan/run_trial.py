@@ -6,6 +6,7 @@ The previous playbooks run again. The disks go back only if the manifest and a p
 from dataclasses import replace
 from datetime import timedelta
 
+from qlop.features.software.plan import after_update
 from qlop.features.software.plan.patch_round import takes_part
 from qlop.features.software.plan.run_steps import RunGuest, run_guest, run_step
 from qlop.model.action import expect
@@ -82,16 +83,23 @@ def _watch(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -
                 takes_part(one.service) and interruption.why_not(builder, one.want.replica, steps)
             ):
                 return Proposal(steps=steps)
-    is_unhealthy = condition_of(builder, one.want)[0] is Condition.UNHEALTHY
-    if record is None and trial.failed and not is_unhealthy and not _is_late(builder, one, run):
+    if record is None and condition_of(builder, one.want)[0] is not Condition.UNHEALTHY:
+        return _watch_unread(builder, one, trial, run)
+    return trials.watch(builder, one.want, trial, one.service)
+
+
+def _watch_unread(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -> Proposal:
+    if trial.failed and not _is_late(builder, one, run):
         return trials.verifying(
             sentence(f"The result of the playbook, script or update is unknown: {one.unread}")
         )
-    if record is None and trial.failed and not is_unhealthy:
+    if trial.failed:
         trials.judge(builder, one.want, trial, TrialResult.BAD, f"no result: {one.unread}")
         return trials.verifying(
             "The result of the run is still unknown, so qlop assumes that the run has failed."
         )
+    if run.kind is RunKind.UPDATE:
+        return after_update.await_answer(builder, one, trial)
     return trials.watch(builder, one.want, trial, one.service)
 
 

@@ -2,6 +2,7 @@
 
 from qlop.features.software.show import patching
 from qlop.model.features.software import PatchRound
+from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status
 from qlop.model.status.view import View
 from qlop.model.subject import SubjectKind
@@ -34,7 +35,7 @@ def last_round(view: View) -> Answer:
     if view.status is None:
         raise NoAnswerError(503)
     last = view.status.patching or PatchRound()
-    return patching.document(last), patching.table_lines(last)
+    return patching.document(last), patching.table_lines(last, labels_of(view.status))
 
 
 ROUTES: Routes = {"GET /patching": last_round}

@@ -3,6 +3,7 @@
 from collections import Counter
 
 from qlop.model.features.software import PatchedGuest, PatchRound, PatchState
+from qlop.model.messages.labels import Labels
 from qlop.model.messages.text import names_text
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import counted
@@ -61,7 +62,7 @@ def guest_text(patching: PatchRound | None, name: str) -> str:
     return ""
 
 
-def table_lines(patching: PatchRound) -> list[Line]:
+def table_lines(patching: PatchRound, labels: Labels) -> list[Line]:
     """Return the table of a round."""
     if not patching.guests:
         return [
@@ -72,7 +73,8 @@ def table_lines(patching: PatchRound) -> list[Line]:
     rows = [tuple(Span(title, Tone.STRONG) for title in ("GUEST", "RESULT", "DETAILS"))]
     for row in _in_order(patching):
         result = Span(word_of(row.state), _TONES.get(row.state, Tone.DIM))
-        rows.append((Span(row.name), result, Span(row.reason if row.lacks else _details(row))))
+        details = labels.text(row.reason if row.lacks else _details(row), labels.guests)
+        rows.append((Span(labels.of(row.name)), result, Span(details)))
     title = f"Round of {utc_text(patching.opened_at)}" if patching.opened_at else "No round yet"
     return [
         line(f"{title}: {counts_text(patching)}."),

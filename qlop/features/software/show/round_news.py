@@ -5,9 +5,11 @@ from datetime import timedelta
 
 from qlop.features.software.show.patching import counts_text, next_text, word_of
 from qlop.model.features.software import PatchRound, PatchSetup, PatchState
+from qlop.model.messages.labels import Labels
 from qlop.model.messages.text import first_names, names_text
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import NOTE, Delay, Problem, Problems, Proof
+from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status
 from qlop.model.units import counted
 
@@ -22,7 +24,8 @@ def problems(status: Status) -> Problems:
     patching = status.patching
     if patching is None:
         return
-    yield from _setup(patching)
+    labels = labels_of(status)
+    yield from _setup(patching, labels)
     if patching.opened_at is None or patching.ended_at is None:
         return
     if status.at + status.cluster_ahead - patching.ended_at > _NEWS_FOR:
@@ -36,7 +39,7 @@ def problems(status: Status) -> Problems:
         code="patching",
         need=Need.INFO,
         title=f"Patching: {counts_text(patching)}.",
-        details=tuple(_results(patching))[:_LINES_MAX],
+        details=tuple(_results(patching, labels))[:_LINES_MAX],
         remedy=f"The page and `qlop patching` show all guests, with remedies. {next_text(patching)}",
         since=patching.opened_at,
         delay=Delay.NONE,
@@ -45,11 +48,12 @@ def problems(status: Status) -> Problems:
     )
 
 
-def _setup(patching: PatchRound) -> Problems:
+def _setup(patching: PatchRound, labels: Labels) -> Problems:
     for lack in PatchSetup:
         rows = [row for row in patching.guests if row.lacks is lack]
         if not rows:
             continue
+        names = names_text([labels.of(row.name) for row in rows])
         is_optional = lack is PatchSetup.SSH  # A site may patch its containers by hand.
         yield Problem(
             key=f"{NOTE if is_optional else ''}patching-setup/{lack.value}",
@@ -57,7 +61,7 @@ def _setup(patching: PatchRound) -> Problems:
             cause=lack.value,
             need=Need.INFO if is_optional else Need.PERSON,
             title=f"Patching is not set up for {counted(len(rows), 'guest')}.",
-            message=f"{rows[0].reason} So patching leaves out {names_text([row.name for row in rows])}.",
+            message=f"{rows[0].reason} So patching leaves out {names}.",
             remedy=rows[0].remedy,
             delay=Delay.SHORT,
             proof=Proof.CLUSTER,
@@ -65,9 +69,9 @@ def _setup(patching: PatchRound) -> Problems:
         )
 
 
-def _results(patching: PatchRound) -> Iterator[str]:
+def _results(patching: PatchRound, labels: Labels) -> Iterator[str]:
     """Yield a line for all guests with the same result and reason."""
-    if names := [row.name for row in patching.guests if row.needs_reboot]:
+    if names := [labels.of(row.name) for row in patching.guests if row.needs_reboot]:
         yield f"Waiting for a reboot: {first_names(names, _NAMES_MAX)}."
     for state in PatchState:
         by_reason: dict[str, list[str]] = {}
@@ -75,7 +79,8 @@ def _results(patching: PatchRound) -> Iterator[str]:
             if row.state is state:
                 counts = [counted(row.packages, "package")] if row.packages else []
                 counts += [f"{row.kept_back} kept back"] if row.kept_back else []
-                text = f"{row.name} ({', '.join(counts)})" if counts else row.name
-                by_reason.setdefault(row.reason, []).append(text)
+                name = labels.of(row.name)
+                text = f"{name} ({', '.join(counts)})" if counts else name
+                by_reason.setdefault(labels.text(row.reason, labels.guests), []).append(text)
         for reason, texts in by_reason.items():
             yield f"{word_of(state).capitalize()}: {first_names(texts, _NAMES_MAX)}. {reason}".strip()

@@ -1,0 +1,99 @@
+"""Wait until a guest answers after its update. PVE shows a VM that hangs at boot as running.
+
+The records in a guest are read again after each action, so known ones are newer than its reboot.
+"""
+
+from datetime import datetime, timedelta
+
+from qlop.features.software.plan.run_steps import RunGuest
+from qlop.model.guest import agent_limits
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest_run import NO_LOGIN, RunKind, RunState
+from qlop.model.guest.health import Condition
+from qlop.model.history.trial import Trial, TrialResult
+from qlop.model.messages.text import sentence
+from qlop.model.reading import NOT_READ, Known
+from qlop.model.times.local_time import utc_text
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.proposal import Proposal
+from qlop.rules.preconditions.readiness import condition_of
+from qlop.rules.rollback import interrupted_watch
+from qlop.rules.rollback import trial as trials
+
+ANSWER_WITHIN = timedelta(minutes=10)
+"""The least time for a boot, which may check the file systems."""
+_VERDICT_WITHIN = timedelta(minutes=2)
+
+
+def is_silent(target: RunGuest) -> bool:
+    """Return whether the guest itself does not answer. An error of its node says nothing about it."""
+    if target.guest.power is not Power.RUNNING:
+        return False
+    if target.place.address:
+        return target.unread not in {"", NO_LOGIN, NOT_READ.reason}
+    return agent_limits.SILENT in target.unread
+
+
+def await_answer(builder: PlanBuilder, target: RunGuest, trial: Trial) -> Proposal:
+    """Return the hold of an updated guest that can't be read. A long silence is a failure."""
+    limit = _answer_limit(builder, target, trial)
+    if builder.source.now < limit:
+        builder.replan_at(limit)
+        return trials.verifying(f"The guest was updated, and must answer by {utc_text(limit)}.")
+    if not is_silent(target):
+        return trials.verifying(
+            sentence(f"It is unknown whether the guest works after its update: {target.unread}"),
+            "Check that qlop can reach the guest and its node.",
+        )
+    reason = f"the guest did not answer after its update ({target.unread})"
+    trials.judge(builder, target.want, trial, TrialResult.BAD, reason)
+    return trials.verifying("The guest has not answered since its update.")
+
+
+def way_back(builder: PlanBuilder, target: RunGuest) -> str:
+    """Return the remedy for a guest that does not come up after its update."""
+    remedy = "Look at its console in PVE. Its boot menu may offer the previous kernel."
+    if target.guest.kind is GuestKind.CONTAINER:
+        remedy = "Look at its console in PVE."
+    own = builder.source.history.leftovers.get(target.want.replica, frozenset())
+    listed = target.guest.snapshots.value if isinstance(target.guest.snapshots, Known) else ()
+    if names := [snapshot.name for snapshot in listed if snapshot.name in own]:
+        remedy += (
+            f" To go back, roll back to snapshot {' or '.join(names)} in PVE."
+            " All data written since then is lost."
+        )
+    return remedy
+
+
+def is_awaited(builder: PlanBuilder, target: RunGuest) -> bool:
+    """Return whether an updated guest is neither back nor failed, so that the next one waits."""
+    trial = builder.trial(target.want, target.guest)
+    if trial is None or trial.bad or trial.run is None or trial.run.kind is not RunKind.UPDATE:
+        return False
+    limit = _answer_limit(builder, target, trial) + _VERDICT_WITHIN
+    if builder.source.now >= limit:
+        return False  # A guest on a dead node gets no verdict, and would block the round.
+    builder.replan_at(limit)
+    record, updates = target.runs.get(RunKind.UPDATE), target.service.os_updates
+    if record is None or record.id != trial.run.id or record.state is not RunState.SUCCEEDED:
+        return True
+    if record.needs_reboot and updates and updates.may_reboot and not trial.run.is_rebooted:
+        return True
+    return not _passes_checks(builder, target, trial)
+
+
+def _passes_checks(builder: PlanBuilder, target: RunGuest, trial: Trial) -> bool:
+    assert trial.applied_at is not None
+    # A broken guest counts as healthy until its checks have failed often enough.
+    times_to_fail = [check.interval * check.failures for check in target.service.checks]
+    settled_at = trial.applied_at + trials.SETTLE + max(times_to_fail, default=timedelta())
+    if builder.source.now < settled_at:
+        builder.replan_at(settled_at)
+        return False
+    return condition_of(builder, target.want)[0] is Condition.HEALTHY
+
+
+def _answer_limit(builder: PlanBuilder, target: RunGuest, trial: Trial) -> datetime:
+    assert trial.applied_at is not None
+    resumed_at = interrupted_watch.resumed_at(builder, target.guest, trial.applied_at)
+    return (resumed_at or trial.applied_at) + max(ANSWER_WITHIN, target.service.rollback.watch)
