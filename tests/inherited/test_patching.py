@@ -1,5 +1,6 @@
 """One entry in the defaults patches the inherited site, as ``docs/daily.md`` says."""
 
+import contextlib
 import json
 import re
 from dataclasses import replace
@@ -7,11 +8,16 @@ from dataclasses import replace
 import pytest
 
 from pvesim.guests import power
-from pvesim.shell import programs
+from pvesim.shell import interpreter, programs
+from pvesim.shell.session import Session, Streams
+from qlop.features.software.run.run_records import as_root
+from qlop.ports import CommandResult, ErrorKind, PortError
 from qlop.pve.calls.software import RECORDS
+from qlop.wiring import assembly, guest_shells
 from tests.inherited.examples import bench as benches
 from tests.inherited.examples import manual
 from tests.inherited.examples.bench import Bench
+from tests.inherited.examples.of_care import SSH_LOGIN
 from tests.inherited.site import part
 from tests.inherited.test_updates import is_patched
 
@@ -168,3 +174,58 @@ def test_guest_that_hangs_at_boot_fails_before_the_next_one_begins(tmp_path):
         assert snapshot in bench.status()
         assert rows(bench)["intranet"]["state"] == "updated"
         assert "intranet" not in bench.run("qlop patching")
+
+
+class ContainerShell:
+    """Stands in for an SSH connection. The commands run in the simulated container."""
+
+    def __init__(self, bench: Bench, name: str) -> None:
+        self._session = Session(world=bench.world, guest=bench.site.guest(name), pid=900)
+        self._command, self._input = (), ""
+
+    async def run(self, command, *, timeout_s):
+        async with self.start(command, timeout_s=timeout_s):
+            return await self.wait()
+
+    @contextlib.asynccontextmanager
+    async def start(self, command, **_limits):
+        self._command = command[len(as_root(())) :]  # The login is root.
+        yield self
+
+    async def write(self, data):
+        self._input += data.decode()
+
+    async def wait(self):
+        streams = Streams(self._input)
+        with self._session.ahead():
+            status = interpreter.run(self._session, list(self._command), streams)
+        return CommandResult(
+            status=status, output=streams.out.decode(), errors=streams.err.decode()
+        )
+
+
+def test_container_is_patched_over_ssh_and_may_boot_slowly(tmp_path, monkeypatch):
+    boots_slowly = True
+
+    @contextlib.asynccontextmanager
+    async def log_in(place):
+        if boots_slowly and "vzreboot" in tasks(bench, place.name):
+            raise PortError(ErrorKind.TRANSIENT, "connection refused")
+        yield ContainerShell(bench, place.name)
+
+    for module in (assembly, guest_shells):
+        monkeypatch.setattr(module, "logins_for_runs", lambda *_: log_in)
+    with benches.opened(tmp_path, part("wiki"), SSH_LOGIN.settings) as bench:
+        commit_entry(bench)
+        bench.in_guest("wiki", "touch /run/reboot-required")
+        bench.skip_to("tue", 22, week=2)
+        bench.site.wait(60)
+        bench.skip_to("tue", 22, 7)
+        bench.site.wait(30)
+        assert tasks(bench, "wiki") == ["vzsnapshot", "vzreboot"], bench.run("qlop patching")
+
+        boots_slowly = False
+        bench.wait_until(lambda: not bench.site.guest("wiki").snapshots)
+
+        assert is_patched(bench, "wiki")
+        assert rows(bench)["wiki"]["state"] == "updated"

@@ -188,3 +188,12 @@ def test_failed_check_is_held_in_and_after_the_window(hours):
 
     holds = {subject.subject: held_in(subject.verdict) for subject in plan.all_verdicts}
     assert holds["os-updates/web-1"].reason is Hold.RUN_FAILED
+
+
+def test_failed_guest_that_is_not_read_does_not_wait_for_the_reboot_that_it_had():
+    running = seen(PatchState.RUNNING, is_open=True)
+    before = replace(running, guests=(replace(running.guests[0], needs_reboot=True),))
+
+    last = followed(before, seen(PatchState.FAILED, is_open=True), b.NOW, was_off=False)
+
+    assert last.guests[0].needs_reboot is None

@@ -82,6 +82,8 @@ def _unless_undone(old: PatchedGuest, new: PatchedGuest) -> PatchedGuest:
 
 
 def _merged(old: PatchedGuest, new: PatchedGuest) -> PatchedGuest:
+    if new.state is PatchState.FAILED:
+        return new  # A guest that hangs after its reboot would still be said to wait for it.
     needs_reboot = old.needs_reboot if new.needs_reboot is None else new.needs_reboot
     if new.state in _RESULTS:
         row = new
