@@ -229,3 +229,23 @@ def test_container_is_patched_over_ssh_and_may_boot_slowly(tmp_path, monkeypatch
 
         assert is_patched(bench, "wiki")
         assert rows(bench)["wiki"]["state"] == "updated"
+
+
+def test_guest_whose_new_memory_waits_for_a_reboot_is_patched_without_one(tmp_path):
+    with benches.opened(tmp_path, part("erp-app"), "keep: {write: true}") as bench:
+        site = bench.site
+        commit_entry(bench)
+        bench.grant_as_printed()
+        bench.in_guest("erp-app", "touch /run/reboot-required")
+        site.in_gui("erp-app", "PUT", "/config", memory="8192")
+        bench.run("qlop keep erp-app")
+
+        bench.skip_to("tue", 22, week=2)
+        site.sleep_through(600)
+
+        assert is_patched(bench, "erp-app"), bench.run("qlop patching")
+        assert tasks(bench, "erp-app") == ["qmsnapshot", "qmdelsnapshot"], bench.run("qlop status")
+        assert site.guest("erp-app").config["memory"] == "4096"
+        assert "Waiting for a reboot: erp-app." in message_after_window(bench)
+        bench.run("qlop restart erp-app")
+        assert site.guest("erp-app").config["memory"] == "8192"

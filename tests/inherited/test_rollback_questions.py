@@ -8,6 +8,7 @@ import pytest
 import structlog
 
 from pvesim.storage import volumes
+from qlop.cli import order_options
 from tests.inherited.examples import bench as benches
 from tests.inherited.examples import manual
 from tests.inherited.examples.bench import Bench
@@ -56,13 +57,21 @@ def bad_update(tmp_path, name):
         yield bench.site
 
 
-def test_approval_that_has_met_an_obstacle_does_not_act_hours_later(tmp_path):
+def test_approval_that_has_met_an_obstacle_does_not_act_hours_later(tmp_path, monkeypatch):
     with watched(tmp_path) as site:
         break_after_work(site)
         site.wait(400)
         approve = command(site, "qlop approve")
-        site.do(f"storage {POOL} metadata 75%")
-        assert "until 2026-11-30 01:2" in " ".join(site.type(f"{approve} --for 4h").split())
+        deliver = order_options.deliver
+
+        def deliver_as_the_pool_fills(*arguments):
+            """A cycle between the two would withdraw the request."""
+            site.do(f"storage {POOL} metadata 75%")
+            return deliver(*arguments)
+
+        with monkeypatch.context() as patch:
+            patch.setattr(order_options, "deliver", deliver_as_the_pool_fills)
+            assert "until 2026-11-30 01:2" in " ".join(site.type(f"{approve} --for 4h").split())
         site.wait(120)
         enlarge = command(site, "lvextend")
         site.do("guest 104 write /srv/orders later-work", wait_s=600)

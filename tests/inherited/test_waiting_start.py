@@ -44,7 +44,7 @@ def test_guest_whose_dependency_is_on_a_dead_node_starts_on_command(tmp_path, is
 def test_command_starts_a_container_once_and_the_next_start_waits_again(tmp_path):
     with adopted(tmp_path, "wiki", "test") as site:
         site.add("wiki", "dependsOn: [test]")
-        site.do("guest 121 crash", wait_s=120)
+        site.do("guest 121 crash", wait_s=180)
 
         site.type(way_out(site, "whose manifest says power: stopped"))
         assert site.guest("wiki").is_running

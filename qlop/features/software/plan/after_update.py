@@ -77,7 +77,8 @@ def is_awaited(builder: PlanBuilder, target: RunGuest) -> bool:
     record, updates = target.runs.get(RunKind.UPDATE), target.service.os_updates
     if record is None or record.id != trial.run.id or record.state is not RunState.SUCCEEDED:
         return True
-    if record.needs_reboot and updates and updates.may_reboot and not trial.run.is_rebooted:
+    may_reboot = updates and updates.may_reboot and not target.unapproved(builder)
+    if record.needs_reboot and may_reboot and not trial.run.is_rebooted:
         return True
     return not _passes_checks(builder, target, trial)
 

@@ -13,6 +13,7 @@ from qlop.model.action.action import UpdatePackages
 from qlop.model.action.verb import Verb
 from qlop.model.features.software import OsUpdates
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
+from qlop.model.guest.health import Condition
 from qlop.model.history.trial import TrialRole
 from qlop.model.messages.text import not_ready_text, sentence
 from qlop.model.plan.plan import ProposedAction
@@ -22,6 +23,8 @@ from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal
 from qlop.rules.gates.rollout import not_ready_reason
+from qlop.rules.preconditions.idle import idle_guest
+from qlop.rules.preconditions.readiness import condition_of
 
 CHECK_VALID = timedelta(hours=12)
 """With a nightly window, each guest is checked once a night."""
@@ -64,7 +67,9 @@ def plan_update(
     reason = (
         f"{counted(check.changes, 'update')} found" if check.changes else "a reboot is required"
     )
-    if updates.may_reboot and (keys := one.unapproved(builder)):
+    # A round installs the packages, and its table then shows the missing reboot.
+    waits_for_reboot = updates.may_reboot and not (updates.is_in_round and check.changes)
+    if waits_for_reboot and (keys := one.unapproved(builder)):
         return _pending_hold(one, f"The update waits ({reason}).", keys)
     if not is_open:
         return Proposal(held=_missed_hold(reason, check))
@@ -85,6 +90,22 @@ def _second_attempt(
     if updates.is_in_round and allowed.held and allowed.held.reason is Hold.RUN_FAILED:
         return replace(allowed, held=replace(allowed.held, repeats_request=True))
     return allowed
+
+
+def only_awaits_reboot(builder: PlanBuilder, target: RunGuest) -> bool:
+    """Return whether a healthy guest of a round has pending values, and no other open change.
+
+    People add memory in the GUI, and reboot months later. The guest must not stay unpatched.
+    """
+    updates, name = target.service.os_updates, target.want.name
+    verdict = builder.verdicts[name].verdict
+    if updates is None or not updates.is_in_round or not isinstance(verdict, Held):
+        return False
+    if verdict.reason not in {Hold.APPROVAL, Hold.WINDOW} or not target.unapproved(builder):
+        return False
+    if builder.undecided.get(name) or idle_guest(builder, target.want) is None:
+        return False
+    return condition_of(builder, target.want)[0] is Condition.HEALTHY
 
 
 def is_since(run: GuestRun, at: datetime) -> bool:
@@ -158,6 +179,8 @@ def _turn_hold(builder: PlanBuilder, guests: Sequence[RunGuest]) -> Held | None:
     """Return why no guest of a service is updated now: all must be healthy and unchanged."""
     for other in guests:
         why = other.unread or not_ready_reason(builder, other.want)
+        if not other.unread and only_awaits_reboot(builder, other):
+            continue
         if why:
             message = f"The update waits, because {not_ready_text(other.want.name, why)}"
             return Held(

@@ -174,8 +174,12 @@ class SoftwarePlan:
         self._builder.set_object_verdict(subject, proposal.held or Converged(note=proposal.note))
         if proposal.steps and proposal.held is None:
             self._as_guest[subject] = name
-        if proposal.steps and _is_idle(self._builder, name) and name not in self._blocked:
+        if not proposal.steps or name in self._blocked:
+            return
+        if _is_idle(self._builder, name):
             self._add(one, proposal)
+        elif kind is SubjectKind.OS_UPDATES and os_updates.only_awaits_reboot(self._builder, one):
+            self._builder.add_care(one.want, proposal.steps)
 
 
 def _running(builder: PlanBuilder, service: DesiredService) -> Iterator[RunGuest]:
