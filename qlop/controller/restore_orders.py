@@ -14,7 +14,7 @@ from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import GuestName
 from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.last_known import VanishedGuest
-from qlop.model.observed.state import ObservedBackup
+from qlop.model.observed.state import Observed, ObservedBackup
 from qlop.model.orders.orders import Head, MakeCopy, Restore, UndoRestore
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
@@ -22,7 +22,7 @@ from qlop.model.status.view import OfferedRestore
 from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.creation import create_guest
+from qlop.rules.creation import create_guest, root_restore
 from qlop.rules.data import replicas
 from qlop.rules.data.disk_data import DiskData
 from qlop.rules.data.judged_backup import Judged
@@ -350,5 +350,22 @@ def offer(head: Head, seen: CycleResult, name: GuestName) -> OfferedRestore:
     return OfferedRestore(
         order=replace(restore_missing(head, seen, want, chosen.backup.volume, ""), name=name),
         taken_at=chosen.backup.taken_at - seen.status.cluster_ahead,
-        warnings=chosen.warnings,
+        warnings=(*_root_warnings(seen.source.observed, chosen.backup), *chosen.warnings),
     )
+
+
+def _root_warnings(observed: Observed, backup: ObservedBackup) -> Iterator[str]:
+    """Yield what a person has to do if the token can't restore a backup."""
+    content = observed.backup_contents.get(backup.volume)
+    if not isinstance(content, Known):
+        return
+    why = root_restore.reasons(content.value, lambda: observed.token_rights)
+    if not why:
+        return
+    text = f"qlop can't restore this backup itself: {'; '.join(why)}."
+    if not root_restore.dropped(content.value):  # Only qlop's command attaches paths afterwards.
+        text += (
+            f" Log in to PVE as root@pam, open storage {backup.storage} > Backups > Restore, and"
+            " enter the old VMID. Then press Claim here, if qlop asks for it."
+        )
+    yield f"{text} If you confirm here, qlop only shows a command for root, and waits for it."

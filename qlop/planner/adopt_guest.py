@@ -14,11 +14,9 @@ from qlop.model.desired.state import DesiredGuest, ExistingSource
 from qlop.model.guest.guest import OptionValue, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OWN_TAG, OwnerMark, parse_mark, signed_description
-from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, GuestName, VmId
 from qlop.model.messages.text import after_colon, sentence
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.orders.orders import Adopt
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import PlanInput, PlannedAction, ProposedAction
 from qlop.model.plan.preview import AdoptionPreview
@@ -26,6 +24,7 @@ from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.planner import existing_guest
 from qlop.rules.adoption import lost_mark, mark_write
+from qlop.rules.adoption.claim import is_used
 from qlop.rules.adoption.mark_write import guest_text, not_possible, option_text
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal
@@ -176,11 +175,6 @@ def _shared_vmid_hold(
         f"Guest {guest.vmid} is {other.name}, whose manifest has the same vmid.",
         f"Write the VMID of {want.name} in its manifest.",
     )
-
-
-def is_used(order: Adopt, history: History) -> bool:
-    """Return whether qlop has adopted the guest since this order was given."""
-    return order.vmid in history.marked_at and history.marked_at[order.vmid] >= order.at
 
 
 def changes_owner(planned: PlannedAction) -> bool:

@@ -1,12 +1,14 @@
 """The buttons for a guest that people create, delete or restore in the GUI, through their route."""
 
+from datetime import timedelta
+
 import pytest
 
 from pvesim.accidents import colleague
 from pvesim.accidents.colleague import Step
 from qlop.cli import daemon_client, options
 from qlop.model.desired.offer import OUTDATED
-from qlop.render.page import guests, overview
+from qlop.render.page import answers, guest_buttons, guests, overview
 from qlop.render.status.situation import situation_of
 from tests.inherited.answers import probe
 from tests.inherited.restores import backups_of
@@ -32,10 +34,13 @@ def press(site, request):
     return shown
 
 
-def page(site):
+def situation(site):
     view = site.view()
-    situation = situation_of(view.status, view.source, now=view.now, is_old=False)
-    return overview.overview(situation, guests.Filter())
+    return situation_of(view.status, view.source, now=view.now, is_old=False)
+
+
+def page(site):
+    return overview.overview(situation(site), guests.Filter())
 
 
 def questions(site):
@@ -144,7 +149,7 @@ def test_adoption_is_of_the_guest_that_was_shown(tmp_path):
 
         site.do("guest 104 reuse crm by budi@pve", wait_s=90)
         offered = send(site, {"adopt": 104})["answers"]
-        assert [answer["kind"] for answer in offered] == ["restore", "forget"]
+        assert [answer["kind"] for answer in offered] == ["forget", "restore"]
         site.type("qlop forget erp-app", "erp-app")
         press(site, {"adopt": 104})
         assert "service=crm" in site.guest("crm").config["description"]
@@ -187,6 +192,7 @@ def test_guest_that_is_restored_under_another_vmid_can_be_claimed(tmp_path):
         assert shown["lines"][0].partition("@")[0] in restored[130].config["description"]
         assert "service=" not in restored[131].config.get("description", "")
         assert f"lists guest {old}" in str(shown["notes"])
+        assert "Datacenter > Backup" in str(shown["notes"]).partition("for root")[0]
         assert "can't tell" not in str(shown["notes"])
         assert buttons(site) == []
         assert "can't change a VMID" not in str(questions(site))
@@ -204,6 +210,13 @@ def test_backup_from_before_the_adoption_is_claimed_only_as_it_was_shown(tmp_pat
 
         press(site, claim)
 
+        assert "service=wiki" in site.guest("wiki").config["description"]
+
+        site.in_gui("wiki", "PUT", "/config", delete="description")
+        site.sleep_through(120)
+        assert "description" not in site.guest("wiki").config
+        assert site.view().status.orders == ()
+        press(site, claim)
         assert "service=wiki" in site.guest("wiki").config["description"]
 
 
@@ -238,3 +251,62 @@ def test_deletion_of_a_hung_vm_ends_no_outage(tmp_path):
         assert site.told("Resolved: Guest erp-app") == []
         press(site, {"forget": "erp-app"})
         assert not probe(site)
+
+
+@pytest.mark.parametrize("before", ["shutdown", "crash", "hang"])
+def test_conversion_to_a_template_has_a_button(tmp_path, before):
+    with adopted(tmp_path, "erp-app", "dns", keeps=True) as site:
+        if before == "crash":
+            site.stop_daemon()
+            site.do("guest 104 crash")
+            site.in_gui("erp-app", "POST", "/template")
+            site.start_daemon()
+        elif before == "hang":
+            site.do("guest 104 hang", wait_s=500)
+            site.in_gui("erp-app", "POST", "/status/stop")
+            site.sleep_through(90)
+            site.in_gui("erp-app", "POST", "/template")
+        else:
+            site.do("guest 104 template by budi@pve", wait_s=0)
+            stays_calm(site, 120)
+            assert buttons(site) == [("forget", "erp-app")]
+            assert (
+                len([text for text in questions(site) if "template" in text or "budi" in text])
+                == 1
+            )
+        site.sleep_through(180)
+
+        now = situation(site)
+        assert bool(probe(site)) is (before != "shutdown")
+        (button,) = answers.of_names(now, ["erp-app"])
+        assert (button["kind"].value, button["is_converted"]) == ("forget", True)
+        record = now.records.of(now.status.guest_named("erp-app"))
+        assert guest_buttons.snapshot_target(record) is None
+        press(site, {"forget": "erp-app"})
+        assert not probe(site)
+        assert site.guest("erp-app").config["template"]
+
+
+def test_guest_without_a_backup_has_no_restore_button(tmp_path):
+    with adopted(tmp_path, "dns", "debian-12-cloud", keeps=True) as site:
+        clone(site, "debian-12-cloud", 130, "shop")
+        press(site, {"adopt": 130})
+        site.in_gui("shop", "DELETE")
+        site.sleep_through(120)
+
+        assert backups_of(site, 130) == []
+        assert buttons(site) == [("forget", "shop")]
+
+
+def test_offer_of_a_restore_says_that_it_needs_root(tmp_path):
+    with adopted(tmp_path, "print", "wiki") as site:
+        site.do("guest 121 delete by budi@pve")
+        site.do("guest 122 delete by budi@pve", wait_s=90)
+        now = site.now()
+        head = {"id": "x", "at": now, "by": "ani", "reason": "", "until": now + timedelta(hours=1)}
+
+        offer = site._daemon.offer_restore  # noqa: SLF001 - only the page has a route to it
+        assert offer(head, "wiki").warnings == ()
+        (warning,) = offer(head, "print").warnings
+        assert "Sys.Modify" in warning
+        assert "Backups > Restore" in warning

@@ -56,7 +56,10 @@ def test_each_step_from_creation_to_deletion_takes_one_dialog(tmp_path):
 
             site.do("guest 130 delete by budi@pve")
             needs_you = page.get_by_role("region", name="Needs you")
-            expect(needs_you.get_by_role("button", name="Restore: shop")).to_be_visible()
+            expect(
+                needs_you.get_by_role("button", name="Deleted on purpose: shop")
+            ).to_be_visible()
+            expect(needs_you.get_by_role("button", name="Restore: shop")).to_have_count(0)
             press("Deleted on purpose", "no backup is deleted")
             expect(needs_you).not_to_contain_text("shop")
 

@@ -41,7 +41,7 @@ from qlop.model.status.status import (
 from qlop.model.times.windows import Opening, next_opening
 from qlop.model.verdict import KEEPING, Act, Held, SubjectVerdict
 from qlop.observer.health.monitor import HealthMonitor
-from qlop.planner import adopt_guest
+from qlop.rules.adoption import claim
 from qlop.rules.builder.approvals import is_used
 from qlop.rules.ownership.marks import is_pending
 
@@ -116,7 +116,7 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901, PLR0912 - 
             return not any(
                 home.node == node and home.at <= at for home in history.drains.homes.values()
             )
-        case kind.Adopt() if adopt_guest.is_used(order, history):
+        case kind.Adopt() | kind.Claim() if claim.is_used(order, history):
             return True
         case kind.Adopt() | kind.Claim() | kind.Release():
             return _is_gone(order, source.observed) or _has_ordered_owner(order, source)

@@ -3,10 +3,11 @@
 from collections.abc import Iterable
 
 from qlop.model.ids import VmId
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import Adopt, Claim, NotOurs
 from qlop.model.status.guest_record import GuestRecord, awaits_adoption
 from qlop.model.status.ownership_answer import AnswerKind
-from qlop.model.verdict import Hold, held_in, parts_of
+from qlop.model.verdict import Held, Hold, held_in, parts_of
 from qlop.render.status.situation import Fields, Situation, first_rows
 
 
@@ -31,12 +32,38 @@ def of_guest(situation: Situation, guest: GuestRecord) -> list[Fields]:
     for part in parts_of(held) if held else ():
         buttons += [_button(AnswerKind.CLAIM, guest, vmid) for vmid in part.to_claim]
         buttons += [_button(AnswerKind.NOT_OURS, guest, vmid) for vmid in part.to_exclude]
-    if situation.may_restore(guest.name):
-        if held is None or not held.to_exclude:  # A restore is refused beside a possible copy.
-            buttons.append(_button(AnswerKind.RESTORE, guest))
-        if held is not None and held.reason is Hold.MISSING:
-            buttons.append(_button(AnswerKind.FORGET, guest))
+    if held is not None and _is_converted(situation, guest, held):
+        buttons.append({**_button(AnswerKind.FORGET, guest), "is_converted": True})
+    elif situation.may_restore(guest.name):
+        buttons += [_button(kind, guest) for kind in _for_missing(situation, guest, held)]
     return buttons
+
+
+def _is_converted(situation: Situation, guest: GuestRecord, held: Held) -> bool:
+    if guest.declared is None or guest.declared.orphan:
+        return False
+    if held.reason is Hold.MISSING:  # The template has lost its owner mark too.
+        listed = _at_last_vmid(situation, guest)
+        return listed is not None and listed.template
+    return held.reason is Hold.IS_TEMPLATE and guest.in_pve is not None and guest.in_pve.template
+
+
+def _for_missing(situation: Situation, guest: GuestRecord, held: Held | None) -> list[AnswerKind]:
+    if held is None:
+        return [AnswerKind.RESTORE]
+    forget = [AnswerKind.FORGET] if held.reason is Hold.MISSING else []
+    if held.to_exclude:  # A restore is refused beside a possible copy.
+        return forget
+    if any(part.has_no_backup for part in parts_of(held)):
+        return forget
+    if _at_last_vmid(situation, guest):  # A restore would cost somebody's new guest.
+        return [*forget, AnswerKind.RESTORE]
+    return [AnswerKind.RESTORE, *forget]
+
+
+def _at_last_vmid(situation: Situation, guest: GuestRecord) -> ObservedGuest | None:
+    vmid = guest.declared.last_vmid if guest.declared else None
+    return situation.status.guests.get(vmid) if vmid else None
 
 
 def without_manifest(situation: Situation) -> Fields:

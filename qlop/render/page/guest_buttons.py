@@ -15,6 +15,8 @@ def snapshot_target(guest: GuestRecord) -> Fields | None:
         return None
     if not isinstance(config, Known) or config.value.mark is None:
         return None
+    if guest.in_pve is not None and guest.in_pve.template:
+        return None
     return {"name": guest.name, "identity": f"{guest.vmid}/{config.value.hardware_id}"}
 
 

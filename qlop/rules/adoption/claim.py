@@ -12,9 +12,10 @@ from qlop.model.desired.state import DesiredGuest, ExistingSource
 from qlop.model.guest.lineage import Lineage, Turn, extended
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.value_record import record_in
+from qlop.model.history.records import History
 from qlop.model.ids import ReplicaId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.orders.orders import Claim
+from qlop.model.orders.orders import Adopt, Claim
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
 from qlop.rules.adoption import mark_write
@@ -38,6 +39,8 @@ def _plan_guest(builder: PlanBuilder, want: DesiredGuest, order: Claim | None) -
     guest = builder.source.observed.guests.get(order.vmid) if order is not None else None
     if order is None or guest is None or _is_outdated(builder, order):
         return False
+    if is_used(order, builder.source.history):
+        return False  # Somebody has removed the mark again, so qlop asks again.
     held = mark_write.why_not_writable(builder, guest)
     if held is None:
         have = config_of(guest)
@@ -52,6 +55,11 @@ def _plan_guest(builder: PlanBuilder, want: DesiredGuest, order: Claim | None) -
             return True
     builder.set_verdict(want.name, guest.vmid, held)
     return True
+
+
+def is_used(order: Adopt | Claim, history: History) -> bool:
+    """Return whether qlop has written the owner mark since this order was given."""
+    return order.vmid in history.marked_at and history.marked_at[order.vmid] >= order.at
 
 
 def _is_outdated(builder: PlanBuilder, order: Claim) -> bool:

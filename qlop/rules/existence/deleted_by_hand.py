@@ -1,17 +1,23 @@
-"""Find the guests that a person has stopped and then deleted. Each is a question, and no outage."""
+"""Find the guests that a person has stopped, and then deleted or converted to a template.
+
+Each is a question, and no outage.
+"""
+
+from collections.abc import Iterator
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName
 from qlop.model.plan.questions import Questions
-from qlop.model.verdict import Held
+from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.existence import last_seen, missing_guest
 from qlop.rules.stops import power_tasks
+from qlop.rules.stops.why_off import Cause, why_off
 
 
 def find(builder: PlanBuilder) -> frozenset[GuestName]:
     """Return these guests, as long as nobody has ordered them back."""
-    names = set()
+    names = {*_converted(builder)}
     for replica, gone in last_seen.vanished(builder).items():
         want = builder.wanted.get(replica)
         subject = builder.verdicts.get(want.name) if want else None
@@ -31,3 +37,17 @@ def find(builder: PlanBuilder) -> frozenset[GuestName]:
         if want.has_data and (deletion.stopped_by or was_meant_off):
             names.add(want.name)
     return frozenset(names)
+
+
+def _converted(builder: PlanBuilder) -> Iterator[GuestName]:
+    for replica, guest in builder.ownership.owned.items():
+        if not guest.template or replica in builder.orders.restores:
+            continue
+        want = builder.wanted.get(replica)
+        subject = builder.verdicts.get(want.name) if want else None
+        held = held_in(subject.verdict) if subject else None
+        if want is None or held is None or held.reason is not Hold.IS_TEMPLATE:
+            continue
+        off = why_off(builder, guest, must_know=True)
+        if off.cause is Cause.PERSON and not off.was_failing:
+            yield want.name

@@ -136,12 +136,24 @@ def _reported_missing(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGu
     dumps, with_dumps = _dump_texts(builder, want, newest)
     restore = _restore_text(observed, want, guest, newest) + with_dumps
     remedy = f"{restore} {'' if doubt else recreate}".rstrip()
-    forget = Remedy(" If it was deleted on purpose: ", command("qlop", "forget", want.name), ".")
+    if newest is not None:  # The offer of a restore says whether it needs root.
+        builder.ask(Questions(token_rights=True))
     return Held(
         reason=Hold.MISSING,
         message=f"{message} {_backup_text(data, newest)}{dumps} {remains.lstrip()}".rstrip(),
-        remedy=remedy if why_manifest_stays(builder, want) else Remedy(remedy, forget),
+        remedy=_with_forget(builder, want, guest.vmid, remedy),
+        has_no_backup=newest is None and not choice.unseen,
     )
+
+
+def _with_forget(builder: PlanBuilder, want: DesiredGuest, vmid: VmId, ways_back: str) -> str:
+    """Add the answer that the guest stays deleted, if qlop would accept it."""
+    if why_manifest_stays(builder, want):
+        return ways_back
+    forget = Remedy("If it was deleted on purpose: ", command("qlop", "forget", want.name), ".")
+    if vmid in builder.source.observed.guests:  # A restore would cost somebody's new guest.
+        return Remedy(forget, " The next steps are only for a deletion by mistake. ", ways_back)
+    return Remedy(ways_back, " ", forget)
 
 
 def as_template(builder: PlanBuilder, want: DesiredGuest) -> VmId | None:

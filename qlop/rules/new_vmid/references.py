@@ -93,6 +93,10 @@ class References:
                 text += f" {harm}"
             if not foreign_jobs.follows(self._builder, self._want, job):
                 text += " It won't get the next guest, whose declared backups it could delete."
+            elif self._guest is None and self._new is not None:
+                text += (
+                    f" Under Datacenter > Backup, edit the job, and select {self._new} instead."
+                )
             yield self._for_root(text)
         elif old in job.excluded:
             yield f"{name} excludes guest {old}. It saves the next one, unless you exclude that too."

@@ -9,10 +9,10 @@ import { state, update } from "./state.js";
 const UNFOLDED = 3;
 
 // Return the label of an answer, its request, and the notice afterwards.
-function editFor({ kind, name, vmid }) {
+function editFor({ kind, name, vmid, is_converted: isConverted }) {
   const [action, request, notice] = {
     adopt: [t("Adopt"), { adopt: vmid }, t("qlop adopts the guest now.")],
-    forget: [t("Deleted on purpose"), { forget: name }, t("The manifest is removed. The backups stay.")],
+    forget: [isConverted ? t("Converted on purpose") : t("Deleted on purpose"), { forget: name }, t("The manifest is removed. The backups stay.")],
     claim: [t("Claim {vmid}", { vmid: String(vmid) }), { claim: vmid, name }, t("qlop writes its owner mark now.")],
     "not-ours": [t("Not ours: {vmid}", { vmid: String(vmid) }), { "not-ours": vmid }, t("The order is stored.")],
   }[kind];

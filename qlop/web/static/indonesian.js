@@ -170,6 +170,7 @@ export default {
   "{title}, descending": "{title}, menurun",
   "Adopt": "Adopsi",
   "qlop adopts the guest now.": "qlop sedang mengadopsi guest ini.",
+  "Converted on purpose": "Sengaja dijadikan template",
   "Deleted on purpose": "Sengaja dihapus",
   "The manifest is removed. The backups stay.": "Manifes sudah dihapus. Cadangan tetap ada.",
   "Claim {vmid}": "Klaim {vmid}",

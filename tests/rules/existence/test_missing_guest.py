@@ -178,10 +178,11 @@ def test_missing_guest_is_held_while_it_is_restored() -> None:
 
 def test_hold_gives_no_restore_command_if_the_vmid_is_reused() -> None:
     other = b.guest(name="shop", config=b.config(hardware_id="uuid:shop"))
-    have = b.observed(other, backups={b.WEB_VMID: Known((b.backup(),))})
+    have = b.observed(other, backups={b.WEB_VMID: Known((b.backup(),))}, tasks=(task(),))
 
     held = planning.held(planned(WEB, have, LOST))
 
+    assert held.remedy.startswith("If it was deleted on purpose: `qlop forget web`.")
     assert "VMID 10000 is now used by another guest (shop on pve1)" in held.remedy
     assert "Delete or renumber that guest." in held.remedy
 
