@@ -196,6 +196,8 @@ class Held:
     """The guests for which the remedy offers ``qlop claim``."""
     to_exclude: tuple[VmId, ...] = field(default=(), compare=False, repr=False)
     """The guests for which the remedy offers ``qlop not-ours``."""
+    has_no_backup: bool = field(default=False, compare=False, repr=False)
+    """The guest is missing, and it is known that no storage has a backup of it."""
 
 
 def merged(*holds: Held | None) -> Held | None:
