@@ -3,6 +3,7 @@
 import { Section, guestLink, html } from "./elements.js";
 import { Folded } from "./folded.js";
 import { t } from "./format.js";
+import { shownName } from "./names.js";
 import { OrderButton } from "./orders.js";
 import { state, update } from "./state.js";
 
@@ -23,7 +24,7 @@ export function Answers({ of: answers = [], isNamed = answers.some(({ name }) =>
   const button = (answer) => {
     if (answer.kind === "restore") return html`<${OrderButton} kind="restore" target=${answer.name} name=${answer.label} />`;
     const edit = editFor(answer);
-    const title = `${edit.action}: ${answer.label}`;
+    const title = `${edit.action}: ${answer.kind === "adopt" ? answer.label : shownName(answer.name)}`;
     return html`<button type="button" disabled=${state.isLost} aria-label=${title}
       onClick=${() => update({ order: { kind: "keep", name: answer.label, ...edit }, notice: "" })}>${isNamed ? title : edit.action}</button>`;
   };
