@@ -7,7 +7,7 @@ from datetime import timedelta
 from functools import partial
 from typing import TypeVar
 
-from qlop.cli import status_line
+from qlop.cli import commit_in_force, status_line
 from qlop.cli.site_zone import SITE_ZONE
 from qlop.cli.terminal import CommandError
 from qlop.command_rules.answers import is_answered
@@ -157,9 +157,10 @@ def read_more(
 
     Each of them is asked until it has no new question. ``check`` raises an error if the command is not possible. Nothing is changed.
     """
+    tree = commit_in_force.instead_of_newest(settings)
 
     async def read_all() -> CycleResult:
-        async with for_commands.read_only(settings) as parts:
+        async with for_commands.read_only(settings, tree) as parts:
             seen = await observe(parts)
             check(seen)
             runner = parts.cycle_runner

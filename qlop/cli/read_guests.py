@@ -11,6 +11,7 @@ from qlop.cli.terminal import CommandError
 from qlop.controller import survey
 from qlop.controller.cycle import CycleResult
 from qlop.features.oversight.run import snapshots
+from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.ids import VmId
 from qlop.model.plan.questions import NONE, Questions
 from qlop.model.reading import Known
@@ -29,6 +30,7 @@ def read(
     check: Callable[[CycleResult], object] = lambda _: None,
     ask: Callable[[CycleResult], Questions] = lambda _: NONE,
     snapshots_of: Callable[[CycleResult], Collection[VmId]] = lambda _: (),
+    tree: SourceTree | None = None,
 ) -> CycleResult:
     """Return the state of the cluster. ``check`` and ``ask`` are those of ``read_more``.
 
@@ -36,7 +38,7 @@ def read(
     """
 
     async def read_all() -> CycleResult:
-        async with for_commands.read_only(settings) as parts:
+        async with for_commands.read_only(settings, tree) as parts:
             runner = parts.cycle_runner
             with status_line.showing(lambda: status_line.reading_text(parts.observer)):
                 seen = await _first_look(parts)

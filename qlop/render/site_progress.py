@@ -63,7 +63,7 @@ def progress(source: PlanInput, status: Status, dumps: Sequence[DumpStatus]) -> 
     subjects, guests = {one.name: one for one in status.subjects}, {}
     for name, want in source.desired.guests.items():
         guest = subjects.get(name)
-        if guest is None or status.stalled:
+        if guest is None or status.stops_orders:
             guests[name] = GuestProgress(Stage.UNSURE, status.stalled)
             continue
         running = guest.inflight.intended if guest.inflight is not None else None

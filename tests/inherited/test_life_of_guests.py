@@ -310,3 +310,19 @@ def test_offer_of_a_restore_says_that_it_needs_root(tmp_path):
         (warning,) = offer(head, "print").warnings
         assert "Sys.Modify" in warning
         assert "Backups > Restore" in warning
+
+
+def test_typo_in_a_new_commit_stops_no_backup_and_no_restore(tmp_path):
+    with adopted(tmp_path, "erp-app", "dns") as site:
+        site.manifest("dns").write_text(site.manifest("dns").read_text() + "  memroy: 3\n")
+        site.push("Edit dns")
+        before = backups_of(site, 104)
+
+        site.type("qlop backup erp-app --storage nas")
+        assert len(backups_of(site, 104)) == len(before) + 1
+        site.do("guest 104 delete by budi@pve", wait_s=60)
+        site.type("qlop restore erp-app --yes")
+
+        assert site.guest("erp-app").is_running
+        site.do("node pve2 down", wait_s=400)
+        assert "erp-app" in site.type("qlop restore --node pve2 --dry-run")

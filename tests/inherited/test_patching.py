@@ -249,3 +249,17 @@ def test_guest_whose_new_memory_waits_for_a_reboot_is_patched_without_one(tmp_pa
         assert "Waiting for a reboot: erp-app." in message_after_window(bench)
         bench.run("qlop restart erp-app")
         assert site.guest("erp-app").config["memory"] == "8192"
+
+
+def test_reboot_that_is_approved_for_the_same_hour_comes_before_the_update(tmp_path):
+    with benches.opened(tmp_path, part("erp-app"), "keep: {write: true}") as bench:
+        commit_entry(bench)
+        bench.grant_as_printed()
+        bench.site.in_gui("erp-app", "PUT", "/config", memory="8192")
+        bench.run("qlop keep erp-app")
+        bench.skip_to("tue", 21, 58, week=2)
+        bench.run("qlop approve erp-app --from 22:03")
+
+        bench.wait_until(lambda: is_patched(bench, "erp-app"))
+
+        assert tasks(bench, "erp-app") == ["qmreboot", "qmsnapshot"]

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import replace
 
-from qlop.cli import read_guests
+from qlop.cli import commit_in_force, read_guests
 from qlop.controller.cycle import CycleResult
 from qlop.controller.watched_hardware import FILE_NAME, WatchedHardware
 from qlop.model.plan.questions import Questions
@@ -30,6 +30,7 @@ def read(
         settings,
         needs_risks=_has_unmanaged_guests,
         check=check,
+        tree=commit_in_force.instead_of_newest(settings),
         ask=lambda seen: ask(completed(seen)),
     )
     return completed(seen)

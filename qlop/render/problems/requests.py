@@ -75,7 +75,9 @@ def changes_by_hand(status: Status) -> Problems:
     for guest, text in by_hand.unasked(status):
         subject = status.guest_named(guest.name)
         held, choice = subject and held_in(subject.verdict), status.keeping.get(guest.name)
-        if held and (held.reason is Hold.KEEPING or (choice and choice.is_answered)):
+        if held and (
+            held.reason in {Hold.KEEPING, Hold.IS_TEMPLATE} or (choice and choice.is_answered)
+        ):
             continue  # The hold says it all.
         is_undoing = subject is not None and (
             isinstance(subject.verdict, Act) or need_in(status, subject) is Need.WAITS

@@ -44,6 +44,7 @@ def plan_after(minutes, unread, judged=(), condition=Condition.HEALTHY, **option
         (9, Unknown(SILENT), []),
         (9, None, [TrialResult.GOOD]),
         (11, Unknown(SILENT), [TrialResult.BAD]),
+        (9, Unknown("Agent error: Command guest-file-open has been disabled"), [TrialResult.GOOD]),
         (90, NOT_READ, []),
         (90, Unknown("595 No route to host"), []),
     ],

@@ -124,7 +124,7 @@ def test_question_about_a_deleted_disk_says_that_it_would_come_back_empty(site):
 
     said = site.qlop("status", None)
 
-    assert "disk scsi1 removed [data loss]" in said
+    assert "disk scsi1 removed. Undoing this loses data." in said
     assert "If you undo it: scsi1 had data and is gone, so it comes back empty." in said
 
 

@@ -34,6 +34,11 @@ def is_silent(target: RunGuest) -> bool:
     return agent_limits.SILENT in target.unread
 
 
+def answers_with_error(target: RunGuest) -> bool:
+    """Return whether the agent has refused a read. Then the guest has booted."""
+    return bool(agent_limits.remedy(target.unread))
+
+
 def await_answer(builder: PlanBuilder, target: RunGuest, trial: Trial) -> Proposal:
     """Return the hold of an updated guest that can't be read. A long silence is a failure."""
     limit = _answer_limit(builder, target, trial)

@@ -10,8 +10,9 @@ from datetime import datetime, timedelta
 from qlop.features.software.plan import failed_runs
 from qlop.features.software.plan.run_steps import RunGuest, run_step, with_snapshot
 from qlop.model.action.action import UpdatePackages
+from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import Verb
-from qlop.model.features.software import OsUpdates
+from qlop.model.features.software import UPDATE_TIMEOUT, OsUpdates
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.guest.health import Condition
 from qlop.model.history.trial import TrialRole
@@ -105,7 +106,18 @@ def only_awaits_reboot(builder: PlanBuilder, target: RunGuest) -> bool:
         return False
     if builder.undecided.get(name) or idle_guest(builder, target.want) is None:
         return False
+    if _reboots_soon(builder, target):
+        return False  # That reboot would load a new kernel just as the snapshot is deleted.
     return condition_of(builder, target.want)[0] is Condition.HEALTHY
+
+
+def _reboots_soon(builder: PlanBuilder, target: RunGuest) -> bool:
+    soon = builder.source.now + UPDATE_TIMEOUT
+    for approval in builder.orders.approvals.values():
+        is_own = action_name(approval.action).subject == target.want.name
+        if is_own and approval.since is not None and builder.source.now < approval.since < soon:
+            return True
+    return False
 
 
 def is_since(run: GuestRun, at: datetime) -> bool:

@@ -98,7 +98,7 @@ def _watch_unread(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnT
         return trials.verifying(
             "The result of the run is still unknown, so qlop assumes that the run has failed."
         )
-    if run.kind is RunKind.UPDATE:
+    if run.kind is RunKind.UPDATE and not after_update.answers_with_error(one):
         return after_update.await_answer(builder, one, trial)
     return trials.watch(builder, one.want, trial, one.service)
 

@@ -1,0 +1,25 @@
+"""Let a typo in the newest commit stop no backup and no restore."""
+
+import asyncio
+
+from qlop.cli import daemon_client
+from qlop.cli.daemon_client import DaemonReply
+from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.status.status import OLD_REVISION
+from qlop.settings.settings import Settings
+from qlop.wiring import manifest_sources
+
+TIMEOUT_S = 3.0
+
+
+def instead_of_newest(settings: Settings) -> SourceTree | None:
+    """Return the manifests that the daemon uses, if it has refused newer ones from git."""
+    if settings.git is None:
+        return None
+    match daemon_client.ask(settings.socket_file, "status", timeout_s=TIMEOUT_S):
+        case DaemonReply(document={"stalled": stalled, "commit": {"id": str(commit)}}):
+            if stalled == OLD_REVISION:
+                return asyncio.run(manifest_sources.fetched_manifests(settings.git, commit))
+        case _:
+            pass
+    return None
