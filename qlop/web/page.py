@@ -337,11 +337,11 @@ def _events(view: View, situation: Situation, query: Mapping[str, str]) -> Field
     rows = [{**event.event_document(one), "tone": event.tone_of(one)} for one in view.events]
     found = [
         row
-        for row in reversed(rows)
+        for source, row in reversed([*zip(view.events, rows, strict=True)])
         if query.get("kind", "") in {"", row["title"]}
         and (not wanted.only_problems or row["tone"] in {line.Tone.BAD, line.Tone.WARN})
         and wanted.finds(
-            row["subject"], situation.labels.of(str(row["subject"])), row["title"], row["message"]
+            row["subject"], situation.labels.of(source.subject), row["title"], row["message"]
         )
     ]
     return {

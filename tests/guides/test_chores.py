@@ -51,7 +51,7 @@ def test_approval_covers_the_newest_commit_only_if_the_person_has_seen_it(desk: 
     shown = desk.type("qlop approve --all", "y")
     desk.wait(120)
     assert [guests[one].config["memory"] for one in (101, 105)] == ["6144", "3072"]
-    (alone,) = re.findall("`(qlop approve .+?)`", shown)
+    (alone,) = re.findall("`(qlop undo .+?)`", shown)
     assert "This undoes a person's change: erp-app" in desk.type(alone)
     desk.wait(60)
     assert_calm(desk)

@@ -87,7 +87,9 @@ def test_swapped_name_hits_no_guest_and_printed_commands_work(tmp_path):
         assert (old.config["onboot"], new.config["onboot"]) == ("0", "1")
 
         site.do(f"guest {old.vmid} delete", wait_s=200)
-        assert f"Guest erp-old ({old.vmid}) is missing" in said(site, "qlop status")
+        assert f"VM {old.vmid} (erp-old), last seen on pve2, no longer exists" in said(
+            site, "qlop status"
+        )
 
 
 def test_unmanaged_guest_keeps_its_accepted_risk_and_its_sent_problems(tmp_path):

@@ -135,7 +135,7 @@ def test_snapshot_follows_a_rename(tmp_path):
         site.push("Rename")
         site.type(f"qlop rename {APP} erp")
         site.wait(60)
-        assert "qlop snapshot erp before-" in shown(site, "qlop status")
+        assert "qlop snapshot erp-app before-" in shown(site, "qlop status")
         site.wait(300)
 
         assert not site.guest(APP).snapshots

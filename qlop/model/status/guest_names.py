@@ -106,7 +106,7 @@ def _refuse_swapped(text: str, candidates: Sequence[_Candidate]) -> None:
     if first is None or first.in_pve.casefold() in {"", text}:
         return
     for other in candidates:
-        if other.in_pve.casefold() == text and not other.is_replaced:
+        if other.in_pve == text and not other.is_replaced:
             raise AmbiguousNameError(
                 f"{text} fits several guests: {first.in_pve} ({first.vmid}) has this name in the"
                 f" manifests, and guest {other.vmid} has it in PVE. Write the VMID."

@@ -218,7 +218,7 @@ class DataSite(OperatedSite):
         self.log.append(f"  {held.message} {held.remedy}")
         lie = {"not-ours", str(self._user.vmid) if self.guest() and self._user else ""}
         found = [one for one in map(shlex.split, COMMAND.findall(held.remedy)) if lie - {*one}]
-        found = [one for one in found if one[0] != "keep"]  # Here no deletion is on purpose.
+        found = [one for one in found if one[0] != "forget"]  # Here no deletion is on purpose.
         if remains := re.search(r"(?:qm|pct) destroy (\d+) --purge", held.remedy):
             await self._do(f"guest {remains[1]} delete purge by anna@pve")
             # Otherwise qlop tries again, and the rest of the hold is outdated.

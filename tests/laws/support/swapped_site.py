@@ -228,7 +228,7 @@ class Site(OperatedSite):
         held = self._hold(self._status())
         found = COMMAND.findall(held.remedy) if held is not None else []
         found = [one.split() for one in found if one != f"not-ours {self._in_use}"]
-        found = [one for one in found if one[0] != "keep"]  # Here no deletion is on purpose.
+        found = [one for one in found if one[0] != "forget"]  # Here no deletion is on purpose.
         if held is not None and held.remedy.startswith("Undo the change in the manifest."):
             self._edit(is_new_source=not self.manifest.is_new_source)
             await self._settle()
