@@ -87,6 +87,7 @@ def test_page_follows_a_day_without_a_reload(
             phone.sign_in(hospital.reader)
             expect(phone.page).to_have_title("1 node offline, 4 guest terganggu · hospital")
             save_screenshot(phone, images / "page-phone.png", height=844)
+            phone.page.get_by_role("button", name="Tampilkan 9 lagi").last.tap()
             phone.page.locator("table").get_by_role("link", name="simrs", exact=True).tap()
             expect(phone.page.locator("canvas")).to_have_count(3)
             phone.check_accessibility()

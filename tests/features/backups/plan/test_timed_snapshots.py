@@ -5,9 +5,10 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.model.guest.health import Condition
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.orders.orders import EVERYTHING, NO_END, Freeze, Revoke, Suspend
-from qlop.model.orders.timed_snapshot import KeepSnapshot
+from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState
 from qlop.model.reading import Known, Unknown
 from qlop.planner import planner
 from qlop.safety.audit import audit
@@ -72,3 +73,14 @@ def test_snapshot_is_not_taken_after_two_minutes():
 
     assert not planner.plan(late).actions
     assert audit(late, taking)
+
+
+def test_person_is_asked_if_the_guest_fails_its_checks():
+    healthy = source([replace(ORDER, ends_at=b.NOW - timedelta(hours=1))])
+    failing = replace(health(Condition.UNHEALTHY), since=b.NOW - DAY)
+
+    plan = planner.plan(
+        replace(healthy, observed=replace(healthy.observed, health={GUEST.vmid: failing}))
+    )
+
+    assert [timed.state for timed in plan.timed_snapshots] == [SnapshotState.ASKING]
