@@ -96,7 +96,8 @@ def test_two_guests_with_one_name_need_their_vmids(tmp_path: Path) -> None:
         for command in ("explain", "backups"):
             assert "fits several guests" in site.type(f"qlop {command} mail", fails=True)
             assert str(vmid) in site.type(f"qlop {command} 'mail ({vmid})'").splitlines()[0]
-            assert "no guest" in site.type(f"qlop {command} 'pbx ({vmid})'", fails=True)
+            assert "no guest" in site.type(f"qlop {command} 'fax ({vmid})'", fails=True)
+        assert str(vmid) in site.type(f"qlop explain 'pbx ({vmid})'").splitlines()[0]
 
 
 def test_adopted_guest_keeps_its_watched_time(tmp_path: Path) -> None:

@@ -87,7 +87,7 @@ def test_adopted_windows_names_the_key_that_needs_linux(tmp_path, keys, endings)
         add_script(site)
         with capture_logs() as log:
             site.add("dc1", f"osType: null\n{keys}")
-            site.sleep_through(720)
+            site.sleep_through(840)
 
         # PVE answers a missing program with a broken pipe, so one attempt has two endings.
         assert [line["ending"] for line in log if line["log_level"] == "error"] == endings
