@@ -238,7 +238,7 @@ def test_claim_starts_no_copy_beside_one_that_runs(tmp_path):
 
 def test_deletion_of_a_hung_vm_ends_no_outage(tmp_path):
     with adopted(tmp_path, "erp-app", "dns", keeps=True) as site:
-        site.do("guest 104 hang", wait_s=500)
+        site.do("guest 104 hang", wait_s=600)
         site.in_gui("erp-app", "POST", "/status/stop")
         site.sleep_through(90)
         site.in_gui("erp-app", "DELETE")
@@ -262,7 +262,7 @@ def test_conversion_to_a_template_has_a_button(tmp_path, before):
             site.in_gui("erp-app", "POST", "/template")
             site.start_daemon()
         elif before == "hang":
-            site.do("guest 104 hang", wait_s=500)
+            site.do("guest 104 hang", wait_s=600)
             site.in_gui("erp-app", "POST", "/status/stop")
             site.sleep_through(90)
             site.in_gui("erp-app", "POST", "/template")

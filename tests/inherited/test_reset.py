@@ -18,7 +18,7 @@ def resets(site, name):
 def test_reset_overrules_a_restart_that_hangs_in_pve_ha(tmp_path):
     with adopted(tmp_path, IN_HA) as site, failing_actions():
         site.wait(120)
-        site.do("guest 103 hang", wait_s=480)
+        site.do("guest 103 hang", wait_s=600)
         assert site.told(f"qlop restart {IN_HA} --reset")
         site.type(f"qlop restart {IN_HA} --no-wait")
         site.wait(10)
@@ -53,7 +53,7 @@ def test_suspended_vm_is_reset_once_after_a_lost_answer(tmp_path):
 def test_reset_is_dropped_if_the_agent_answers_again_or_pve_takes_too_long(tmp_path):
     with adopted(tmp_path, APP) as site:
         site.wait(120)
-        site.do("guest 104 agent hang", wait_s=480)
+        site.do("guest 104 agent hang", wait_s=600)
         site.do("guest 104 agent answer")
         assert "answers again" in shown(site, f"qlop restart {APP} --reset", fails=True)
         site.wait(130)

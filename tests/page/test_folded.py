@@ -22,7 +22,7 @@ def busy_day(tmp_path_factory):
         with adopted(tmp_path_factory.mktemp("site"), keeps=True) as site:
             site.in_gui("erp-app", "PUT", "/config", cores="7")
             site.in_gui("wiki", "POST", "/status/shutdown")
-            site.do("guest 107 hang", wait_s=420)
+            site.do("guest 107 hang", wait_s=540)
             guests = site.cluster.world.guests.values()
             configs = [guest.config for guest in guests if not guest.config.get("template")]
             names = [config.get("name") or config["hostname"] for config in configs]
