@@ -301,7 +301,7 @@ def test_adopted_guest_without_backup_is_named(tmp_path):
     assert office.run("adopt", "--all").code == 0
     office.wait(60)
     assert "SAFE? Backups: 1 of 2. No recent one: web." in office.text()
-    assert 'Write `backup: {schedule: "02:30", storage: pbs}`' in office.text("--all")
+    assert 'Or write `backup: {schedule: "02:30", storage: pbs}`' in office.text("--all")
 
     office.follow("/vzdump")
     assert "SAFE? Backups: 2 of 2." in office.text()
