@@ -317,6 +317,9 @@ def test_keys_that_the_report_names_end_the_risks_of_a_managed_guest(tmp_path):
     office.run("import", "--all", "--out", str(tmp_path / "desired"))
     office.run("adopt", "--all")
     office.wait(DAY_S)
+    assert "Turn on Start at boot under Options" in office.text("--all")
+    for manifest in (tmp_path / "desired").rglob("*.yaml"):
+        manifest.write_text(manifest.read_text().replace("byHand: ask", "byHand: undo"))
     keys = re.findall(r"Write `(.+?)`", office.text("--all"))
     assert keys == ["backup: true", "onBoot: true", "survive: {maxDataLoss: 5m}"]
     file = next(tmp_path.rglob("erp.yaml"))
