@@ -49,7 +49,7 @@ PARTS = {
 """The title of each part. Its module has a function ``measure``, which returns a row or rows."""
 
 
-def main() -> None:  # noqa: C901, PLR0912 - one case for each kind of arguments
+def main() -> None:
     """Run all, or the one part that the arguments name."""
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
     match sys.argv[1:]:

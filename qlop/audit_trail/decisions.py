@@ -119,7 +119,7 @@ def _orders_for(given: active_orders.Orders, planned: Planned) -> active_orders.
     )
 
 
-def applies(order: orders.Order, planned: Planned) -> bool:  # noqa: C901, PLR0912 - a case for each order
+def applies(order: orders.Order, planned: Planned) -> bool:
     """Return whether an order in force is about an action, its guest or its node."""
     if isinstance(order, orders.Approve):
         prepares = isinstance(planned, PlannedAction) and planned.prepares and not order.is_refusal

@@ -139,9 +139,7 @@ async def _wait_for_ha(api: PveApi, clock: Clock, intended: Intended) -> Missing
         pause_s = grown(pause_s, POLL_MAX_S)
 
 
-async def _missing(  # noqa: C901 - one case for each effect
-    api: PveApi, intended: Intended, now: datetime
-) -> str:
+async def _missing(api: PveApi, intended: Intended, now: datetime) -> str:
     """Return which part of the effect is missing, empty if none is."""
     match intended.verb:
         case Verb.CREATE | Verb.CLONE | Verb.RESTORE | Verb.MIGRATE:

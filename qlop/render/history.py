@@ -323,7 +323,7 @@ def commit_record_text(record: CommitRecord) -> str:
     return f"{commit_text(record.commit)} is in force"
 
 
-def notice_text(notice: Notice) -> str:  # noqa: C901, PLR0912 - one case for each notice
+def notice_text(notice: Notice) -> str:
     """Return a notice of the journal as a sentence."""
     match notice:
         case Tombstone(name=name, vmid=vmid):

@@ -223,9 +223,7 @@ def on_guest(kind: GuestKind, method: Method, suffix: str, **params: str) -> Pve
     return PveCall(method=method, route=route, at={"node": "pve1", "vmid": 110}, params=params)
 
 
-def specialized(  # noqa: C901 - one case for each action
-    action: GuestAction, kind: GuestKind, digest: str
-) -> GuestAction:
+def specialized(action: GuestAction, kind: GuestKind, digest: str) -> GuestAction:
     action = replace(action, kind=kind)
     match action:
         case act.CreateGuest():

@@ -91,7 +91,7 @@ def in_gui(desk: Desk, method: str, path: str, /, **params: str) -> None:
 @pytest.mark.slow  # runs a daemon for half an hour of virtual time
 @pytest.mark.timeout(400)
 @pytest.mark.guide("daily.md")
-def test_daily_jobs(guide: Guide, desk: Desk) -> None:  # noqa: PLR0915 - one for each job
+def test_daily_jobs(guide: Guide, desk: Desk) -> None:
     reader, guests = Reader(desk, DOCS / "daily.md"), desk.cluster.world.guests
     follow, erp, zabbix = reader.follow, guests[103], guests[104]
 

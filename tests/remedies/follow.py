@@ -183,7 +183,7 @@ class _Following(stage.StoryRun):
         self._cluster.advance(self._world_clock.now().timestamp())
         node_commands.run(self._cluster, command, node[1] if node else "pve1")
 
-    async def _run_qlop(self, words: list[str]) -> None:  # noqa: C901, PLR0912 - one case for each command
+    async def _run_qlop(self, words: list[str]) -> None:
         """Give the order of a command. Its ids must be those of the last plan."""
         assert self._last is not None
         assert self._last.plan is not None

@@ -13,9 +13,7 @@ from pvesim.storage import volumes
 from qlop.model.desired.state import DesiredGuest
 
 
-def is_still_there(  # noqa: C901 - a case for each kind
-    key: str, world: World, guest: Guest | None, want: DesiredGuest | None
-) -> bool:
+def is_still_there(key: str, world: World, guest: Guest | None, want: DesiredGuest | None) -> bool:
     """Return whether a problem lasts. ``guest`` and ``want`` are its subject, if it is managed."""
     match key.split("/"):
         case ["down", "node", node]:

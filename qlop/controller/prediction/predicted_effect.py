@@ -223,7 +223,7 @@ def _with(observed: Observed, guest: ObservedGuest | None, at: datetime) -> Obse
     return replace(observed, guests={**observed.guests, guest.vmid: guest}, health=health)
 
 
-def _changed(  # noqa: C901, PLR0912 - one case for each action
+def _changed(
     guest: ObservedGuest,
     have: GuestConfig,
     planned: PlannedAction,

@@ -88,7 +88,7 @@ def orders(source: PlanInput) -> tuple[Order, ...]:
     return tuple(order for order in active if not _is_used(order, source))
 
 
-def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901, PLR0912 - a case for each order
+def _is_used(order: Order, source: PlanInput) -> bool:
     """Return whether an order that applies only once was used."""
     history = source.history
     match order:

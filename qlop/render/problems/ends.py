@@ -82,7 +82,7 @@ class Evidence:
             return proof is Proof.NONE
         return not self._is_gone(key, name, proof) and self._is_proven(key, name, proof, since)
 
-    def _is_gone(self, key: str, name: str, proof: Proof) -> bool:  # noqa: C901, PLR0912 - a case for each proof
+    def _is_gone(self, key: str, name: str, proof: Proof) -> bool:
         status = self._status
         match proof:
             case Proof.WORKING | Proof.WATCHED | Proof.UNLOCKED | Proof.NODE:
@@ -137,7 +137,7 @@ class Evidence:
             case _ as never:
                 assert_never(never)
 
-    def _is_proven(self, key: str, name: str, proof: Proof, since: datetime) -> bool:  # noqa: C901, PLR0912 - a case for each proof
+    def _is_proven(self, key: str, name: str, proof: Proof, since: datetime) -> bool:
         status = self._status
         match proof:
             case Proof.NONE | Proof.POOL | Proof.NODE_AWAY:

@@ -157,7 +157,7 @@ class Contest:
             if term < self._acting_term:
                 self._result.late[PAUSED if machine.paused_until > began_at else "other"] += 1
 
-    async def _accident(self, name: str) -> None:  # noqa: C901 - one case for each accident
+    async def _accident(self, name: str) -> None:
         self._result.accidents[name] += 1
         anyone, seconds = self._random.choice([*self._tasks]), self._random.uniform(5, 60)
         machine = self._random.choice([anyone, *[self._holder() or anyone] * 3])

@@ -135,7 +135,7 @@ class HistoryFold:
         self._protected: dict[ReplicaId, frozenset[str]] = {}
         self._history: History | None = None
 
-    def add(self, record: JournalRecord) -> None:  # noqa: C901, PLR0912 - one case for each record
+    def add(self, record: JournalRecord) -> None:
         """Update the history with a new record."""
         self._history = None
         self._end.add(record)
@@ -432,7 +432,7 @@ class HistoryFold:
                 is_certain=in_flight.dispatched,
             )
 
-    def _succeed(self, intended: Intended) -> None:  # noqa: C901, PLR0912 - a case for each verb
+    def _succeed(self, intended: Intended) -> None:
         self._update_last_known(intended)
         self._guest_runs.succeed(intended)
         self._earlier_values.succeed(intended)
