@@ -1,0 +1,21 @@
+# The tests make namespaces of their own, so the runner needs `container.privileged: true`.
+# Its `container.options` needs `--init`, because the tests leave orphans when they kill a daemon.
+# A job is then root on the runner's machine: give this runner a VM of its own.
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+jobs:
+  gate:
+    runs-on: docker
+    timeout-minutes: 120
+    container:
+      image: node:24-bookworm  # Debian 12 with git, and with Node.js for the checkout
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: .ci/run

@@ -1,0 +1,2 @@
+self-hosted-runner:
+  labels: [docker]  # the usual label of a Forgejo runner
