@@ -8,7 +8,7 @@ from qlop.model.ids import ActionId, SubjectId, VmId
 
 
 class Hold(Enum):
-    """Why a subject that does not match its manifest is not changed."""
+    """Why a subject that does not match its manifest is not changed. See ``hold_table.py``."""
 
     OBSERVATION_INCOMPLETE = "observation-incomplete"
     NO_QUORUM = "no-quorum"
@@ -87,49 +87,6 @@ class Hold(Enum):
     DRAIN = "drain"
     """The guest can't leave a drained node, or can't return to it."""
     AUDIT = "audit"
-
-
-TEMPORARY_HOLDS = frozenset(
-    {
-        Hold.AMBIGUOUS,
-        Hold.BACKOFF,
-        Hold.BUDGET,
-        Hold.CONFIG_UNREAD,
-        Hold.DEPENDENCY,
-        Hold.GUEST_UNREACHABLE,
-        Hold.HEALTH_UNKNOWN,
-        Hold.IN_FLIGHT,
-        Hold.LOCKED,
-        Hold.OBSERVATION_INCOMPLETE,
-        Hold.POWER_UNKNOWN,
-        Hold.ROLLOUT,
-        Hold.TASK_RUNNING,
-    }
-)
-"""Holds that often end within a minute, so commands wait for them before they exit.
-
-Whether a hold needs a person is decided in ``needs.py``.
-"""
-
-STOPS_CARE = frozenset(
-    {
-        # qlop can't reach the guest, or PVE would refuse.
-        Hold.NODE_OFFLINE,
-        Hold.LOCKED,
-        # Something is working on the guest.
-        Hold.IN_FLIGHT,
-        Hold.AMBIGUOUS,
-        Hold.TASK_RUNNING,
-        # The guest may not be a whole guest of this manifest.
-        Hold.HALF_MADE,
-        Hold.IDENTITY_MISMATCH,
-        Hold.IS_TEMPLATE,
-    }
-)
-"""The holds under which a guest gets no backup, healing or ordered restart. No other hold stops them."""
-
-STOPS_ROUTINE_CARE = STOPS_CARE | {Hold.VERIFYING}
-"""During a trial, healing would hide a bad change, and a backup would delay its rollback."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

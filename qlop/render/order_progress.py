@@ -17,6 +17,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.guest.purpose import Purpose, name_of_copy, service_of_copy
 from qlop.model.history.records import Finished, Intended, Outcome
 from qlop.model.history.selection import Records, about
+from qlop.model.hold_table import TEMPORARY_HOLDS, Waiter, is_awaited_by
 from qlop.model.ids import GuestName
 from qlop.model.orders.orders import (
     BackUp,
@@ -34,7 +35,7 @@ from qlop.model.reading import Known
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.times.local_time import utc_text
-from qlop.model.verdict import TEMPORARY_HOLDS, Act, Hold, held_in
+from qlop.model.verdict import Act, Hold, held_in
 from qlop.render import history
 from qlop.render.order import noun_of
 from qlop.render.plan import NEED_WORDS
@@ -68,9 +69,6 @@ _NEEDED: Final = _STOPS | {
     Verb.RESUME,
 }
 """Actions that an order always needs. A write may be needed, or may only be for a tag."""
-
-_ENDING: Final = frozenset({Hold.AMBIGUOUS, Hold.LOAD_BALANCER, Hold.TASK_RUNNING, Hold.VERIFYING})
-"""Holds that end without a person, but may take long."""
 
 
 class Stage(Enum):
@@ -385,7 +383,11 @@ def _unfinished(guest: SubjectStatus | None) -> OrderProgress:
         return OrderProgress(Stage.UNSURE, "")
     if held.reason is Hold.IN_FLIGHT:
         return OrderProgress(Stage.WORKING, "")
-    is_ending = held.reason in _ENDING or guest.has_backup_task
-    stage = Stage.UNSURE if held.reason in TEMPORARY_HOLDS else Stage.HELD
-    stage = Stage.WORKING if is_ending else stage
+    is_ending = is_awaited_by(Waiter.PROGRESS, held.reason) or held.reason is Hold.LOAD_BALANCER
+    if is_ending or guest.has_backup_task:
+        stage = Stage.WORKING
+    elif held.reason in TEMPORARY_HOLDS:
+        stage = Stage.UNSURE
+    else:
+        stage = Stage.HELD
     return OrderProgress(stage, held.message, held.remedy, need_of(held))

@@ -11,6 +11,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.dumps import DumpStatus, DumpTask, whole_dumps
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
+from qlop.model.hold_table import TEMPORARY_HOLDS, Waiter, is_awaited_by
 from qlop.model.ids import GuestName
 from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import PlanInput
@@ -18,13 +19,12 @@ from qlop.model.plan.relocation import relocation_of
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import IN_GUEST_KINDS, parse_subject
-from qlop.model.verdict import TEMPORARY_HOLDS, Act, Hold, held_in
+from qlop.model.verdict import Act, Hold, held_in
 from qlop.render.order_progress import FAILURES_MAX, OPTIONAL, ROUTINE, Stage, agent_progress
 
 PATIENCE: Final = timedelta(minutes=3)
 """How long a guest may wait for something that often ends by itself, while nothing happens."""
 SETTLED: Final = timedelta(seconds=5)
-_RUNNING: Final = frozenset({Hold.AMBIGUOUS, Hold.IN_FLIGHT, Hold.TASK_RUNNING, Hold.VERIFYING})
 _WAITING: Final = TEMPORARY_HOLDS | {
     Hold.JOURNAL_INCOMPLETE,
     Hold.MISSING,
@@ -101,7 +101,9 @@ def _work(subject: SubjectStatus | ObjectStatus) -> str:
         return "The next step is planned."
     held = held_in(subject.verdict)
     is_backup = isinstance(subject, SubjectStatus) and subject.has_backup_task
-    return held.message if held is not None and held.reason in _RUNNING and not is_backup else ""
+    if held is None or is_backup:
+        return ""
+    return held.message if is_awaited_by(Waiter.PROGRESS, held.reason) else ""
 
 
 def _dumps(

@@ -6,12 +6,13 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.model.desired.state import Desired
+from qlop.model.hold_table import TEMPORARY_HOLDS
 from qlop.model.ids import GuestName
 from qlop.model.plan.site_restore import Comeback, Way
 from qlop.model.status.needs import Need, need_of
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import rounded_size
-from qlop.model.verdict import TEMPORARY_HOLDS, Hold
+from qlop.model.verdict import Hold
 from qlop.render.order_progress import Stage, end_word
 from qlop.render.site_progress import GuestProgress, SiteProgress
 from qlop.text.duration import age_text

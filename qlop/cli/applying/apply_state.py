@@ -7,11 +7,12 @@ from enum import Enum
 from qlop.controller.cycle import CycleResult
 from qlop.model.action.action_id import action_name
 from qlop.model.guest.build_mark import template_in_name
+from qlop.model.hold_table import TEMPORARY_HOLDS
 from qlop.model.ids import SubjectId
 from qlop.model.messages.finding import Severity
 from qlop.model.status.status import ObjectStatus, SubjectStatus
 from qlop.model.subject import IN_GUEST_KINDS, SubjectKind, parse_subject
-from qlop.model.verdict import TEMPORARY_HOLDS, Hold, held_in
+from qlop.model.verdict import Hold, held_in
 
 FAILURES_MAX = 3
 """After so many failures in a row an action is not expected to succeed."""

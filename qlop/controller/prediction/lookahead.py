@@ -16,6 +16,7 @@ from qlop.model.guest.build_mark import template_of
 from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.history.records import Finished, GuestsSeen, Outcome
+from qlop.model.hold_table import Waiter, is_awaited_by
 from qlop.model.ids import ActionId, CycleId, Upid
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
@@ -31,9 +32,6 @@ ROUNDS_MAX = 200
 HORIZON = timedelta(days=1)
 """No ``qlop apply`` takes longer."""
 STEP = timedelta(seconds=1)
-_ENDS_SOON = frozenset({Hold.VERIFYING, Hold.ROLLOUT, Hold.DEPENDENCY, Hold.BUDGET})
-"""Holds that end while guests start or are checked. ``qlop apply`` does not wait for maintenance
-windows and approvals."""
 _CYCLE = CycleId("predicted")
 
 
@@ -146,7 +144,9 @@ def _advance(future: _Prediction, plan: Plan, *, until: datetime) -> bool:
 def _has_short_hold(plan: Plan) -> bool:
     verdicts = [status.verdict for status in plan.verdicts.values()]
     holds = [verdict.held if isinstance(verdict, Act) else verdict for verdict in verdicts]
-    return any(isinstance(hold, Held) and hold.reason in _ENDS_SOON for hold in holds)
+    return any(
+        isinstance(hold, Held) and is_awaited_by(Waiter.PREDICTION, hold.reason) for hold in holds
+    )
 
 
 # Predict that a VM with qlop's CD runs its user data, and switches itself off.

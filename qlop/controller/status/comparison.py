@@ -18,6 +18,8 @@ from qlop.model.evidence import Word, first_doubt
 from qlop.model.guest import manifest_keys, variables
 from qlop.model.guest.guest import GuestKind, Nic, OptionValue, Power
 from qlop.model.guest.option import base_of, property_default, render_properties, rule_for
+from qlop.model.guest.option_rule import Shown
+from qlop.model.guest.option_table import options_where
 from qlop.model.guest.owner_mark import OWN_TAG, OwnerMark
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import PlanInput
@@ -40,14 +42,8 @@ from qlop.rules.replacement.replacement_reason import KIND, SOURCE, reason_for
 from qlop.rules.reverts import removed_keys
 from qlop.text.json_value import MASK
 
-_PUBLIC = """
-    acpi affinity agent arch audio balloon bios boot cicustom citype ciupgrade ciuser cmode console
-    cores cpu cpulimit cpuunits dev features hookscript hostname hostpci hotplug hugepages ipconfig
-    keephugepages keyboard kvm localtime machine memory name nameserver numa onboot ostype
-    protection rng scsihw searchdomain serial sockets spice_enhancements sshkeys startup swap
-    tablet tags timezone tty unprivileged usb vcpus vga virtiofs watchdog
-"""
-"""The options whose values are shown. Others, and each new one, may contain a secret."""
+_PUBLIC = options_where(lambda rule: rule.shown in {Shown.ALWAYS, Shown.IN_COMPARISON})
+"""The options whose values are shown. Others, and each unknown one, may contain a secret."""
 _ALWAYS_SHOWN = ("cores", "memory")
 
 
@@ -260,7 +256,7 @@ def _nic(kind: GuestKind, nic: Nic | DesiredNic) -> str:
 def _option(kind: GuestKind, key: str, value: OptionValue) -> tuple[str, str]:
     """Return the name and the value of an option, as a manifest writes them."""
     known = {**manifest_keys.SHARED[kind], **manifest_keys.DNS}
-    if base_of(key) not in _PUBLIC.split():
+    if base_of(key) not in _PUBLIC:
         return as_declared(key, "", known)[0], MASK if value else ""
     if key == "tags":  # With the tag of qlop, which may be the difference.
         return key, str(value).replace(";", ", ")

@@ -12,6 +12,7 @@ from qlop.model.action.traits import Aim, verbs_for
 from qlop.model.action.verb import Verb
 from qlop.model.guest.health import NO_GUEST_ANSWERS
 from qlop.model.guest.purpose import purpose_of
+from qlop.model.hold_table import ends_with_task
 from qlop.model.ids import GuestName
 from qlop.model.messages.finding import Severity
 from qlop.model.orders.orders import BreakGlass, approval_id
@@ -30,8 +31,6 @@ GIT_FAILED = "git-failed"
 
 _NUMBERS = re.compile(r"\d+")
 
-_DURING_ACTIONS = frozenset({Hold.IN_FLIGHT, Hold.TASK_RUNNING})
-"""Holds without an event, because the action itself has events."""
 
 _OF_HEALTH = frozenset({Hold.HEALING, Hold.UNHEALTHY})
 """Holds of unhealthy guests. These match their manifests, and have events of their own."""
@@ -194,8 +193,10 @@ def _new_holds(
     known = set()
     if then is not None and isinstance(then.verdict, Held):
         known = {hold.cause for hold in holds_of(then)}
-    silent = _DURING_ACTIONS | _OF_CLUSTER | {Hold.HEALING}
+    silent = _OF_CLUSTER | {Hold.HEALING}
     for hold in holds_of(now):
+        if ends_with_task(hold.state.reason):
+            continue  # The action itself has events.
         if hold.state.reason not in silent and hold.cause not in known:
             yield _held(after, hold, f"{hold.state.reason.value}: {hold.state.message}")
 

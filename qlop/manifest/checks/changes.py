@@ -10,7 +10,8 @@ from qlop.manifest.yaml.positions import Path
 from qlop.model.desired.change_policy import NON_OPTION_FIELDS
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import base_of, rule_for
-from qlop.model.guest.option_table import DISK_BASES, RULES, Form
+from qlop.model.guest.option_rule import Form
+from qlop.model.guest.option_table import DISK_BASES, RULES
 from qlop.model.messages.finding import Finding
 
 _NAMES_IN_PLANS: Mapping[str, str] = {

@@ -1,6 +1,7 @@
 """Remove inherited settings from a manifest, and override those that the guest does not have."""
 
 from collections.abc import Iterable, Iterator, Mapping
+from functools import cache
 from typing import cast, get_args
 
 from qlop.manifest.convert import option_map
@@ -11,59 +12,28 @@ from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.paths import put, value_at
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
 from qlop.model.guest import manifest_keys
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.option import rule_for
 from qlop.model.units import parse_size
 
-_DEFAULTS: Mapping[str, Yaml] = {
-    "agent.enabled": False,
-    "agent.freeze": True,
-    "agent.trim": False,
-    "agent.type": "virtio",
-    "acpi": True,
-    "bios": "seabios",
-    "cdDrives": [],
-    "cloudInit.sshKeys": [],
-    "cloudInit.upgrade": True,
-    "container.console": True,
-    "container.consoleMode": "tty",
-    "container.features.forceRwSys": False,
-    "container.features.fuse": False,
-    "container.features.keyctl": False,
-    "container.features.mknod": False,
-    "container.features.nesting": False,
-    "container.devices": [],
-    "container.lxc": [],
-    "container.tty": 2,
-    "container.unprivileged": False,
-    "cpu.flags": [],
-    "cpu.hidden": False,
-    "cpu.limit": 0,
-    "cpu.numa": False,
-    "cpu.sockets": 1,
-    "description": "",
-    "disks": [],
-    "dns.search": [],
-    "dns.servers": [],
-    "hotplug": ["network", "disk", "usb"],
-    "keepHugepages": False,
-    "kvm": True,
-    "mountPoints": [],
-    "networks": [],
-    "onBoot": False,
-    "pciDevices": [],
-    "protection": False,
-    "scsiController": "lsi",
-    "serialPorts": [],
-    "tablet": True,
-    "tags": [],
-    "usbDevices": [],
-    "virtiofs": [],
-}
-"""Values with the same meaning as no value: PVE's defaults, and empty lists."""
-
-_DEFAULTS_OF_TYPE: Mapping[str, Mapping[str, Yaml]] = {
-    "vm": {"cpu.cores": 1, "cpu.type": "kvm64", "machine": "pc", "osType": "other"},
-    "container": {"swap": "512MiB"},
-}
+_LISTS = (
+    "cdDrives",
+    "cloudInit.sshKeys",
+    "container.devices",
+    "container.lxc",
+    "cpu.flags",
+    "disks",
+    "dns.search",
+    "dns.servers",
+    "mountPoints",
+    "networks",
+    "pciDevices",
+    "serialPorts",
+    "tags",
+    "usbDevices",
+    "virtiofs",
+)
+"""The keys for which an empty list means the same as no value."""
 
 _OF_GUEST = frozenset(
     {"disks", "efiDisk", "mountPoints", "networks", "pool", "rootfs", "serialPorts", "tpm"}
@@ -116,7 +86,29 @@ def unwanted(
 
 def defaults_of(full: Mapping[str, Yaml]) -> dict[str, Yaml]:
     """Return the values that mean the same as no value for this type of guest, by key."""
-    return {**_DEFAULTS, **_DEFAULTS_OF_TYPE[str(full["type"])]}
+    kind = GuestKind.VM if full["type"] == "vm" else GuestKind.CONTAINER
+    defaults: dict[str, Yaml] = {key: [] for key in _LISTS}
+    defaults.update(_defaults_of_pve(kind))
+    defaults["description"] = ""
+    if kind is GuestKind.VM:
+        # The table has these words sorted. People know them in the order of PVE.
+        defaults["hotplug"] = ["network", "disk", "usb"]
+    return defaults
+
+
+@cache
+def _defaults_of_pve(kind: GuestKind) -> Mapping[str, Yaml]:
+    """Return the defaults in the table of options, as a manifest writes them."""
+    defaults: dict[str, Yaml] = {}
+    for field, (key, value_format) in manifest_keys.SHARED[kind].items():
+        option, _, part = field.partition(".")
+        rule = rule_for(kind, option)
+        if rule is None or not rule.exports_default:
+            continue
+        default = rule.property_defaults.get(part) if part else rule.default
+        if default:
+            defaults[key] = value_format.read(str(default))
+    return defaults
 
 
 def _missing(full: Mapping[str, Yaml], base: Base) -> Iterator[tuple[Path, Yaml]]:
@@ -153,7 +145,7 @@ def _model_in(types: Iterable[object]) -> type[ManifestModel] | None:
 
 def _has_meaning(key: str, base: Base) -> bool:
     """Return whether an empty list means something else than no list."""
-    return key in base.spec or _DEFAULTS.get(key) != []
+    return key in base.spec or key not in _LISTS
 
 
 def _different(full: Mapping[str, Yaml], base: Mapping[str, Yaml]) -> dict[str, Yaml]:

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 
 from qlop.model.guest.guest import Disk, GuestKind, OptionValue, Properties
 from qlop.model.guest.option import render_properties
+from qlop.model.guest.option_table import options_where
 from qlop.model.ids import VmId
 from qlop.model.units import GIB, MIB, format_size
 
@@ -17,19 +18,7 @@ NO_MEDIUM, ANY_MEDIUM = "none", "any"
 ROUNDING_BYTES = 4 * MIB
 """A storage rounds a size up by less than this: LVM to extents of 4 MiB, ZFS and Ceph to 1 MiB."""
 
-CLOUD_INIT_KEYS = frozenset(
-    {
-        "name",
-        "ciuser",
-        "cipassword",
-        "ciupgrade",
-        "sshkeys",
-        "nameserver",
-        "searchdomain",
-        "cicustom",
-        "citype",
-    }
-)
+CLOUD_INIT_KEYS = options_where(lambda rule: rule.in_cloud_init)
 """Options that PVE writes to the cloud-init drive, besides ``ipconfigN`` and ``netN``
 (``PVE::QemuServer::cloudinit_pending_properties``)."""
 

@@ -14,7 +14,8 @@ from urllib.parse import quote, unquote
 
 from qlop.model.guest.guest import GuestKind, OptionValue, Properties
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.option_table import GATEWAYS, RULES, Form, OptionRule
+from qlop.model.guest.option_rule import Form, OptionRule
+from qlop.model.guest.option_table import GATEWAYS, RULES
 
 _TRUE = frozenset({"1", "yes", "on", "true"})
 _FALSE = frozenset({"0", "no", "off", "false"})

@@ -13,86 +13,40 @@ Rules about several options are in ``rules/config/combinations.py``, and those a
 are too low in ``rules/config/limit_cuts.py``.
 """
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
-from enum import Enum
+from collections.abc import Callable, Mapping
+from dataclasses import replace
 
 from qlop.model.guest import variables
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.option_rule import Form, OptionRule, Right, Shown
 
 
-class Form(Enum):
-    """How PVE writes an option."""
-
-    BOOL = "bool"
-    NUMBER = "number"
-    TEXT = "text"
-    DESCRIPTION = "description"
-    TAGS = "tags"
-    LIST = "list"
-    """Words separated by space, comma or semicolon. Their order matters (``nameserver``)."""
-    SET = "set"
-    """The same, but the order does not matter (``hotplug``)."""
-    PROPERTIES = "properties"
-    URLENCODED = "urlencoded"
-    """Text that PVE stores percent-encoded (``sshkeys``)."""
-    LINES = "lines"
-    """Lines of ``key = value`` (``lxc``)."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class OptionRule:
-    """The facts about one option.
-
-    ``default`` is PVE's default in canonical form. ``impact`` is the impact of setting the
-    option on a *running* guest, or of adding the disk or NIC; a stopped guest is never
-    interrupted. ``default_key`` is the property that may be written without its key (``host``
-    for ``cputype=host``). ``bool_keys`` and ``number_keys`` are properties that are booleans and
-    numbers.
-    """
-
-    form: Form
-    impact: Impact
-    default: OptionValue = ""
-    default_key: str = ""
-    bool_keys: frozenset[str] = frozenset()
-    number_keys: frozenset[str] = frozenset()
-    aliases: Mapping[str, str] = field(default_factory=dict)
-    """Other names of properties or values, with the canonical name."""
-    property_defaults: Mapping[str, str] = field(default_factory=dict)
-    property_impacts: Mapping[str, Impact] = field(default_factory=dict)
-    """The impact of changing single properties."""
-    default_property_impact: Impact | None = None
-    """The impact of changing any other property. None: the same as ``impact``."""
-    isolating: frozenset[str] = frozenset()
-    """Properties that disconnect a NIC when they are set to 1, but not when they are cleared."""
-    max_value: int | None = None
-    """PVE silently reduces a larger number to this one."""
-    numbered: bool = False
-    """The name of the option ends with a number (``net0``)."""
-    create_only: bool = False
-    """Fixed at creation: PVE refuses to change the option, or the guest would break."""
-    fixed: frozenset[str] = frozenset()
-    """Properties that describe the content of a volume. They are fixed at its creation."""
-    pinned: Mapping[str, str] = field(default_factory=dict)
-    """Values of ``default_key`` that PVE pins to a version, with the start of the pinned value."""
-    required: frozenset[str] = frozenset()
-    """Properties that PVE requires in a write, although they have a default."""
-    requires: Mapping[str, tuple[str, str]] = field(default_factory=dict)
-    """For ``property`` or ``property=value``: another property, and a pattern for its value."""
-    excludes: tuple[tuple[str, str], ...] = ()
-    """Pairs of ``property`` or ``property=value`` that are invalid together."""
-    is_device: bool = False
-    """Without the option the guest has no such device, so the defaults do not apply."""
-
-
-def _rule(form: Form, impact: Impact, default: OptionValue = "") -> OptionRule:
-    return OptionRule(form=form, impact=impact, default=default)
+def _rule(
+    form: Form,
+    impact: Impact,
+    right: Right,
+    shown: Shown,
+    default: OptionValue = "",
+    *,
+    exports_default: bool = True,
+    in_cloud_init: bool = False,
+) -> OptionRule:
+    return OptionRule(
+        form=form,
+        impact=impact,
+        right=right,
+        shown=shown,
+        default=default,
+        exports_default=exports_default,
+        in_cloud_init=in_cloud_init,
+    )
 
 
 def _properties(
     impact: Impact,
+    right: Right,
+    shown: Shown,
     default_key: str = "",
     *,
     bools: str = "",
@@ -103,10 +57,14 @@ def _properties(
     isolating: frozenset[str] = frozenset(),
     default_property_impact: Impact | None = None,
     numbered: bool = False,
+    exports_default: bool = True,
+    in_cloud_init: bool = False,
 ) -> OptionRule:
     return OptionRule(
         form=Form.PROPERTIES,
         impact=impact,
+        right=right,
+        shown=shown,
         default={},
         default_key=default_key,
         bool_keys=frozenset(bools.split()),
@@ -117,6 +75,8 @@ def _properties(
         default_property_impact=default_property_impact,
         isolating=isolating,
         numbered=numbered,
+        exports_default=exports_default,
+        in_cloud_init=in_cloud_init,
     )
 
 
@@ -165,6 +125,8 @@ GATEWAYS = {"gw": ("ip", ".+/.+"), "gw6": ("ip6", ".+/.+")}
 def _drive(impact: Impact) -> OptionRule:
     rule = _properties(
         impact,
+        Right.DISK,
+        Shown.IN_CHANGES,
         "file",
         bools=_DRIVE_BOOLS,
         numbers=" ".join(_RATES),
@@ -198,7 +160,9 @@ _CLOUD_INIT = Impact.NONE
 """Cloud-init options are never pending (they are in ``$fast_plug_option``). PVE writes the drive
 again when the guest starts, so a running guest is not affected."""
 
-_CPU_UNITS = OptionRule(form=Form.NUMBER, impact=Impact.HOT, max_value=10000)
+_CPU_UNITS = OptionRule(
+    form=Form.NUMBER, impact=Impact.HOT, right=Right.UNCHECKED, shown=Shown.ALWAYS, max_value=10000
+)
 """``clamp_cpu_shares`` (PVE/CGroup.pm) sets the maximum, on cgroup v2."""
 
 CPU_FLAGS = (
@@ -208,56 +172,82 @@ CPU_FLAGS = (
 """The flags that PVE allows without a custom CPU model (``validate_vm_cpu_conf``)."""
 
 VM_RULES: Mapping[str, OptionRule] = {
-    "name": _rule(Form.TEXT, Impact.NONE),
-    "description": _rule(Form.DESCRIPTION, Impact.NONE),
-    "tags": _rule(Form.TAGS, Impact.NONE),
-    "onboot": _rule(Form.BOOL, Impact.NONE, "0"),
-    "protection": _rule(Form.BOOL, Impact.NONE, "0"),
-    "startup": _properties(Impact.NONE, "order", numbers="order up down"),
-    "hookscript": _rule(Form.TEXT, Impact.NONE),
-    "migrate_downtime": _rule(Form.NUMBER, Impact.NONE, "0.1"),
-    "migrate_speed": _rule(Form.NUMBER, Impact.NONE, "0"),
-    "vmstatestorage": _rule(Form.TEXT, Impact.NONE),
-    "memory": OptionRule(
-        form=Form.NUMBER, impact=Impact.REBOOT, default="512", default_key="current"
+    "name": _rule(Form.TEXT, Impact.NONE, Right.UNCHECKED, Shown.ALWAYS, in_cloud_init=True),
+    "description": _rule(Form.DESCRIPTION, Impact.NONE, Right.UNCHECKED, Shown.IN_CHANGES),
+    "tags": _rule(Form.TAGS, Impact.NONE, Right.UNCHECKED, Shown.ALWAYS),
+    "onboot": _rule(Form.BOOL, Impact.NONE, Right.UNCHECKED, Shown.ALWAYS, "0"),
+    "protection": _rule(Form.BOOL, Impact.NONE, Right.UNCHECKED, Shown.ALWAYS, "0"),
+    "startup": _properties(
+        Impact.NONE, Right.UNCHECKED, Shown.ALWAYS, "order", numbers="order up down"
     ),
-    "balloon": _rule(Form.NUMBER, Impact.HOT),
-    "shares": _rule(Form.NUMBER, Impact.NONE, "1000"),
-    "sockets": _rule(Form.NUMBER, Impact.REBOOT, "1"),
-    "cores": _rule(Form.NUMBER, Impact.REBOOT, "1"),
-    "vcpus": _rule(Form.NUMBER, Impact.REBOOT, "0"),
+    "hookscript": _rule(Form.TEXT, Impact.NONE, Right.ROOT, Shown.ALWAYS),
+    "migrate_downtime": _rule(Form.NUMBER, Impact.NONE, Right.UNCHECKED, Shown.IN_CHANGES, "0.1"),
+    "migrate_speed": _rule(Form.NUMBER, Impact.NONE, Right.UNCHECKED, Shown.IN_CHANGES, "0"),
+    "vmstatestorage": _rule(Form.TEXT, Impact.NONE, Right.UNCHECKED, Shown.IN_CHANGES),
+    "memory": OptionRule(
+        form=Form.NUMBER,
+        impact=Impact.REBOOT,
+        right=Right.MEMORY,
+        shown=Shown.ALWAYS,
+        default="512",
+        default_key="current",
+        exports_default=False,
+    ),
+    "balloon": _rule(Form.NUMBER, Impact.HOT, Right.MEMORY, Shown.ALWAYS),
+    "shares": _rule(Form.NUMBER, Impact.NONE, Right.UNCHECKED, Shown.IN_CHANGES, "1000"),
+    "sockets": _rule(Form.NUMBER, Impact.REBOOT, Right.CPU, Shown.ALWAYS, "1"),
+    "cores": _rule(Form.NUMBER, Impact.REBOOT, Right.CPU, Shown.ALWAYS, "1"),
+    "vcpus": _rule(
+        Form.NUMBER, Impact.REBOOT, Right.CPU, Shown.ALWAYS, "0", exports_default=False
+    ),
     "cpu": replace(
-        _properties(Impact.REBOOT, "cputype", bools="hidden", defaults="cputype=kvm64 hidden=0"),
+        _properties(
+            Impact.REBOOT,
+            Right.CPU,
+            Shown.ALWAYS,
+            "cputype",
+            bools="hidden",
+            defaults="cputype=kvm64 hidden=0",
+        ),
         required=frozenset({"cputype"}),  # `validate_vm_cpu_conf`
     ),
-    "cpulimit": _rule(Form.NUMBER, Impact.HOT, "0"),
+    "cpulimit": _rule(Form.NUMBER, Impact.HOT, Right.UNCHECKED, Shown.ALWAYS, "0"),
     "cpuunits": _CPU_UNITS,
-    "affinity": _rule(Form.TEXT, Impact.REBOOT),
-    "numa": _rule(Form.BOOL, Impact.REBOOT, "0"),
-    "hugepages": _rule(Form.TEXT, Impact.REBOOT),
-    "keephugepages": _rule(Form.BOOL, Impact.REBOOT, "0"),
-    "args": _rule(Form.TEXT, Impact.REBOOT),
+    "affinity": _rule(Form.TEXT, Impact.REBOOT, Right.ROOT, Shown.ALWAYS),
+    "numa": _rule(Form.BOOL, Impact.REBOOT, Right.CPU, Shown.ALWAYS, "0"),
+    "hugepages": _rule(Form.TEXT, Impact.REBOOT, Right.ROOT, Shown.ALWAYS),
+    "keephugepages": _rule(Form.BOOL, Impact.REBOOT, Right.ROOT, Shown.ALWAYS, "0"),
+    "args": _rule(Form.TEXT, Impact.REBOOT, Right.ROOT, Shown.NEVER),
     # PVE pins the machine of Windows (`check_and_pin_machine_string`, PVE/QemuServer/Machine.pm).
     # Without the pin, Windows may get the hardware of QEMU 5.1.
     "machine": replace(
-        _properties(Impact.REBOOT, "type", bools="enable-s3 enable-s4", defaults="type=pc"),
+        _properties(
+            Impact.REBOOT,
+            Right.HARDWARE,
+            Shown.ALWAYS,
+            "type",
+            bools="enable-s3 enable-s4",
+            defaults="type=pc",
+        ),
         pinned={"pc": "pc-i440fx-", "q35": "pc-q35-", "virt": "virt-"},
         requires={"viommu=intel": ("type", ".*q35.*"), "aw-bits": ("viommu", ".+")},
     ),
-    "arch": _rule(Form.TEXT, Impact.REBOOT),
-    "bios": _rule(Form.TEXT, Impact.REBOOT, "seabios"),
-    "acpi": _rule(Form.BOOL, Impact.REBOOT, "1"),
-    "kvm": _rule(Form.BOOL, Impact.REBOOT, "1"),
-    "reboot": _rule(Form.BOOL, Impact.REBOOT, "1"),
-    "freeze": _rule(Form.BOOL, Impact.REBOOT, "0"),
-    "tdf": _rule(Form.BOOL, Impact.REBOOT, "0"),
-    "localtime": _rule(Form.BOOL, Impact.REBOOT),
-    "keyboard": _rule(Form.TEXT, Impact.REBOOT),
-    "scsihw": _rule(Form.TEXT, Impact.REBOOT, "lsi"),
-    "ostype": _rule(Form.TEXT, Impact.REBOOT, "other"),
-    "boot": _properties(Impact.REBOOT, "legacy"),
+    "arch": _rule(Form.TEXT, Impact.REBOOT, Right.UNCHECKED, Shown.ALWAYS),
+    "bios": _rule(Form.TEXT, Impact.REBOOT, Right.OPTIONS, Shown.ALWAYS, "seabios"),
+    "acpi": _rule(Form.BOOL, Impact.REBOOT, Right.HARDWARE, Shown.ALWAYS, "1"),
+    "kvm": _rule(Form.BOOL, Impact.REBOOT, Right.HARDWARE, Shown.ALWAYS, "1"),
+    "reboot": _rule(Form.BOOL, Impact.REBOOT, Right.UNCHECKED, Shown.IN_CHANGES, "1"),
+    "freeze": _rule(Form.BOOL, Impact.REBOOT, Right.UNCHECKED, Shown.IN_CHANGES, "0"),
+    "tdf": _rule(Form.BOOL, Impact.REBOOT, Right.UNCHECKED, Shown.IN_CHANGES, "0"),
+    "localtime": _rule(Form.BOOL, Impact.REBOOT, Right.OPTIONS, Shown.ALWAYS),
+    "keyboard": _rule(Form.TEXT, Impact.REBOOT, Right.OPTIONS, Shown.ALWAYS),
+    "scsihw": _rule(Form.TEXT, Impact.REBOOT, Right.HARDWARE, Shown.ALWAYS, "lsi"),
+    "ostype": _rule(Form.TEXT, Impact.REBOOT, Right.OPTIONS, Shown.ALWAYS, "other"),
+    "boot": _properties(Impact.REBOOT, Right.DISK, Shown.ALWAYS, "legacy"),
     "agent": _properties(
         Impact.REBOOT,
+        Right.OPTIONS,
+        Shown.ALWAYS,
         "enabled",
         bools="enabled fstrim_cloned_disks freeze-fs-on-backup",
         defaults="enabled=0 fstrim_cloned_disks=0 freeze-fs-on-backup=1 type=virtio",
@@ -266,20 +256,49 @@ VM_RULES: Mapping[str, OptionRule] = {
         impacts={"fstrim_cloned_disks": Impact.NONE},
     ),
     "vga": replace(
-        _properties(Impact.REBOOT, "type", numbers="memory"),
+        _properties(Impact.REBOOT, Right.HARDWARE, Shown.ALWAYS, "type", numbers="memory"),
         # `assert_clipboard_config`
         requires={"clipboard": ("type", "|(std|cirrus|vmware|virtio|qxl).*")},
     ),
-    "serial": OptionRule(form=Form.TEXT, impact=Impact.REBOOT, numbered=True),
+    "serial": OptionRule(
+        form=Form.TEXT,
+        impact=Impact.REBOOT,
+        right=Right.HARDWARE,
+        shown=Shown.ALWAYS,
+        numbered=True,
+    ),
     "audio": replace(
-        _properties(Impact.REBOOT, defaults="driver=spice", numbered=True), is_device=True
+        _properties(
+            Impact.REBOOT,
+            Right.HARDWARE,
+            Shown.ALWAYS,
+            defaults="driver=spice",
+            numbered=True,
+            exports_default=False,
+        ),
+        is_device=True,
     ),
     "spice_enhancements": _properties(
-        Impact.REBOOT, bools="foldersharing", defaults="foldersharing=0 videostreaming=off"
+        Impact.REBOOT,
+        Right.ROOT,
+        Shown.ALWAYS,
+        bools="foldersharing",
+        defaults="foldersharing=0 videostreaming=off",
+        exports_default=False,
     ),
-    "usb": _properties(Impact.HOT, "host", bools="usb3", defaults="usb3=0", numbered=True),
+    "usb": _properties(
+        Impact.HOT,
+        Right.HARDWARE,
+        Shown.ALWAYS,
+        "host",
+        bools="usb3",
+        defaults="usb3=0",
+        numbered=True,
+    ),
     "virtiofs": _properties(
         Impact.REBOOT,
+        Right.UNCHECKED,
+        Shown.ALWAYS,
         "dirid",
         bools="direct-io expose-acl expose-xattr",
         defaults="cache=auto direct-io=0 expose-acl=0 expose-xattr=0",
@@ -287,6 +306,8 @@ VM_RULES: Mapping[str, OptionRule] = {
     ),
     "hostpci": _properties(
         Impact.REBOOT,
+        Right.HARDWARE,
+        Shown.ALWAYS,
         "host",
         bools="pcie rombar x-vga legacy-igd",
         defaults="pcie=0 rombar=1 x-vga=0 legacy-igd=0 driver=vfio",
@@ -294,40 +315,68 @@ VM_RULES: Mapping[str, OptionRule] = {
     ),
     "rng": _properties(
         Impact.REBOOT,
+        Right.HARDWARE,
+        Shown.ALWAYS,
         "source",
         numbers="max_bytes period",
         defaults="max_bytes=1024 period=1000",
         numbered=True,
+        exports_default=False,
     ),
     "watchdog": replace(
-        _properties(Impact.REBOOT, "model", defaults="model=i6300esb"), is_device=True
+        _properties(
+            Impact.REBOOT,
+            Right.HARDWARE,
+            Shown.ALWAYS,
+            "model",
+            defaults="model=i6300esb",
+            exports_default=False,
+        ),
+        is_device=True,
     ),
-    "tablet": _rule(Form.BOOL, Impact.HOT, "1"),
+    "tablet": _rule(Form.BOOL, Impact.HOT, Right.HARDWARE, Shown.ALWAYS, "1"),
     "hotplug": OptionRule(
         form=Form.SET,
         impact=Impact.NONE,
+        right=Right.HARDWARE,
+        shown=Shown.ALWAYS,
         default="disk,network,usb",
         aliases={"1": "disk,network,usb"},
     ),
-    "smbios": _properties(Impact.REBOOT, bools="base64", defaults="base64=0", numbered=True),
-    "ciuser": _rule(Form.TEXT, _CLOUD_INIT),
-    "cipassword": _rule(Form.TEXT, _CLOUD_INIT),
-    "ciupgrade": _rule(Form.BOOL, _CLOUD_INIT, "1"),
-    "sshkeys": _rule(Form.URLENCODED, _CLOUD_INIT),
+    "smbios": _properties(
+        Impact.REBOOT,
+        Right.UNCHECKED,
+        Shown.IN_CHANGES,
+        bools="base64",
+        defaults="base64=0",
+        numbered=True,
+    ),
+    "ciuser": _rule(Form.TEXT, _CLOUD_INIT, Right.UNCHECKED, Shown.ALWAYS, in_cloud_init=True),
+    "cipassword": _rule(Form.TEXT, _CLOUD_INIT, Right.UNCHECKED, Shown.NEVER, in_cloud_init=True),
+    "ciupgrade": _rule(
+        Form.BOOL, _CLOUD_INIT, Right.UNCHECKED, Shown.ALWAYS, "1", in_cloud_init=True
+    ),
+    "sshkeys": _rule(
+        Form.URLENCODED, _CLOUD_INIT, Right.UNCHECKED, Shown.IN_COMPARISON, in_cloud_init=True
+    ),
     # No effect before the next boot. Then the guest has another address.
     "ipconfig": OptionRule(
         form=Form.PROPERTIES,
         impact=Impact.DISCONNECT,
+        right=Right.UNCHECKED,
+        shown=Shown.ALWAYS,
         default={},
         numbered=True,
         requires=GATEWAYS,
     ),
-    "nameserver": _rule(Form.LIST, _CLOUD_INIT),
-    "searchdomain": _rule(Form.LIST, _CLOUD_INIT),
-    "cicustom": _properties(_CLOUD_INIT),
-    "citype": _rule(Form.TEXT, _CLOUD_INIT),
+    "nameserver": _rule(Form.LIST, _CLOUD_INIT, Right.NETWORK, Shown.ALWAYS, in_cloud_init=True),
+    "searchdomain": _rule(Form.LIST, _CLOUD_INIT, Right.NETWORK, Shown.ALWAYS, in_cloud_init=True),
+    "cicustom": _properties(_CLOUD_INIT, Right.UNCHECKED, Shown.ALWAYS, in_cloud_init=True),
+    "citype": _rule(Form.TEXT, _CLOUD_INIT, Right.UNCHECKED, Shown.ALWAYS, in_cloud_init=True),
     "net": _properties(
         Impact.HOT,
+        Right.NETWORK,
+        Shown.IN_CHANGES,
         "model",
         bools="firewall link_down host-tunnel",
         numbers="mtu queues rate tag",
@@ -340,6 +389,8 @@ VM_RULES: Mapping[str, OptionRule] = {
     "efidisk": replace(
         _properties(
             Impact.REBOOT,
+            Right.DISK,
+            Shown.IN_CHANGES,
             "file",
             bools="pre-enrolled-keys",
             defaults="efitype=2m pre-enrolled-keys=0",
@@ -351,6 +402,8 @@ VM_RULES: Mapping[str, OptionRule] = {
     "tpmstate": replace(
         _properties(
             Impact.REBOOT,
+            Right.DISK,
+            Shown.IN_CHANGES,
             "file",
             defaults="version=v1.2",
             aliases={"volume": "file"},
@@ -369,43 +422,72 @@ _VOLUME_DEFAULTS = "quota=0 replicate=1 ro=0 shared=0"
 
 CONTAINER_RULES: Mapping[str, OptionRule] = {
     # Written at once. The container itself uses the new name from its next start on.
-    "hostname": _rule(Form.TEXT, Impact.NONE),
-    "description": _rule(Form.DESCRIPTION, Impact.NONE),
-    "tags": _rule(Form.TAGS, Impact.NONE),
-    "onboot": _rule(Form.BOOL, Impact.NONE, "0"),
-    "protection": _rule(Form.BOOL, Impact.NONE, "0"),
-    "startup": _properties(Impact.NONE, "order", numbers="order up down"),
-    "hookscript": _rule(Form.TEXT, Impact.NONE),
-    "memory": _rule(Form.NUMBER, Impact.HOT, "512"),
-    "swap": _rule(Form.NUMBER, Impact.HOT, "512"),
-    "cores": _rule(Form.NUMBER, Impact.HOT),
-    "cpulimit": _rule(Form.NUMBER, Impact.HOT, "0"),
+    "hostname": _rule(Form.TEXT, Impact.NONE, Right.UNCHECKED, Shown.ALWAYS),
+    "description": _rule(Form.DESCRIPTION, Impact.NONE, Right.UNCHECKED, Shown.IN_CHANGES),
+    "tags": _rule(Form.TAGS, Impact.NONE, Right.UNCHECKED, Shown.ALWAYS),
+    "onboot": _rule(Form.BOOL, Impact.NONE, Right.UNCHECKED, Shown.ALWAYS, "0"),
+    "protection": _rule(Form.BOOL, Impact.NONE, Right.UNCHECKED, Shown.ALWAYS, "0"),
+    "startup": _properties(
+        Impact.NONE, Right.UNCHECKED, Shown.ALWAYS, "order", numbers="order up down"
+    ),
+    "hookscript": _rule(Form.TEXT, Impact.NONE, Right.ROOT, Shown.ALWAYS),
+    "memory": _rule(
+        Form.NUMBER, Impact.HOT, Right.MEMORY, Shown.ALWAYS, "512", exports_default=False
+    ),
+    "swap": _rule(Form.NUMBER, Impact.HOT, Right.UNCHECKED, Shown.ALWAYS, "512"),
+    "cores": _rule(Form.NUMBER, Impact.HOT, Right.CPU, Shown.ALWAYS),
+    "cpulimit": _rule(Form.NUMBER, Impact.HOT, Right.UNCHECKED, Shown.ALWAYS, "0"),
     "cpuunits": _CPU_UNITS,
-    "nameserver": _rule(Form.LIST, Impact.REBOOT),
-    "searchdomain": _rule(Form.LIST, Impact.REBOOT),
+    "nameserver": _rule(Form.LIST, Impact.REBOOT, Right.NETWORK, Shown.ALWAYS),
+    "searchdomain": _rule(Form.LIST, Impact.REBOOT, Right.NETWORK, Shown.ALWAYS),
     "features": _properties(
         Impact.REBOOT,
+        Right.ALLOCATE,
+        Shown.ALWAYS,
         bools="nesting keyctl fuse mknod force_rw_sys",
         defaults="nesting=0 keyctl=0 fuse=0 mknod=0 force_rw_sys=0",
     ),
-    "tty": _rule(Form.NUMBER, Impact.REBOOT, "2"),
-    "console": _rule(Form.BOOL, Impact.REBOOT, "1"),
-    "cmode": _rule(Form.TEXT, Impact.REBOOT, "tty"),
-    "debug": _rule(Form.BOOL, Impact.REBOOT, "0"),
-    "timezone": _rule(Form.TEXT, Impact.REBOOT),
-    "lxc": _rule(Form.LINES, Impact.REBOOT),
-    "env": _rule(Form.TEXT, Impact.REBOOT, variables.EMPTY),
-    "entrypoint": _rule(Form.TEXT, Impact.REBOOT, "/sbin/init"),
+    "tty": _rule(Form.NUMBER, Impact.REBOOT, Right.OPTIONS, Shown.ALWAYS, "2"),
+    "console": _rule(Form.BOOL, Impact.REBOOT, Right.OPTIONS, Shown.ALWAYS, "1"),
+    "cmode": _rule(Form.TEXT, Impact.REBOOT, Right.OPTIONS, Shown.ALWAYS, "tty"),
+    "debug": _rule(Form.BOOL, Impact.REBOOT, Right.UNCHECKED, Shown.IN_CHANGES, "0"),
+    "timezone": _rule(Form.TEXT, Impact.REBOOT, Right.OPTIONS, Shown.ALWAYS),
+    "lxc": _rule(Form.LINES, Impact.REBOOT, Right.ROOT, Shown.NEVER),
+    "env": _rule(Form.TEXT, Impact.REBOOT, Right.OPTIONS, Shown.NEVER, variables.EMPTY),
+    "entrypoint": _rule(
+        Form.TEXT, Impact.REBOOT, Right.OPTIONS, Shown.NEVER, "/sbin/init", exports_default=False
+    ),
     # "unable to modify read-only option" (`update_pct_config`).
     "unprivileged": OptionRule(
-        form=Form.BOOL, impact=Impact.DATA_LOSS, default="0", create_only=True
+        form=Form.BOOL,
+        impact=Impact.DATA_LOSS,
+        right=Right.UNCHECKED,
+        shown=Shown.ALWAYS,
+        default="0",
+        create_only=True,
     ),
     # PVE accepts changes of these two (as pending), but the root file system would not fit.
-    "arch": OptionRule(form=Form.TEXT, impact=Impact.REBOOT, default="amd64", create_only=True),
-    "ostype": OptionRule(form=Form.TEXT, impact=Impact.REBOOT, create_only=True),
+    "arch": OptionRule(
+        form=Form.TEXT,
+        impact=Impact.REBOOT,
+        right=Right.UNCHECKED,
+        shown=Shown.ALWAYS,
+        default="amd64",
+        create_only=True,
+        exports_default=False,
+    ),
+    "ostype": OptionRule(
+        form=Form.TEXT,
+        impact=Impact.REBOOT,
+        right=Right.OPTIONS,
+        shown=Shown.ALWAYS,
+        create_only=True,
+    ),
     "net": replace(
         _properties(
             Impact.HOT,
+            Right.NETWORK,
+            Shown.IN_CHANGES,
             bools="firewall link_down host-managed",
             numbers="mtu rate tag",
             defaults=_NIC_DEFAULTS + " host-managed=0 type=veth",
@@ -417,17 +499,28 @@ CONTAINER_RULES: Mapping[str, OptionRule] = {
     ),
     "dev": _properties(
         Impact.HOT,
+        Right.UNCHECKED,
+        Shown.ALWAYS,
         "path",
         bools="deny-write",
         defaults="deny-write=0",
         default_property_impact=Impact.REBOOT,
         numbered=True,
     ),
-    "rootfs": _properties(Impact.REBOOT, "volume", bools=_VOLUME_BOOLS, defaults=_VOLUME_DEFAULTS),
+    "rootfs": _properties(
+        Impact.REBOOT,
+        Right.DISK,
+        Shown.IN_CHANGES,
+        "volume",
+        bools=_VOLUME_BOOLS,
+        defaults=_VOLUME_DEFAULTS,
+    ),
     # A mount point is mounted into the running container only if its slot was free. Unlike a VM's
     # disk, a mount point is not backed up by default (`mountpoint_backup_enabled`).
     "mp": _properties(
         Impact.HOT,
+        Right.DISK,
+        Shown.IN_CHANGES,
         "volume",
         bools=_VOLUME_BOOLS + " backup keepattrs",
         defaults=_VOLUME_DEFAULTS + " backup=0 keepattrs=0",
@@ -445,3 +538,9 @@ DISK_BASES: Mapping[GuestKind, frozenset[str]] = {
     GuestKind.VM: frozenset({"scsi", "virtio", "sata", "ide", "efidisk", "tpmstate"}),
     GuestKind.CONTAINER: frozenset({"rootfs", "mp"}),
 }
+
+
+def options_where(condition: Callable[[OptionRule], bool]) -> frozenset[str]:
+    """Return the names of the options, of VMs or containers, whose row meets a condition."""
+    rows = [*VM_RULES.items(), *CONTAINER_RULES.items()]
+    return frozenset(name for name, rule in rows if condition(rule))

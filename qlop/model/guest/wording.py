@@ -14,7 +14,8 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.manifest_keys import LIST, Row, Table, Value
 from qlop.model.guest.node_device import owner_of
 from qlop.model.guest.option import base_of, parse_properties, rule_for
-from qlop.model.guest.option_table import DISK_BASES, Form, OptionRule
+from qlop.model.guest.option_rule import Form, OptionRule, Shown
+from qlop.model.guest.option_table import DISK_BASES, options_where
 from qlop.model.messages.text import short, short_pair
 from qlop.model.secrets.masking import Masker
 from qlop.model.secrets.secret import PASSWORD_OPTION
@@ -24,8 +25,8 @@ NONE = "none"
 """The word with which a manifest says that a value is not set."""
 DIFFERS = "the guest differs from its manifest"
 """The usual reason of a write. Its changes say how."""
-SECRET = frozenset({PASSWORD_OPTION, variables.OPTION, "sshkeys", "args", "entrypoint", "lxc"})
-"""Command lines and the raw lines of LXC often contain passwords."""
+SECRET = options_where(lambda rule: rule.shown in {Shown.NEVER, Shown.IN_COMPARISON})
+"""The options whose values are not part of the text of a change."""
 
 _NAMES = {
     PASSWORD_OPTION: "cloudInit.password",

@@ -4,17 +4,17 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import Enum
-from typing import assert_never
 
 from qlop.model.desired.commit import Commit
 from qlop.model.desired.site_policy import Prune
 from qlop.model.features.drain import NodeFailure
 from qlop.model.guest.guest import GuestKind
+from qlop.model.hold_table import HOLDS, Strict
 from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, SubjectId, VmId
 from qlop.model.messages.finding import Finding
 from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.plan.plan import Change, Plan, Planned
-from qlop.model.verdict import Held, Hold, SubjectVerdict, held_in
+from qlop.model.verdict import Held, SubjectVerdict, held_in
 
 
 class Review(Enum):
@@ -124,40 +124,4 @@ def refuses(held: Held) -> bool:
     """Return whether a hold lasts until somebody corrects the manifests or the cluster."""
     if held.is_routine:
         return False
-    match held.reason:
-        case (  # These can end with time.
-            Hold.POWER_UNKNOWN | Hold.IN_FLIGHT | Hold.AMBIGUOUS | Hold.TASK_RUNNING | Hold.LOCKED
-            | Hold.BACKOFF | Hold.BUDGET | Hold.ROLLOUT | Hold.ROLLOUT_STALLED | Hold.LOAD_BALANCER
-            | Hold.DEPENDENCY | Hold.HEALING | Hold.VERIFYING | Hold.HEALTH_UNKNOWN | Hold.WINDOW
-            | Hold.REMOVAL_UNCONFIRMED | Hold.TOMBSTONED | Hold.SUSPENDED | Hold.FROZEN
-            | Hold.LOAD_TEST | Hold.GUEST_UNREACHABLE
-        ):  # fmt: skip
-            return False
-        case Hold.APPROVAL | Hold.KEEPING | Hold.ADOPTION | Hold.RESTORE_UNPROVEN | Hold.ORPHANED:
-            return False  # The normal results of a good commit. An order may follow the merge.
-        case Hold.BACKUPS_AT_RISK:
-            return False  # The cause is in PVE, and must not stop the commits of all services.
-        case Hold.UNHEALTHY | Hold.ACCESS_WRONG:
-            return False  # A check has failed before the commit, which may be the repair.
-        case (  # The plan can't tell whether the change is possible.
-            Hold.OBSERVATION_INCOMPLETE
-            | Hold.NO_QUORUM
-            | Hold.NODE_OFFLINE
-            | Hold.CONFIG_UNREAD
-            | Hold.NODE_RETURNED
-        ):
-            return True
-        case (
-            Hold.CLOCK_DIFFERS | Hold.DENIED | Hold.REPLACEMENT | Hold.NO_SNAPSHOT | Hold.NOT_OURS
-            | Hold.POSSIBLE_DUPLICATE | Hold.CLUSTER_RENAMED | Hold.HALF_MADE | Hold.IS_TEMPLATE
-            | Hold.IDENTITY_MISMATCH | Hold.DUPLICATE_MARK | Hold.JOURNAL_INCOMPLETE | Hold.MISSING
-            | Hold.BACKUP_NEEDED | Hold.PROTECTED | Hold.FUSE | Hold.ADDRESS_IN_USE | Hold.RUNS_QLOP
-            | Hold.DRAIN | Hold.HA_MANAGED | Hold.INTERRUPTION_NEEDED | Hold.LOAD_TEST_BLOCKED
-            | Hold.LOAD_TEST_FAILED | Hold.RUN_FAILED | Hold.SOFTWARE_DRIFT | Hold.REVISION_BAD
-            | Hold.DATA_LOSS | Hold.UNSUPPORTED_CHANGE | Hold.NO_FREE_VMID | Hold.NO_NODE
-            | Hold.NO_CAPACITY | Hold.SECRET_UNUSABLE | Hold.NO_STORAGE | Hold.NO_BRIDGE
-            | Hold.NO_DEVICE | Hold.FIREWALL_OFF | Hold.NO_POOL | Hold.NO_TEMPLATE | Hold.AUDIT
-        ):  # fmt: skip
-            return True
-        case _ as never:
-            assert_never(never)
+    return HOLDS[held.reason].strict is Strict.FAILS

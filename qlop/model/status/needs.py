@@ -16,6 +16,7 @@ from qlop.model.features.dumps import DumpStatus
 from qlop.model.features.risks import RiskKind
 from qlop.model.features.survive import SurviveState
 from qlop.model.guest.health import Condition
+from qlop.model.hold_table import HOLDS, Awaits
 from qlop.model.messages.finding import Severity
 from qlop.model.verdict import Held, Hold, parts_of
 
@@ -45,61 +46,34 @@ class Rule:
 
 
 _SOON: Final = timedelta(minutes=10)
-_PERSON, _INTENDED, _INFO = Rule(Need.PERSON), Rule(Need.INTENDED), Rule(Need.INFO)
+_PERSON = Rule(Need.PERSON)
+_INTENDED = Rule(Need.INTENDED)
+_INFO = Rule(Need.INFO)
 _MOMENT = Rule(Need.WAITS, _SOON)
-_FAILURE = Rule(Need.WAITS, _SOON, is_failure=True)
-_HOUR = Rule(Need.WAITS, timedelta(hours=1))
-_QUEUE = Rule(Need.WAITS, timedelta(hours=2), follows=True)
 _WORK = Rule(Need.WAITS, timedelta(hours=12))
 """A backup, a migration or a first copy of large disks takes hours."""
 
-_NEEDING_A_PERSON: Final = (
-    Hold.NO_QUORUM, Hold.NODE_OFFLINE, Hold.CLOCK_DIFFERS, Hold.DENIED, Hold.AUDIT,
-    Hold.NODE_RETURNED,
-    # Identity
-    Hold.NOT_OURS, Hold.ADOPTION, Hold.HALF_MADE, Hold.MISSING, Hold.JOURNAL_INCOMPLETE,
-    Hold.IDENTITY_MISMATCH, Hold.POSSIBLE_DUPLICATE, Hold.CLUSTER_RENAMED, Hold.DUPLICATE_MARK,
-    Hold.IS_TEMPLATE,
-    # Decisions
-    Hold.APPROVAL, Hold.FUSE, Hold.BACKUP_NEEDED, Hold.BACKUPS_AT_RISK, Hold.PROTECTED,
-    Hold.ADDRESS_IN_USE, Hold.RUNS_QLOP, Hold.HA_MANAGED, Hold.REPLACEMENT, Hold.DRAIN,
-    Hold.INTERRUPTION_NEEDED, Hold.DATA_LOSS, Hold.UNSUPPORTED_CHANGE, Hold.RESTORE_UNPROVEN,
-    # Something is missing.
-    Hold.NO_FREE_VMID, Hold.NO_NODE, Hold.NO_CAPACITY, Hold.NO_STORAGE, Hold.NO_TEMPLATE,
-    Hold.NO_DEVICE, Hold.NO_BRIDGE, Hold.NO_POOL, Hold.NO_SNAPSHOT, Hold.SECRET_UNUSABLE,
-    Hold.FIREWALL_OFF, Hold.LOAD_TEST_BLOCKED,
-    # Something has failed, and qlop does not try again.
-    Hold.ROLLOUT_STALLED, Hold.LOAD_BALANCER, Hold.LOAD_TEST_FAILED, Hold.REVISION_BAD,
-    Hold.RUN_FAILED, Hold.SOFTWARE_DRIFT, Hold.UNHEALTHY, Hold.ACCESS_WRONG,
-)  # fmt: skip
+
+_BY_END: Final[Mapping[Awaits, Rule]] = {
+    Awaits.TASK: _WORK,
+    Awaits.TEST: _WORK,
+    Awaits.MOMENT: _MOMENT,
+    Awaits.RETRY: Rule(Need.WAITS, _SOON, is_failure=True),
+    Awaits.PAUSE: Rule(Need.WAITS, timedelta(hours=1)),
+    Awaits.TURN: Rule(Need.WAITS, timedelta(hours=2), follows=True),
+    Awaits.ROLLOUT: Rule(Need.WAITS),  # Without progress, the planner makes it ROLLOUT_STALLED.
+    Awaits.COMMIT: Rule(Need.WAITS, timedelta(hours=2)),
+    Awaits.GRACE: _INTENDED,
+    Awaits.RELEASE: _INTENDED,
+    Awaits.CONSENT: _PERSON,
+    Awaits.PERSON: _PERSON,
+    Awaits.NOTHING: _INFO,
+}
 
 State = Hold | BackupState | SurviveState | DrainState | Condition | Severity | RiskKind
 
 TABLE: Final[Mapping[State, Rule]] = {
-    **dict.fromkeys(_NEEDING_A_PERSON, _PERSON),
-    Hold.OBSERVATION_INCOMPLETE: _MOMENT,
-    Hold.CONFIG_UNREAD: _MOMENT,
-    Hold.POWER_UNKNOWN: _MOMENT,
-    Hold.LOCKED: _MOMENT,
-    Hold.BACKOFF: _FAILURE,
-    Hold.GUEST_UNREACHABLE: _FAILURE,
-    Hold.HEALTH_UNKNOWN: _FAILURE,
-    Hold.AMBIGUOUS: _HOUR,
-    Hold.HEALING: _HOUR,
-    Hold.KEEPING: Rule(Need.WAITS, timedelta(hours=2)),
-    Hold.REMOVAL_UNCONFIRMED: _HOUR,
-    Hold.BUDGET: _QUEUE,
-    Hold.DEPENDENCY: _QUEUE,
-    Hold.IN_FLIGHT: _WORK,
-    Hold.TASK_RUNNING: _WORK,
-    Hold.VERIFYING: _WORK,
-    Hold.LOAD_TEST: _WORK,
-    Hold.ROLLOUT: Rule(Need.WAITS),  # Without progress, the planner makes it ROLLOUT_STALLED.
-    Hold.WINDOW: _INTENDED,
-    Hold.SUSPENDED: _INTENDED,
-    Hold.FROZEN: _INTENDED,
-    Hold.TOMBSTONED: _INTENDED,
-    Hold.ORPHANED: _INFO,
+    **{hold: _BY_END[row.awaits] for hold, row in HOLDS.items()},
     BackupState.LATE: _PERSON,
     BackupState.DAMAGED: _PERSON,
     BackupState.SMALL: _PERSON,

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from qlop.model.hold_table import HOLDS, Others
 from qlop.model.status.needs import rule_of
 from qlop.model.status.problem import HELD
 from qlop.model.status.waits import Subject, holds_of, key_of
@@ -9,12 +10,6 @@ from qlop.model.verdict import Converged, Held, Hold
 
 QUESTIONS: Final = ("approval/", "by-hand/", "restless/")
 """The beginnings of the keys of problems that ask a person, and end with the answer."""
-_HIDING: Final = frozenset({
-    Hold.OBSERVATION_INCOMPLETE, Hold.NO_QUORUM, Hold.NODE_OFFLINE, Hold.CONFIG_UNREAD,
-    Hold.POWER_UNKNOWN, Hold.LOCKED, Hold.TASK_RUNNING, Hold.IN_FLIGHT, Hold.AMBIGUOUS,
-    Hold.CLOCK_DIFFERS, Hold.SUSPENDED, Hold.FROZEN, Hold.HEALING, Hold.KEEPING, Hold.MISSING,
-})  # fmt: skip
-"""With these holds the planner does not look for other problems of a guest."""
 _CHECKED_LAST: Final = frozenset({Hold.NO_SNAPSHOT.value, Hold.NO_TEMPLATE.value})
 """The planner looks at snapshots and snippets only if nothing else is held."""
 
@@ -25,7 +20,7 @@ def is_settled(subject: Subject, key: str) -> bool:
     if not isinstance(verdict, Held):
         return isinstance(verdict, Converged)
     holds = holds_of(subject)
-    if any(hold.state.reason in _HIDING for hold in holds):
+    if any(HOLDS[hold.state.reason].others is Others.HIDDEN for hold in holds):
         return False
     if key.startswith(QUESTIONS):
         return True

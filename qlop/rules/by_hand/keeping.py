@@ -15,6 +15,7 @@ from qlop.model.guest import wording
 from qlop.model.guest.impact import Impact
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import SERIES_GAP, HandChange, HandState, Watched
+from qlop.model.hold_table import STOPS_ROUTINE_CARE
 from qlop.model.ids import ActionId
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import sentence
@@ -25,7 +26,7 @@ from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.secrets.masking import may_hold_login
 from qlop.model.times.local_time import utc_text
-from qlop.model.verdict import STOPS_CARE, Held, Hold, held_in
+from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.by_hand import origin, weakening
 from qlop.rules.by_hand.values import OF_VOLUME, PUBLIC, Fields
@@ -225,7 +226,7 @@ def _why_later(builder: PlanBuilder, live: Fields, found: Watched) -> str:
         builder.replan_at(due_at)
         return f"at {utc_text(due_at)}, unless more edits follow"
     held = held_in(builder.verdicts[found.name].verdict)
-    if held is not None and held.reason in STOPS_CARE | {Hold.VERIFYING}:
+    if held is not None and held.reason in STOPS_ROUTINE_CARE:
         return "when nothing else works on the guest"
     only = frozenset({guest.vmid})
     builder.ask(Questions(deleted=only, configurations=only))

@@ -20,11 +20,12 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.value_record import checksum
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import SIZE, HandChange, HandState, Watched
+from qlop.model.hold_table import STOPS_CARE
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import Approve, approval_id
 from qlop.model.plan.plan import NOTES, ProposedAction
-from qlop.model.verdict import STOPS_CARE, Held, Hold, held_in
+from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, in_sequence

@@ -1,29 +1,14 @@
-"""Warn of a missing privilege while a write waits. Otherwise it would fail later, perhaps at night.
-
-The table is from ``check_vm_modify_config_perm`` (PVE/API2/Qemu.pm) and
-``check_ct_modify_config_perm`` (PVE/LXC.pm). It has only options that can need a reboot.
-"""
+"""Warn of a missing privilege while a write waits. Otherwise it would fail later, perhaps at night."""
 
 from collections.abc import Iterator, Sequence
 
 from qlop.model.guest.option import base_of
+from qlop.model.guest.option_rule import Right
+from qlop.model.guest.option_table import CONTAINER_RULES, VM_RULES
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.plan import Change, ProposedAction
 from qlop.rules.builder import missing_privilege
 from qlop.rules.builder.plan_builder import PlanBuilder
-
-_OPTIONS = {
-    "VM.Allocate": "features",
-    "VM.Config.CPU": "cores cpu numa sockets vcpus",
-    "VM.Config.Disk": "boot efidisk mp rootfs tpmstate virtio",
-    "VM.Config.HWType": "acpi audio hostpci hotplug kvm machine rng scsihw serial tablet usb vga"
-    " watchdog",
-    "VM.Config.Memory": "balloon memory",
-    "VM.Config.Network": "nameserver net searchdomain",
-    "VM.Config.Options": "agent bios cmode console entrypoint env keyboard localtime ostype"
-    " timezone tty",
-}
-_PRIVILEGES = {key: name for name, keys in _OPTIONS.items() for key in keys.split()}
 
 
 def warnings(
@@ -35,11 +20,20 @@ def warnings(
         return  # Such a token only reads, or has its privileges from a pool.
     needed = {}
     for change in (one for write in writes for one in write.changes):
-        name = _PRIVILEGES.get(base_of(change.field))
-        if base_of(change.field) in {"ide", "sata", "scsi"}:
-            name = "VM.Config.CDROM" if "media=cdrom" in change.new else "VM.Config.Disk"
+        name = _privilege_for(change)
         if name and rights.lacks(name, path) and not rights.only_in(guest.pool, name):
             needed[name] = change.field
     for name, key in sorted(needed.items()):
         grant = missing_privilege.grant(path, name, builder.source.caller)
         yield f"PVE will refuse the change of {key}. {grant}"
+
+
+def _privilege_for(change: Change) -> str:
+    """Return the privilege that a change needs, empty if qlop checks none."""
+    option = base_of(change.field)
+    if option in {"ide", "sata", "scsi"} and "media=cdrom" in change.new:
+        return "VM.Config.CDROM"
+    rule = VM_RULES.get(option) or CONTAINER_RULES.get(option)
+    if rule is None or rule.right in {Right.ROOT, Right.UNCHECKED}:
+        return ""
+    return rule.right.value

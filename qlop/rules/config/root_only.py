@@ -13,7 +13,8 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import node_device
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.guest.option import base_of, is_met
-from qlop.model.guest.option_table import DISK_BASES
+from qlop.model.guest.option_rule import Right
+from qlop.model.guest.option_table import DISK_BASES, options_where
 from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan import change_text
@@ -24,9 +25,7 @@ from qlop.rules.config.config_diff import ConfigDiff
 
 _SERIAL = re.compile(r"serial\d+")
 _DEVICE = re.compile(r"dev\d+")
-ALWAYS = frozenset(
-    {"hookscript", "args", "affinity", "hugepages", "keephugepages", "spice_enhancements", "lxc"}
-)
+ALWAYS = options_where(lambda rule: rule.right is Right.ROOT)
 """The options that a token can't write with any value."""
 
 NOT_STARTED = Held(

@@ -20,6 +20,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.history import trial
 from qlop.model.history.trial import TrialRole
+from qlop.model.hold_table import is_decided_by_people
 from qlop.model.ids import GuestName
 from qlop.model.messages.text import after_colon, not_ready_text, sentence
 from qlop.model.plan.plan import PlannedAction, ProposedAction
@@ -30,11 +31,6 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.dead_node import moved_guest
 from qlop.rules.ownership.marks import mark_of
 from qlop.rules.preconditions.readiness import is_down, readiness_of
-
-_DECIDED_BY_PEOPLE = frozenset(
-    {Hold.WINDOW, Hold.APPROVAL, Hold.SUSPENDED, Hold.FROZEN, Hold.FUSE}
-)
-"""Holds that end when people decide so. A rollout that waits for them has not stalled."""
 
 
 def is_visible(step: ProposedAction) -> bool:
@@ -233,9 +229,10 @@ def _new_version(builder: PlanBuilder, service: DesiredService) -> str:
 
 
 def _waits_for_people(builder: PlanBuilder, step: Iterable[DesiredGuest]) -> bool:
+    """Return whether a step waits until people allow it. Such a rollout has not stalled."""
     for want in step:
         verdict = builder.verdicts[want.name].verdict
         held = verdict if isinstance(verdict, Held) else getattr(verdict, "held", None)
-        if held is not None and held.reason in _DECIDED_BY_PEOPLE:
+        if held is not None and is_decided_by_people(held.reason):
             return True
     return False

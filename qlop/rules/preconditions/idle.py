@@ -6,8 +6,9 @@ Care goes on by default. It waits only for an action on the guest, and for the h
 from collections.abc import Collection
 
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.hold_table import STOPS_ROUTINE_CARE
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.verdict import STOPS_ROUTINE_CARE, Hold, held_in
+from qlop.model.verdict import Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership.marks import config_of, mark_of
 from qlop.rules.ownership.ownership import needs_hardware_id

@@ -14,7 +14,8 @@ from qlop.model.desired.state import DesiredGuest, DesiredNic
 from qlop.model.guest import option, variables
 from qlop.model.guest.device import boot_order
 from qlop.model.guest.guest import GuestKind, Properties
-from qlop.model.guest.option_table import DISK_BASES, Form
+from qlop.model.guest.option_rule import Form
+from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.guest.value_record import Entry, ValueRecord, checksum, is_address, parse_record
 from qlop.model.history.records import History
 from qlop.model.observed.config_versions import as_running

@@ -12,7 +12,8 @@ from qlop.model.guest.option import (
     render,
     rule_for,
 )
-from qlop.model.guest.option_table import RULES, Form
+from qlop.model.guest.option_rule import Form
+from qlop.model.guest.option_table import RULES
 
 VM, CT = GuestKind.VM, GuestKind.CONTAINER
 AT_20 = {"order": "20", "up": "10"}

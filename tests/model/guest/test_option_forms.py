@@ -5,7 +5,8 @@ from hypothesis import strategies as st
 
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.option import canonical, is_met, parse_properties, render, rule_for
-from qlop.model.guest.option_table import RULES, Form, OptionRule
+from qlop.model.guest.option_rule import Form, OptionRule
+from qlop.model.guest.option_table import RULES
 
 VALUES = st.sampled_from(
     [

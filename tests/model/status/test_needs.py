@@ -7,11 +7,12 @@ from typing import get_args
 import pytest
 
 from qlop.model.features.dumps import DumpStatus
+from qlop.model.hold_table import HOLDS
 from qlop.model.ids import ActionId, GuestName
 from qlop.model.status.needs import TABLE, Need, State, need_of, need_of_dump
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status, SubjectStatus
 from qlop.model.status.waits import WaitClock, need_in, since_in
-from qlop.model.verdict import TEMPORARY_HOLDS, Act, Converged, Held, Hold, Verdict
+from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
 from tests.model.status.test_outage import RUNNING
 from tests.render.worlds import DB, NOW, STATUS
 
@@ -53,8 +54,8 @@ def test_table_has_every_hold_and_every_state() -> None:
     assert set(TABLE) == {one for kind in get_args(State) for one in kind}
 
 
-def test_commands_wait_only_for_holds_that_end_by_themselves() -> None:
-    assert {need_of(one) for one in TEMPORARY_HOLDS} == {Need.WAITS}
+def test_only_holds_that_end_by_themselves_are_waited_for() -> None:
+    assert {need_of(reason) for reason, row in HOLDS.items() if row.waiters} == {Need.WAITS}
 
 
 @pytest.mark.parametrize("reason", Hold)

@@ -3,7 +3,7 @@
 import pytest
 
 from qlop.model.guest.guest import GuestKind
-from qlop.model.verdict import STOPS_CARE
+from qlop.model.hold_table import STOPS_CARE
 from qlop.pve.parsers.parse_config import parse_config_and_pending
 from qlop.rules.config import shifted_lists
 from tests.manifest import trees

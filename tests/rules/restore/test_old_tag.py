@@ -4,7 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.verdict import STOPS_CARE, held_in
+from qlop.model.hold_table import STOPS_CARE
+from qlop.model.verdict import held_in
 from tests.scenarios import stage, story
 from tests.scenarios.story import Expectation, Step
 

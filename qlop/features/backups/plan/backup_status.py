@@ -22,6 +22,7 @@ from qlop.model.features.backups import (
     only_of,
 )
 from qlop.model.guest.guest import Power
+from qlop.model.hold_table import STOPS_ROUTINE_CARE, ends_with_task
 from qlop.model.ids import StorageId, VmId
 from qlop.model.messages.text import after_colon
 from qlop.model.observed.job_coverage import Jobs, jobs_in
@@ -30,7 +31,7 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.times.local_time import local_text
 from qlop.model.units import counted, rounded_size
-from qlop.model.verdict import STOPS_ROUTINE_CARE, Converged, Hold, held_in
+from qlop.model.verdict import Converged, Hold, held_in
 from qlop.rules.adoption import lost_mark
 from qlop.rules.builder import schedule_times
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -54,8 +55,7 @@ disk that is no longer included, gives such backups."""
 
 _NOTHING = Holdings()
 _MOMENT = timedelta(microseconds=1)
-_PASSING = frozenset({Hold.IN_FLIGHT, Hold.TASK_RUNNING})
-_STOPPING = (STOPS_ROUTINE_CARE - _PASSING) | {Hold.SUSPENDED, Hold.FROZEN, Hold.NO_QUORUM}
+_STOPPING = STOPS_ROUTINE_CARE | {Hold.SUSPENDED, Hold.FROZEN, Hold.NO_QUORUM}
 
 
 def backups(
@@ -220,7 +220,7 @@ def _with_other_jobs(
 def _cause(plan: Plan, want: DesiredGuest) -> str:
     """Return the hold that keeps qlop from making a backup, empty if none does. PVE has no task then."""
     held = held_in(plan.verdicts[want.name].verdict)
-    if held is None or held.reason not in _STOPPING:
+    if held is None or held.reason not in _STOPPING or ends_with_task(held.reason):
         return ""
     return f"qlop makes none now: {after_colon(held.message).rstrip('.')}"
 
@@ -348,7 +348,7 @@ def _objection(
     if job is None or isinstance(job.verdict, Converged):
         return None
     held, is_retry = held_in(job.verdict), job.subject in backup_jobs.tried_in_vain(builder)
-    if not is_retry and (held is None or held.reason in _PASSING):
+    if not is_retry and (held is None or ends_with_task(held.reason)):
         return None
     return BackupState.HELD, (
         f"its job does not match the manifest yet; see `qlop explain {job.subject}`"

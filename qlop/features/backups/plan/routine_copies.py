@@ -18,10 +18,11 @@ from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import takes_down
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
+from qlop.model.hold_table import TEMPORARY_HOLDS
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.verdict import TEMPORARY_HOLDS, Hold, held_in
+from qlop.model.verdict import Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal
 from qlop.rules.gates import late_order

@@ -20,6 +20,7 @@ from qlop.model.features.balancer import (
 )
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
+from qlop.model.hold_table import Waiter, is_awaited_by
 from qlop.model.ids import ServiceName
 from qlop.model.reading import Known
 from qlop.model.subject import Subject, SubjectKind
@@ -43,11 +44,6 @@ REPLAN_AFTER = timedelta(seconds=3)
 
 EXPIRY_WARNING = timedelta(days=14)
 """For a short-lived certificate, the last quarter of its time counts."""
-
-_ENDS_SOON = frozenset({
-    Hold.IN_FLIGHT, Hold.TASK_RUNNING, Hold.LOCKED, Hold.VERIFYING, Hold.ROLLOUT, Hold.DEPENDENCY,
-    Hold.BUDGET,
-})  # fmt: skip
 
 
 def set_verdicts(builder: PlanBuilder, balancer: BalancerGuest, change: Act | Held | None) -> None:
@@ -76,7 +72,8 @@ def _held_change(
         readiness_of(builder, want)[0] is Condition.HEALTHY and _is_steady(builder, want)
         for want in wants
     )
-    return replace(change, is_outage=is_empty and is_ready and change.reason not in _ENDS_SOON)
+    ends_soon = is_awaited_by(Waiter.ROUTE, change.reason)
+    return replace(change, is_outage=is_empty and is_ready and not ends_soon)
 
 
 def _verdict(
@@ -161,7 +158,7 @@ def _no_server(
     for want in wants:
         verdict = builder.verdicts[want.name].verdict
         is_changed = isinstance(verdict, Act) or (
-            isinstance(verdict, Held) and verdict.reason in _ENDS_SOON
+            isinstance(verdict, Held) and is_awaited_by(Waiter.ROUTE, verdict.reason)
         )
         if is_changed or readiness_of(builder, want)[0] is not Condition.UNHEALTHY:
             return _waiting(message)

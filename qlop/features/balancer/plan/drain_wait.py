@@ -7,6 +7,7 @@ from qlop.features.balancer.plan.balancer_guest import BalancerGuest, has_check_
 from qlop.model.action.traits import nodes_of
 from qlop.model.action.verb import Verb, verb_of
 from qlop.model.guest.health import Condition
+from qlop.model.hold_table import Waiter, is_awaited_by
 from qlop.model.ids import ReplicaId
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.reading import Unknown
@@ -77,7 +78,7 @@ def _blocked(builder: PlanBuilder, balancer: BalancerGuest, cause: Held) -> Held
     if _has(builder, balancer.want.replica, Condition.UNHEALTHY):
         return None
     message = f"The guest can't leave the load balancer {balancer.want.name} now. {cause.message}"
-    if cause.reason in {Hold.IN_FLIGHT, Hold.TASK_RUNNING, Hold.AMBIGUOUS}:
+    if is_awaited_by(Waiter.LEAVING_SERVER, cause.reason):
         return _waiting(message)
     return Held(reason=Hold.LOAD_BALANCER, message=message, remedy=cause.remedy)
 

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 
 from qlop.model.features.drain import MoveState, NodeDrain
-from qlop.model.verdict import TEMPORARY_HOLDS
+from qlop.model.hold_table import TEMPORARY_HOLDS
 
 START_S = 90.0
 """How long to wait without any progress for the start of a guest that was shut down to move."""

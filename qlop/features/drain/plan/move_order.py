@@ -14,6 +14,7 @@ from qlop.model.action.traits import takes_down
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.impact import Impact
+from qlop.model.hold_table import Waiter, is_awaited_by
 from qlop.model.ids import NodeName
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Converged, Hold, held_in
@@ -22,8 +23,6 @@ from qlop.rules.gates import dependency
 
 HA_START = timedelta(minutes=1)
 """How long PVE HA may take to begin its migrations in the maintenance mode."""
-
-ENDS_BY_ITSELF = frozenset({Hold.TASK_RUNNING, Hold.IN_FLIGHT, Hold.VERIFYING})
 
 
 def hold_later_moves(builder: PlanBuilder, moves: Sequence[Move]) -> None:
@@ -84,12 +83,9 @@ def _order(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> None:
 
 def _will_move(move: Move) -> bool:
     """Return whether a guest is on its way. qlop's own guest does not wait for guests that never move."""
-    return move.held is None or move.held.reason in {
-        *ENDS_BY_ITSELF,
-        Hold.APPROVAL,
-        Hold.BUDGET,
-        Hold.DEPENDENCY,
-    }
+    if move.held is None or is_awaited_by(Waiter.DRAIN, move.held.reason):
+        return True
+    return move.held.reason in {Hold.APPROVAL, Hold.BUDGET, Hold.DEPENDENCY}
 
 
 def _is_ha_busy(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> bool:

@@ -3,10 +3,11 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from qlop.features.drain.plan import homes, move_order, quorum
+from qlop.features.drain.plan import homes, quorum
 from qlop.features.drain.plan.move import Move, is_starting, waiting
 from qlop.model.features.drain import BY_MANIFEST, DrainState, GuestMove, MoveState, NodeDrain
 from qlop.model.guest.guest import Power
+from qlop.model.hold_table import Waiter, is_awaited_by
 from qlop.model.ids import NodeName
 from qlop.model.observed.ceph import PLUGINS
 from qlop.model.plan.plan import (
@@ -170,10 +171,10 @@ def _ends_by_itself(builder: PlanBuilder, move: Move, held: Held) -> bool:
         return held.is_routine  # The first attempt was not sent, as after an edit in PVE.
     if held.reason is Hold.CONFIG_UNREAD and builder.ownership.unread:
         return not builder.ownership.unreadable
+    if held.reason is Hold.LOCKED:
+        return move.guest.vmid in builder.tasks
     if held.reason not in {Hold.BUDGET, Hold.DEPENDENCY} or move.want is None:
-        return held.reason in move_order.ENDS_BY_ITSELF or (
-            held.reason is Hold.LOCKED and move.guest.vmid in builder.tasks
-        )
+        return is_awaited_by(Waiter.DRAIN, held.reason)
     limit = builder.source.desired.services[move.want.service].update.max_unavailable
     return limit > 0 and (
         bool(builder.actions or builder.in_flight) or is_starting(builder, move.want)

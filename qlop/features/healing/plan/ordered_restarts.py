@@ -10,11 +10,12 @@ from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.healing import HealingStep, StepKind
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.hold_table import STOPS_CARE
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import Restart
 from qlop.model.plan import urgent_reset
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.verdict import STOPS_CARE, Held, Hold
+from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import pending_changes, reboot
 from qlop.rules.config import slot_check

@@ -11,11 +11,6 @@ from qlop.model.messages.text import sentence
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 
-ENDS_BY_ITSELF = frozenset(
-    {Hold.IN_FLIGHT, Hold.VERIFYING, Hold.TASK_RUNNING, Hold.LOCKED, Hold.POWER_UNKNOWN}
-)
-"""Holds of the tested guest that need no person."""
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DueTest:

@@ -1,7 +1,7 @@
 """Decide whether a guest in use may get the load of a test now."""
 
 from qlop.features.files.plan import guest_files
-from qlop.features.load_tests.plan.due_test import ENDS_BY_ITSELF, DueTest, blocked, working
+from qlop.features.load_tests.plan.due_test import DueTest, blocked, working
 from qlop.features.software.plan.run_steps import run_guest
 from qlop.model.addresses.guest_addresses import present_address
 from qlop.model.desired.change_policy import PROVISION, ChangeMode
@@ -14,6 +14,7 @@ from qlop.model.guest.guest_run import RunKind, run_fingerprint
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import TrialJudged, TrialResult
+from qlop.model.hold_table import Waiter, is_awaited_by
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.times.local_time import utc_text
@@ -57,7 +58,9 @@ def next_step(builder: PlanBuilder, due: DueTest) -> Measurement | Held:
     held = held_in(builder.verdicts[first.name].verdict)
     if held is not None and held.reason is not Hold.VERIFYING:
         text = f"{first.name} is not ready: {held.message}"
-        return working(text) if held.reason in ENDS_BY_ITSELF else blocked(text, held.remedy)
+        if is_awaited_by(Waiter.LOAD_TEST, held.reason):
+            return working(text)
+        return blocked(text, held.remedy)
     condition, why = readiness_of(builder, first)
     if condition is Condition.UNHEALTHY:
         return blocked(

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from qlop.features.files.plan import guest_files
-from qlop.features.load_tests.plan.due_test import ENDS_BY_ITSELF, DueTest, blocked, working
+from qlop.features.load_tests.plan.due_test import DueTest, blocked, working
 from qlop.features.restore_tests.plan import try_commit
 from qlop.features.restore_tests.plan.wanted import TEST_MAX, WantedCopy, newest_backup
 from qlop.model.addresses.guest_addresses import present_address, present_gateway
@@ -20,6 +20,7 @@ from qlop.model.features.restore_tests import CopyChecked, TestResult
 from qlop.model.guest.agent_limits import BOOT
 from qlop.model.guest.guest import Power
 from qlop.model.guest.purpose import Purpose, name_of_copy
+from qlop.model.hold_table import Waiter, is_awaited_by
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
@@ -154,6 +155,6 @@ def _or_boot(builder: PlanBuilder, copy: WantedCopy, write: Proposal) -> Proposa
 
 def _waiting_for(builder: PlanBuilder, name: GuestName) -> Held:
     held = held_in(builder.verdicts[name].verdict)
-    if held is None or held.reason in ENDS_BY_ITSELF:
+    if held is None or is_awaited_by(Waiter.LOAD_TEST, held.reason):
         return working(f"qlop prepares the copy {name}")
     return blocked(f"{name}: {held.message}", held.remedy)

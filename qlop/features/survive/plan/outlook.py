@@ -11,6 +11,7 @@ from qlop.features.survive.plan.weak_spots import WeakSpot
 from qlop.model.evidence import Fact
 from qlop.model.features.drain import HaRecovery
 from qlop.model.features.survive import SurviveState, SurviveStatus
+from qlop.model.hold_table import ends_with_task
 from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.text import first_names
 from qlop.model.observed.ceph import is_on_ceph
@@ -102,7 +103,7 @@ def with_hold(one: SurviveStatus, held: Held | None) -> SurviveStatus:
     is_ignored = held.reason is Hold.HA_MANAGED and one.state is SurviveState.PREPARING
     if is_ignored or held.reason in _OBSTACLES:
         return _broken(one, held.message, held.remedy)
-    is_waiting = held.reason in {Hold.IN_FLIGHT, Hold.TASK_RUNNING}
+    is_waiting = ends_with_task(held.reason)
     if one.state is SurviveState.PREPARING:
         return one if is_waiting else replace(one, reason=held.message, remedy=held.remedy)
     found = with_doubt(one, (held.message, held.remedy))

@@ -17,6 +17,7 @@ from qlop.features.survive.plan import (
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OWN_TAG
+from qlop.model.hold_table import ends_with_task
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.text import sentence
 from qlop.model.observed import ha_objects
@@ -79,9 +80,6 @@ def plan_survive(builder: PlanBuilder) -> None:
         separate_nodes.plan_rules(builder, found)
 
 
-_WAITS = frozenset({Hold.IN_FLIGHT, Hold.TASK_RUNNING})
-
-
 def _plan_declared(
     builder: PlanBuilder,
     declared: Mapping[GuestName, DesiredGuest],
@@ -100,7 +98,7 @@ def _plan_declared(
         else:
             have = found.get(guest.vmid, writes.Protection())
             verdict = in_flight.get(guest.vmid) or _plan_guest(builder, want, guest, have)
-            if isinstance(verdict, Converged) or verdict.reason in _WAITS:
+            if isinstance(verdict, Converged) or ends_with_task(verdict.reason):
                 verdict = without_memory.get(name, verdict)
         builder.set_object_verdict(Subject(SubjectKind.SURVIVE, name).object_id, verdict)
 

@@ -18,6 +18,7 @@ from qlop.features.templates.plan import (
 from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredTemplate
 from qlop.model.guest.build_mark import Build, Stage, name_for, parse_build
 from qlop.model.guest.purpose import Purpose, service_of_copy
+from qlop.model.hold_table import Waiter, is_awaited_by
 from qlop.model.ids import GuestName, NodeName, ObjectId, ServiceName, StorageId
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.times.local_time import utc_text
@@ -33,11 +34,6 @@ from qlop.rules.placement import choose_node, find_template
 from qlop.rules.preconditions import availability, in_flight, suspend
 
 _REMOVED = "no longer in the manifests, and kept (policy.prune, or another Template is not built)"
-_GOES_ON = frozenset({
-    Hold.VERIFYING, Hold.DEPENDENCY, Hold.IN_FLIGHT, Hold.AMBIGUOUS, Hold.TASK_RUNNING,
-    Hold.POWER_UNKNOWN,
-})  # fmt: skip
-"""With these holds, the work on a template continues without a person."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -82,7 +78,10 @@ class TemplatePlan:
             or held_in(builder.verdicts[name].verdict)
             for name in self._work
         }
-        stuck = {name: one for name, one in holds.items() if one and one.reason not in _GOES_ON}
+        stuck = {}
+        for name, hold in holds.items():
+            if hold is not None and not is_awaited_by(Waiter.TEMPLATE, hold.reason):
+                stuck[name] = hold
         goes_on = len(stuck) < len(holds)
         if current:
             is_built = not stuck and self._why_outdated(self.template)
@@ -120,7 +119,9 @@ class TemplatePlan:
                 holds.append(verdict)
             if not isinstance(verdict, Act) and subject not in builder.source.history.inflight:
                 builder.forget(subject)
-        worst = min(holds, key=lambda held: held.reason in _GOES_ON, default=None)
+        worst = min(
+            holds, key=lambda held: is_awaited_by(Waiter.TEMPLATE, held.reason), default=None
+        )
         subject_id = Subject(SubjectKind.TEMPLATE, self.name).object_id
         builder.set_object_verdict(subject_id, worst or Converged(note=self._note()))
         return {subject_id: vm_steps.built_at(builder, self._current[0])} if self._current else {}

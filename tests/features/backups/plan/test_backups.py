@@ -13,9 +13,10 @@ from qlop.model.archives.archives import Archive
 from qlop.model.features.backups import BackupMode
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Failure, History, Repetition
+from qlop.model.hold_table import STOPS_ROUTINE_CARE
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Unknown
-from qlop.model.verdict import STOPS_ROUTINE_CARE, Act, Held, Hold, held_in
+from qlop.model.verdict import Act, Held, Hold, held_in
 from qlop.planner import planner
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.safety.audit import audit

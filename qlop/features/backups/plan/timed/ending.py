@@ -8,10 +8,10 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, RunningCheck
 from qlop.model.guest.impact import Impact
+from qlop.model.hold_table import STOPS_CARE
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState
 from qlop.model.times.local_time import utc_text
-from qlop.model.verdict import STOPS_CARE
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import snapshots
 from qlop.rules.ownership.marks import config_of

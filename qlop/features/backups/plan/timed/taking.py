@@ -10,6 +10,7 @@ from qlop.model.action.action_id import action_id
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Failure
+from qlop.model.hold_table import STOPS_CARE
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.timed_snapshot import (
@@ -20,7 +21,7 @@ from qlop.model.orders.timed_snapshot import (
 )
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
-from qlop.model.verdict import STOPS_CARE, Held, Hold, held_in
+from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder import backoff, missing_privilege
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import on_guest, precondition_of
