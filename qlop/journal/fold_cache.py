@@ -54,8 +54,12 @@ def load(journal: Path, renames: Renamings) -> CachedFold | None:
             return None
     except OSError:
         return None
-    found: CachedFold = pickle.loads(content)  # noqa: S301 - only ours is read
-    return found
+    try:
+        fold: CachedFold = pickle.loads(content)  # noqa: S301 - only ours is read
+    except Exception:  # noqa: BLE001 - a pickle can raise any error
+        # The key does not cover every library. A cache must not keep qlop from starting.
+        return None
+    return fold
 
 
 def save(journal: Path, renames: Renamings, fold: CachedFold) -> None:

@@ -74,15 +74,13 @@ class Waiter(Enum):
     COMMAND = auto()
     """The hold often ends within a minute, so a command waits for it before it exits."""
     PROGRESS = auto()
-    """The progress of an order or a restore shows the hold as work, which may take long."""
+    """An order, a restore or a drain is not blocked: the hold is work, which may take long."""
     PREDICTION = auto()
     """The prediction looks beyond the hold, because it ends while guests start or are checked."""
     ROUTE = auto()
     """A route that has no server because of the hold is no outage."""
     LEAVING_SERVER = auto()
     """A guest that has to leave the held load balancer waits, and needs no person."""
-    DRAIN = auto()
-    """The move of the held guest waits, and does not block the drain."""
     LOAD_TEST = auto()
     """The load test of the held guest waits, and is not blocked."""
     TEMPLATE = auto()
@@ -106,12 +104,12 @@ HOLDS: Final[Mapping[Hold, Row]] = {
     # Something is working on the subject.
     Hold.IN_FLIGHT: Row(
         Awaits.TASK, Strict.PASSES, Care.STOPS, Others.HIDDEN,
-        {Waiter.COMMAND, Waiter.PROGRESS, Waiter.ROUTE, Waiter.LEAVING_SERVER, Waiter.DRAIN,
+        {Waiter.COMMAND, Waiter.PROGRESS, Waiter.ROUTE, Waiter.LEAVING_SERVER,
          Waiter.LOAD_TEST, Waiter.TEMPLATE},
     ),
     Hold.TASK_RUNNING: Row(
         Awaits.TASK, Strict.PASSES, Care.STOPS, Others.HIDDEN,
-        {Waiter.COMMAND, Waiter.PROGRESS, Waiter.ROUTE, Waiter.LEAVING_SERVER, Waiter.DRAIN,
+        {Waiter.COMMAND, Waiter.PROGRESS, Waiter.ROUTE, Waiter.LEAVING_SERVER,
          Waiter.LOAD_TEST, Waiter.TEMPLATE},
     ),
     Hold.AMBIGUOUS: Row(
@@ -124,8 +122,7 @@ HOLDS: Final[Mapping[Hold, Row]] = {
     ),
     Hold.VERIFYING: Row(
         Awaits.TEST, Strict.PASSES, Care.NO_ROUTINE, Others.SEEN,
-        {Waiter.PROGRESS, Waiter.PREDICTION, Waiter.ROUTE, Waiter.DRAIN, Waiter.LOAD_TEST,
-         Waiter.TEMPLATE},
+        {Waiter.PROGRESS, Waiter.PREDICTION, Waiter.ROUTE, Waiter.LOAD_TEST, Waiter.TEMPLATE},
     ),
     Hold.LOAD_TEST: Row(Awaits.TEST, Strict.PASSES, Care.GOES_ON, Others.SEEN, _NOBODY),
 

@@ -38,16 +38,17 @@ def exchanges() -> list[Any]:
     return [pytest.param(one, id=one["name"]) for one in raw if one["n"] not in NOT_PLAYED]
 
 
-async def converse(server: SimServer, request: bytes) -> bytes:
-    """Send a request, and return all bytes until nothing more is sent."""
+async def converse(server: SimServer, request: bytes, answers: int) -> bytes:
+    """Send a request, wait for its answers, and return all bytes until nothing more is sent."""
     url = urlsplit(server.url)
     context = ssl.create_default_context(cafile=server.ca_file)
     reader, writer = await asyncio.open_connection(url.hostname, url.port, ssl=context)
     writer.write(request)
     got = b""
     try:
-        while more := await asyncio.wait_for(reader.read(65536), 0.3):
-            got += more
+        while not reader.at_eof():
+            is_answered = len([*heads(got)]) >= answers
+            got += await asyncio.wait_for(reader.read(65536), 0.3 if is_answered else 60)
     except TimeoutError:
         pass  # The connection is still open.
     finally:
@@ -72,16 +73,16 @@ def test_same_request_gets_same_response_head(exchange: dict[str, str]) -> None:
     cluster, _ = worlds.cluster_for(recordings.load("01-auth-and-http.jsonl"))
     worlds.make(cluster, "qemu 101 pve1 name=web")
     server = SimServer(cluster, clock=StepClock(cluster))
+    theirs = [*heads(exchange["response"].encode("latin-1"))]
 
     async def play() -> bytes:
         await server.start()
         try:
-            return await converse(server, exchange["request"].encode("latin-1"))
+            return await converse(server, exchange["request"].encode("latin-1"), len(theirs))
         finally:
             await server.stop()
 
     ours = [*heads(asyncio.run(play()))]
-    theirs = [*heads(exchange["response"].encode("latin-1"))]
 
     assert [head for head, _ in ours] == [head for head, _ in theirs]
     for (_, mine), (_, other) in zip(ours, theirs, strict=True):

@@ -1,6 +1,7 @@
 """The history after a start is the fold of all records, whatever has happened since the last one."""
 
 import os
+import pickle
 import sqlite3
 from contextlib import closing
 from dataclasses import fields
@@ -84,3 +85,47 @@ def test_doubtful_cache_is_not_used(path, monkeypatch, change):
     change(path.with_name(fold_cache.NAME), monkeypatch)
 
     assert decoded_by_start(path) == CACHED
+
+
+@pytest.mark.parametrize(
+    ("source", "is_used"),
+    [
+        ("model/verdict.py", False),
+        ("model/history/folds/fold.py", False),
+        ("journal/record_json.py", False),
+        ("render/plan.py", True),
+    ],
+)
+def test_cache_is_void_after_a_change_of_the_code_that_folds(
+    tmp_path, monkeypatch, source, is_used
+):
+    journal = tmp_path / "journal"
+    file = tmp_path / "qlop" / source
+    file.parent.mkdir(parents=True)
+    file.write_text("VERSION = 1")
+    monkeypatch.setattr(fold_cache, "__file__", str(tmp_path / "qlop/journal/fold_cache.py"))
+    # Each call reads the files again, as a new process does.
+    monkeypatch.setattr(fold_cache, "program", fold_cache.program.__wrapped__)
+    fold_cache.save(journal, (), fold_cache.CachedFold())
+
+    file.write_text("VERSION = 2")
+
+    assert (fold_cache.load(journal, ()) is not None) is is_used
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        pytest.param(b"", id="empty"),
+        pytest.param(b"cqlop.removed\nName\n.", id="module-is-gone"),
+        pytest.param(b"cdatetime\nRemoved\n.", id="class-is-gone"),
+        pytest.param(b"cdatetime\ndate\n)R.", id="class-needs-other-arguments"),
+    ],
+)
+def test_cache_that_python_cannot_load_is_replaced(path, content):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(pickle, "dumps", lambda *_: content)
+        fold_cache.save(path, RENAMES, fold_cache.CachedFold())
+
+    assert decoded_by_start(path) == CACHED
+    assert decoded_by_start(path) == 0

@@ -26,8 +26,8 @@ def held(reason: Hold, *, is_complete: bool = True, setting: str = "") -> Status
     return having(replace(RUNNING, verdict=hold))
 
 
-def backups(state: BackupState) -> Status:
-    return replace(GOOD, backups=(BackupStatus(guest=DB, state=state),))
+def backups(state: BackupState, message: str = "") -> Status:
+    return replace(GOOD, backups=(BackupStatus(guest=DB, state=state, message=message),))
 
 
 def node(*, online: bool) -> Status:
@@ -55,6 +55,12 @@ CASES = {
     "guest-gone": (POOL, Proof.VERDICT, having(), "void"),
     "good-backup": (LATE, Proof.BACKUP, backups(BackupState.GOOD), "resolved"),
     "unknown-backups": (LATE, Proof.BACKUP, backups(BackupState.UNKNOWN), "open"),
+    "undeclared-backups-unread": (
+        f"backup-key/{DB}",
+        Proof.BACKUP,
+        backups(BackupState.UNDECLARED, "storage nas does not answer"),
+        "open",
+    ),
     "backups-given-up": (LATE, Proof.BACKUP, backups(BackupState.UNDECLARED), "void"),
     "backups-not-read": ("key", Proof.SAVED, GOOD, "open"),
     "jobs-not-read": ("key", Proof.JOBS, GOOD, "open"),

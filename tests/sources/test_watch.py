@@ -55,8 +55,12 @@ def saving(file: Path) -> Callable[[], object]:
     return lambda: file.write_text(f"{time.monotonic()}")
 
 
-def watching(root: Path, test: Callable[[Changes], Awaitable[None]]) -> None:
-    """Run a test while ``root`` is watched."""
+def watching(
+    root: Path,
+    test: Callable[[Changes], Awaitable[None]],
+    first_change: Callable[[], object] = tuple,
+) -> None:
+    """Run a test while ``root`` is watched. Without timers, only ``first_change`` brings a notice."""
 
     exists = root.exists()
 
@@ -72,7 +76,7 @@ def watching(root: Path, test: Callable[[Changes], Awaitable[None]]) -> None:
             if exists:
                 # The first notice comes without a change. A change here could be noticed later,
                 # during the test.
-                await changes.wait()
+                await changes.wait(first_change)
             else:
                 await asyncio.sleep(0)  # Let it notice that the directory does not exist.
             await test(changes)
@@ -83,19 +87,20 @@ def watching(root: Path, test: Callable[[Changes], Awaitable[None]]) -> None:
     asyncio.run(run())
 
 
-def test_saved_file_is_noticed_at_once(tmp_path: Path) -> None:
-    """The fastest of five changes counts, because a busy machine may delay the others."""
-    times_s: list[float] = []
+def test_saved_file_is_noticed_without_waiting_for_a_timer(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(watch, "CHECK_EVERY_S", 3600)
+    monkeypatch.setattr(watch, "DEBOUNCE_MS", 3_600_000)
+    save = saving(tmp_path / "a.yaml")
 
     async def test(changes: Changes) -> None:
         for _ in range(5):
-            started = time.monotonic()
-            await changes.make(saving(tmp_path / "a.yaml"))
-            times_s.append(time.monotonic() - started)
+            await changes.make(save)
 
-    watching(tmp_path, test)
+    watching(tmp_path, test, first_change=save)
 
-    assert min(times_s) < watch.CHECK_EVERY_S / 2, times_s
+    assert watch.QUIET_MS < 100, "the only wait that is left must be below a tenth of a second"
 
 
 def test_files_of_git_and_editors_are_not_noticed(tmp_path: Path) -> None:

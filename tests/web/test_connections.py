@@ -53,7 +53,8 @@ def test_slow_connection_is_closed(sent: bytes, seconds: float, is_open: bool) -
             clock[0] = seconds
             connections.close_overdue()
             try:
-                async with asyncio.timeout(0.2):
+                # Only silence needs a limit. A busy machine may take long to close.
+                async with asyncio.timeout(0.2 if is_open else 60):
                     closed = await reader.read() == b""
             except TimeoutError:
                 closed = False

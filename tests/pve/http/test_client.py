@@ -7,7 +7,6 @@ import os
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
@@ -47,6 +46,8 @@ BOTH = pytest.mark.parametrize("call", [READ, MUTATION], ids=["reader", "session
 SECRET = "1fd32f9b-0000-4000-8000-5ec2e7000000"
 REFUSED = "127.0.0.1:1"
 """No server has this address."""
+HANG_S = 60
+"""Ends the wait for an event that never comes."""
 SHOW_FILTERS = """
 import warnings, qlop.pve.http.session, urllib3
 print([rule for rule in warnings.filters if rule[2] is urllib3.exceptions.HTTPWarning])
@@ -425,27 +426,37 @@ def test_change_without_an_answer_in_time_is_ambiguous(
 
 
 def test_close_ends_the_thread_of_a_cancelled_call(certificate: Certificate) -> None:
-    never = threading.Event()
+    """Only ``close`` can end the call: the server is silent, and the timeout is an hour."""
+    asked = threading.Event()
+    thread_ended = threading.Event()
+    answered = threading.Event()
+
+    def answer_afterwards(_: Request) -> Answer:
+        asked.set()
+        thread_ended.wait(HANG_S)
+        answered.set()
+        return Answer(close=True)
 
     async def cancel(api: ProxmoxerApi) -> None:
         task = asyncio.ensure_future(api.call(MUTATION))
-        await asyncio.to_thread(server.asked.wait, 5)
+        assert await asyncio.to_thread(asked.wait, HANG_S)
         task.cancel()
         with pytest.raises(asyncio.CancelledError):
             await task
 
-    with serving(certificate, always(Answer(wait=never))) as server:
-        api = ProxmoxerApi(settings(server.authority, ca_file=certificate.ca_file))
+    with serving(certificate, answer_afterwards) as server:
+        api = ProxmoxerApi(
+            settings(server.authority, ca_file=certificate.ca_file, timeout=timedelta(hours=1))
+        )
         asyncio.run(cancel(api))
         api.close()
         pool = api._pool  # noqa: SLF001 - this test is about its threads
-        started = time.monotonic()
         pool.shutdown(wait=True)
-        took_s = time.monotonic() - started
-        never.set()
+        ended_before_the_answer = not answered.is_set()
+        thread_ended.set()
 
     assert isinstance(pool, ThreadPoolExecutor)
-    assert took_s < 2
+    assert ended_before_the_answer
 
 
 def test_every_change_gets_a_new_connection(certificate: Certificate) -> None:

@@ -11,12 +11,16 @@ from qlop.features.drain.plan.move import Move
 from qlop.model.action.action import StartGuest
 from qlop.model.action.action_id import action_name, does
 from qlop.model.action.verb import Verb
-from qlop.model.hold_table import is_decided_by_people
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.verdict import Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes.plain_start import STAYS_OFF_MAX
 from qlop.rules.lost_answers import NOT_ARRIVED
+
+_STARTS_WHERE_IT_IS = frozenset(
+    {Hold.APPROVAL, Hold.DENIED, Hold.DRAIN, Hold.FUSE, Hold.SUSPENDED, Hold.WINDOW}
+)
+"""With these holds of its move, a guest starts at once. With others, it waits for a limited time."""
 
 
 def replaceable_start(builder: PlanBuilder, move: Move) -> PlannedAction | None:
@@ -35,17 +39,12 @@ def wait_or_start(builder: PlanBuilder, moves: Iterable[Move]) -> None:
         if move.start is None or move.held is None:
             continue
         until = _waits_until(builder, move)
-        if until is not None and not _may_last(move.held.reason):
+        if until is not None and move.held.reason not in _STARTS_WHERE_IT_IS:
             builder.hold(move.name, move.held)
             builder.replan_at(until)
             builder.replan_at(builder.source.now)  # A failed read is repeated in the next cycle.
         elif move.name not in builder.actions:
             builder.put_first(move.start)
-
-
-def _may_last(reason: Hold) -> bool:
-    """Return whether a move waits for people. Its guest must not stay off for so long."""
-    return is_decided_by_people(reason) or reason in {Hold.DENIED, Hold.DRAIN}
 
 
 def _waits_until(builder: PlanBuilder, move: Move) -> datetime | None:

@@ -83,7 +83,7 @@ def _order(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> None:
 
 def _will_move(move: Move) -> bool:
     """Return whether a guest is on its way. qlop's own guest does not wait for guests that never move."""
-    if move.held is None or is_awaited_by(Waiter.DRAIN, move.held.reason):
+    if move.held is None or is_awaited_by(Waiter.PROGRESS, move.held.reason):
         return True
     return move.held.reason in {Hold.APPROVAL, Hold.BUDGET, Hold.DEPENDENCY}
 

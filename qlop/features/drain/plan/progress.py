@@ -174,7 +174,7 @@ def _ends_by_itself(builder: PlanBuilder, move: Move, held: Held) -> bool:
     if held.reason is Hold.LOCKED:
         return move.guest.vmid in builder.tasks
     if held.reason not in {Hold.BUDGET, Hold.DEPENDENCY} or move.want is None:
-        return is_awaited_by(Waiter.DRAIN, held.reason)
+        return is_awaited_by(Waiter.PROGRESS, held.reason)
     limit = builder.source.desired.services[move.want.service].update.max_unavailable
     return limit > 0 and (
         bool(builder.actions or builder.in_flight) or is_starting(builder, move.want)
