@@ -15,9 +15,9 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import REPETITION_GAP_MAX, Failure
+from qlop.model.hold_table import STOPS_CARE
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change
-from qlop.model.verdict import STOPS_CARE
 from qlop.rules.builder import backoff
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import on_guest
