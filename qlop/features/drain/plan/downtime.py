@@ -17,9 +17,10 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes.plain_start import STAYS_OFF_MAX
 from qlop.rules.lost_answers import NOT_ARRIVED
 
-_LASTING = frozenset(
+_STARTS_WHERE_IT_IS = frozenset(
     {Hold.APPROVAL, Hold.DENIED, Hold.DRAIN, Hold.FUSE, Hold.SUSPENDED, Hold.WINDOW}
 )
+"""With these holds of its move, a guest starts at once. With others, it waits for a limited time."""
 
 
 def replaceable_start(builder: PlanBuilder, move: Move) -> PlannedAction | None:
@@ -38,7 +39,7 @@ def wait_or_start(builder: PlanBuilder, moves: Iterable[Move]) -> None:
         if move.start is None or move.held is None:
             continue
         until = _waits_until(builder, move)
-        if until is not None and move.held.reason not in _LASTING:
+        if until is not None and move.held.reason not in _STARTS_WHERE_IT_IS:
             builder.hold(move.name, move.held)
             builder.replan_at(until)
             builder.replan_at(builder.source.now)  # A failed read is repeated in the next cycle.
