@@ -3,23 +3,31 @@
 from dataclasses import replace
 from datetime import timedelta
 
-from qlop.model.action.action import ConfigureGuest, RebootGuest, RollbackSnapshot
+from qlop.model.action.action import (
+    ConfigureGuest,
+    RebootGuest,
+    RestartGuest,
+    RollbackSnapshot,
+    StartGuest,
+)
 from qlop.model.desired.change_policy import Rollback
 from qlop.model.desired.site_policy import Budget
 from qlop.model.features.software import OsUpdates
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.impact import Impact
-from qlop.model.history.trial import RunOnTrial, TrialRole
+from qlop.model.history.trial import LATE, PROMPT, RunOnTrial, TrialRole
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import ObservedSnapshot
-from qlop.model.orders.orders import EVERYTHING, NO_END, Approve, BreakGlass
+from qlop.model.orders.orders import EVERYTHING, NO_END, Approve, BreakGlass, Restart
 from qlop.model.reading import Known
 from tests import builders as b
 from tests.planner.three_replicas import boot_task, pools, snapshot
 from tests.safety.cases import (
     OFF,
+    SECOND,
     UNREAD,
+    WEB,
     A,
     B,
     C,
@@ -33,6 +41,7 @@ from tests.safety.cases import (
     vm,
     want,
 )
+from tests.safety.consent.test_orders import key_of
 
 DB = vm(B, service="db")
 WEB_2 = vm(C, index=2)
@@ -206,3 +215,76 @@ def test_only_a_failed_change_is_rolled_back():
             "data-loss", steps=[step(ConfigureGuest), *ROLLBACK.steps], history={}
         ),
     )
+
+
+def test_disks_go_back_unasked_only_after_a_prompt_and_failed_boot():
+    def started(exit_status, at=b.NOW, vmid=A):
+        return {"tasks": (replace(boot_task(vmid, at), verb="qmstart", exit_status=exit_status),)}
+
+    def applied(at=b.NOW, **more):
+        trial = ROLLBACK.history["trials"][WEB]
+        return {"trials": {WEB: replace(trial, applied_at=at, **more)}}
+
+    off = ROLLBACK.but(guests=[replace(ROLLBACK.guests[0], power=OFF)])
+    late = b.NOW + PROMPT + SECOND
+    with_disk = replace(vm(disks=["scsi0"]), snapshots=ROLLBACK.guests[0].snapshots)
+    assert_refusals(
+        start_failed=off.but(observed=started("error")),
+        start_succeeded=off.but("consent", observed=started("WARNINGS: 1")),
+        start_failed_much_later=off.but("consent", observed=started("error", late)),
+        start_failed_before=off.but("consent", observed=started("error", b.NOW - SECOND)),
+        start_of_another_guest=off.but("consent", observed=started("error", vmid=B)),
+        applied_promptly=ROLLBACK.but(history=applied(b.NOW + PROMPT)),
+        applied_much_later=ROLLBACK.but("consent", history=applied(late)),
+        not_applied=ROLLBACK.but("consent", history=applied(None)),
+        reboot_failed=ROLLBACK.but("consent", history=applied(failed=True)),
+        undone_except_for_the_disks=ROLLBACK.but("consent", history=applied(undone_at=b.NOW)),
+        unknown_storage=APPROVED.but("data-loss", guests=[with_disk]),
+    )
+
+
+def test_delayed_undo_goes_on_unasked_only_while_the_same_failure_lasts():
+    def undo(action, **more):
+        return step(action, role=TrialRole.UNDO, **more)
+
+    delayed = ROLLBACK.but(steps=[undo(RebootGuest, id="1")], source={"now": b.NOW + PROMPT})
+    works = delayed.but("consent", observed={})
+    begun = delayed.but(history=on_trial(failed=True, applied_at=b.NOW, undone_at=b.NOW))
+    fails_anew = {"health": {A: replace(NEVER_WORKED, since=b.NOW + SECOND)}}
+    end = b.NOW + Rollback().watch + LATE
+    write = works.but("consent", steps=[undo(ConfigureGuest, set={"cores": "1"})])
+    pending = replace(vm().config.value, pending=frozenset({"cores"}))
+    assert_refusals(
+        still_fails=delayed,
+        disks=delayed.but("consent", steps=ROLLBACK.steps),
+        works=works,
+        just_in_time=works.but(source={"now": b.NOW + PROMPT - SECOND}),
+        fails_anew=delayed.but("consent", observed=fails_anew),
+        stopped=delayed.but("consent", guests=[vm(A, OFF)]),
+        begun_and_fails_anew=begun.but(observed=fails_anew),
+        begun_and_stopped=begun.but(guests=[vm(A, OFF)], observed={}),
+        begun_and_works=begun.but("consent", observed={}),
+        begun_long_ago=begun.but(source={"now": end}),
+        watch_is_just_over=delayed.but(source={"now": end - SECOND}),
+        watch_is_long_over=delayed.but("consent", source={"now": end}),
+        run_is_long_over=delayed.but(
+            "consent", source={"now": end}, history=after_run(RunKind.PROVISION)
+        ),
+        start=works.but(steps=[undo(StartGuest)]),
+        write=write,
+        write_of_a_pending_value=write.but(guests=[b.guest(config=pending)]),
+        step_after_an_approved_one=works.but(
+            steps=[*works.steps, *write.steps], orders=[order(Approve, action="1", at=b.NOW)]
+        ),
+    )
+
+
+def test_ordered_restart_exceeds_a_budget_only_with_an_approval():
+    restart = ONE_OF_TWO.but(
+        "budget",
+        steps=[step(RestartGuest, order="r")],
+        guests=DOWN,
+        orders=[order(Restart, id="r", vmid=A)],
+    )
+    approval = order(Approve, action=key_of(restart))
+    assert_refusals(ordered=restart, approved=restart.but(orders=[*restart.orders, approval]))

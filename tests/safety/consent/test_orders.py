@@ -5,26 +5,32 @@ from datetime import timedelta
 
 from qlop.model.action import expect
 from qlop.model.action.action import (
+    BackUpGuest,
     CheckSoftware,
     ConfigureGuest,
     CreateGuest,
     DeleteSnapshot,
+    EditObject,
     MarkForReplacement,
     MigrateGuest,
     ProvisionGuest,
     RebootGuest,
+    RestartGuest,
     ShutdownGuest,
     UpdatePackages,
     WriteFile,
 )
 from qlop.model.action.action_id import approval_key
+from qlop.model.archives import backup_job
 from qlop.model.desired.change_policy import ChangeMode
+from qlop.model.features.backups import BackupMode
 from qlop.model.features.files import DesiredFile
 from qlop.model.features.software import DesiredProvision, OsUpdates
 from qlop.model.guest.guest import FileLocation, MigrationMode
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import Repetition
+from qlop.model.history.by_hand import HandChange, Watched
+from qlop.model.history.records import GuestsSeen, Repetition
 from qlop.model.history.trial import RunOnTrial, TrialRole
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.orders.orders import (
@@ -32,15 +38,19 @@ from qlop.model.orders.orders import (
     Approve,
     BreakGlass,
     Freeze,
+    Release,
     Rename,
+    Restart,
     Scope,
     ScopeKind,
     Suspend,
 )
 from qlop.model.plan.plan import Change
 from qlop.model.reading import Absent, Known
+from qlop.model.times.schedule import pve_calendar_event
 from qlop.model.times.windows import Blackout
 from tests import builders as b
+from tests.safety.backups import BACKUP
 from tests.safety.cases import (
     CLOSED,
     EARLIER,
@@ -51,6 +61,7 @@ from tests.safety.cases import (
     B,
     Case,
     assert_refusals,
+    mark,
     marked,
     on_trial,
     order,
@@ -60,6 +71,7 @@ from tests.safety.cases import (
     vm,
     want,
 )
+from tests.safety.one_action import on_guest
 
 DO, WINDOW, ASK, WARN = ChangeMode.DO, ChangeMode.WINDOW, ChangeMode.ASK, ChangeMode.WARN
 EMERGENCY = order(BreakGlass, scope=EVERYTHING)
@@ -318,4 +330,137 @@ def test_run_waits_for_its_window_or_approval():
         second_reboot=COMPLETION.but("consent", history=after_run(is_rebooted=True)),
         reboot_after_provisioning=COMPLETION.but("consent", history=after_run(RunKind.PROVISION)),
         shutdown_after_an_update=COMPLETION.but("consent", steps=[step(ShutdownGuest)]),
+    )
+
+
+def test_freeze_of_a_team_that_leaves_allows_only_releases():
+    leaving = order(Freeze, is_leaving=True)
+    released = order(Release, vmid=A)
+    release = Case(steps=[step(ConfigureGuest, delete=("tags",))], orders=[leaving, released])
+    assert_refusals(
+        release=release,
+        ordinary_freeze=release.but("frozen", orders=[order(Freeze), released]),
+        guest_is_not_released=release.but("frozen", orders=[leaving]),
+        sets_another_option=release.but("frozen", last={"set": {"onboot": "1"}}),
+        deletes_another_option=release.but("frozen", last={"delete": ("onboot",)}),
+        other_action=release.but("frozen", steps=[step(RebootGuest)]),
+    )
+
+
+def test_write_that_stays_pending_needs_the_consent_for_its_reboot():
+    write = step(
+        ConfigureGuest, set={"cores": "4"}, changes=changes("cores", impact=Impact.REBOOT)
+    )
+    reboot = step(RebootGuest, id="reboot", applies=("cores=4",))
+    alone = Case(steps=[write], wants=[want(modes={"reboot": ASK})])
+    pending = replace(vm().config.value, pending=frozenset({"cores"}))
+    both = Case(
+        steps=[write, reboot],
+        wants=policy(DO, cores=ASK),
+        orders=[order(Approve, action="reboot")],
+    )
+    assert_refusals(
+        without_a_reboot=alone.but("consent"),
+        writes_ahead=alone.but(wants=[want(modes={"reboot": ASK, "writes_ahead": True})]),
+        pending_already=alone.but(guests=[b.guest(config=pending)]),
+        approved_reboot=both,
+        reboot_is_not_approved=both.but("consent consent", orders=[]),
+        reboot_for_another_field=both.but("consent", last={"applies": ("sockets=2",)}),
+        write_is_downtime=both.but("consent", steps=[write | {"impact": Impact.DOWNTIME}, reboot]),
+        restart_names_no_values=both.but(
+            "consent",
+            steps=[write, step(RestartGuest, id="reboot", order="r")],
+            orders=[*both.orders, order(Restart, id="r", vmid=A)],
+        ),
+        field_only_warns=both.but("consent", wants=policy(DO, cores=WARN)),
+    )
+
+
+def test_approval_to_undo_a_change_by_hand_covers_only_that_option():
+    def by_hand(approval="undo", noticed_at=EARLIER):
+        change = HandChange(
+            field="cores",
+            before="1",
+            after="2",
+            at=EARLIER,
+            noticed_at=noticed_at,
+            approval=approval,
+        )
+        return Watched(
+            vmid=A, kind=vm().kind, name="web", service=b.WEB, at=b.NOW, changes=(change,)
+        )
+
+    undo = ASKS.but(history={"watched": {A: by_hand()}}, orders=[order(Approve, action="undo")])
+    assert_refusals(
+        approved=undo,
+        with_the_owner_mark=undo.but(last={"changes": changes("cores", "owner mark")}),
+        with_another_option=undo.but("consent", last={"changes": changes("cores", "memory")}),
+        loses_data=undo.but("consent data-loss", last={"impact": Impact.DATA_LOSS}),
+        no_write=undo.but("consent", steps=[step(RebootGuest, changes=changes("cores"))]),
+        revoked=undo.but("consent", orders=[]),
+        for_later=undo.but(
+            "consent", orders=[order(Approve, action="undo", since=b.NOW + SECOND)]
+        ),
+        changed_again=undo.but("consent", history={"watched": {A: by_hand(noticed_at=b.NOW)}}),
+        plan_knows_better=undo.but(
+            "consent", plan={"seen": GuestsSeen(at=b.NOW, watched=(by_hand(approval=None),))}
+        ),
+    )
+
+
+def test_backup_that_interrupts_needs_the_approval_of_its_job():
+    options = {
+        backup_job.MODE: "stop",
+        backup_job.SCHEDULE: pve_calendar_event(BACKUP.schedule.cron),
+    }
+    key = approval_key(EditObject(about=backup_job.job_of(b.WEB), options=options))
+
+    def backup(mode):
+        return [on_guest(BackUpGuest, mark(), storage=b.NAS, mode=mode, notes="", due="")]
+
+    stops = Case(
+        steps=backup(BackupMode.STOP),
+        wants=[want(modes={"downtime": ASK})],
+        service={"backup": BACKUP},
+    )
+    assert_refusals(
+        not_approved=stops.but("consent"),
+        approved=stops.but(orders=[order(Approve, action=key)]),
+        for_later=stops.but("consent", orders=[order(Approve, action=key, since=b.NOW + SECOND)]),
+        downtime_is_allowed=stops.but(wants=[want()]),
+        guest_keeps_running=stops.but(steps=backup(BackupMode.SNAPSHOT)),
+    )
+
+
+def test_replaced_guest_is_shut_down_only_in_the_time_of_the_approval():
+    def approval(**more):
+        return [order(Approve, action=approval_key(planned_action(MARK).action), **more)]
+
+    only_loss_asks = REPLACED.but(wants=[want(modes={"data_loss": ASK})])
+    assert_refusals(
+        in_time=REPLACED.but(orders=approval(since=b.NOW)),
+        too_early=REPLACED.but("consent", orders=approval(since=b.NOW + SECOND)),
+        too_late=REPLACED.but("consent", orders=approval(until=b.NOW)),
+        needed_no_approval=only_loss_asks,
+        approved_loss_is_too_late=only_loss_asks.but("consent", orders=approval(until=b.NOW)),
+        window_decides=REPLACED.but(
+            wants=[want(modes={"downtime": WINDOW, "data_loss": ASK}, windows=(OPEN,))],
+            orders=approval(until=b.NOW),
+        ),
+    )
+
+
+def test_forced_stop_and_cut_of_a_limit_need_an_explicit_word():
+    forced = Case(steps=[step(ShutdownGuest, force_stop=True)])
+    cut = Case(
+        steps=[step(ConfigureGuest, set={"cpuunits": "24"})], wants=[want(modes={"downtime": ASK})]
+    )
+    assert_refusals(
+        forced=forced.but("consent"),
+        manifest_allows_force=forced.but(wants=[want(may_stop=True)]),
+        approved_force=forced.but(orders=[order(Approve, action=key_of(forced))]),
+        cut=cut.but("consent"),
+        only_lower=cut.but(last={"set": {"cpuunits": "25"}}),
+        field_may_be_cut=cut.but(wants=policy(ASK, cpuunits=DO)),
+        approved_cut=cut.but(orders=[order(Approve, action=key_of(cut))]),
     )
