@@ -6,7 +6,8 @@ from qlop.model.desired.state import DesiredGuest, WhenMissing
 from qlop.model.guest.owner_mark import OwnerMark, is_ours
 from qlop.model.guest.purpose import Purpose, purpose_of
 from qlop.model.ids import VmId
-from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.observed.last_known import KnownGuest
+from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import PlanInput, PlannedAction
 from qlop.model.reading import Known
 
@@ -22,24 +23,44 @@ class ManagedGuest:
 
 def managed_guests(source: PlanInput) -> dict[VmId, ManagedGuest]:
     """Return the managed guests by VMID."""
-    found = {}
+    managed = {}
     for vmid, guest in source.observed.guests.items():
         config = known_config(guest)
         if config is not None and is_ours(config.mark, source.desired.cluster.name, vmid):
-            found[vmid] = ManagedGuest(guest, config, config.mark)
-    return found
+            managed[vmid] = ManagedGuest(guest, config, config.mark)
+    return managed
+
+
+def remembered_guests(source: PlanInput) -> list[KnownGuest]:
+    """Return the guests that the journal knows, also those that are missing."""
+    guests = list(source.history.last_known.values())
+    for missing in source.history.vanished.values():
+        guests.append(missing.guest)
+    return guests
 
 
 def known_config(guest: ObservedGuest | None) -> GuestConfig | None:
     """Return the configuration of a guest, None if it is missing or could not be read."""
-    return guest.config.value if guest is not None and isinstance(guest.config, Known) else None
+    if guest is None or not isinstance(guest.config, Known):
+        return None
+    return guest.config.value
+
+
+def known_snapshots(guest: ObservedGuest) -> tuple[ObservedSnapshot, ...]:
+    """Return the snapshots of a guest, or none if they could not be read."""
+    if not isinstance(guest.snapshots, Known):
+        return ()
+    return guest.snapshots.value
 
 
 def is_data(want: DesiredGuest, slot: str = "") -> bool:
     """Return whether a disk of a guest that has run holds data. Without ``slot``: any disk."""
-    if want.when_missing is WhenMissing.RECREATE:
-        return any(disk.persistent for disk in want.disks if slot in {"", disk.slot})
-    return slot != "efidisk0"
+    if want.when_missing is not WhenMissing.RECREATE:
+        return slot != "efidisk0"
+    persistent_slots = [disk.slot for disk in want.disks if disk.persistent]
+    if slot:
+        return slot in persistent_slots
+    return bool(persistent_slots)
 
 
 def is_on_template(planned: PlannedAction) -> bool:

@@ -23,7 +23,7 @@ LAST_CASE = re.compile(r"assert_never\(|traits_of\(|TRAITS\[")
 FITS_EVERY_NEW_ONE = {
     "predicted_effect._after": "it calls `_changed`, which has a case for each action",
     "guest_running_qlop._left_to_a_person": "a general remedy",
-    "orders._mode": "the change policy applies to the changes of any action",
+    "change_modes.required_mode": "the change policy applies to the changes of any action",
     "history.entries": "it shows the record, and mypy asks for its text",
     "renames._renamed": "tests/model/orders/test_renames.py finds each name",
     "renamed_records._renamed": "tests/model/orders/test_renames.py finds each name",

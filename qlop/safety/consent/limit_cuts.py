@@ -1,90 +1,242 @@
-"""Find the limits that a write cuts, from its values. The impact in the plan does not count."""
+"""Find the limits that a write cuts, from its values. The impact in the plan does not count.
+
+A *cut* leaves less than the guest needs, or less than a quarter of the present limit.
+"""
 
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from math import inf
 
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.guest import hotplug
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.guest.option import canonical
+from qlop.model.observed.state import GuestConfig
+from qlop.model.observed.usage import Load
 from qlop.model.plan.plan import PlanInput
 from qlop.model.units import MIB
 from qlop.safety.managed_guests import known_config
 
 Options = Mapping[str, OptionValue]
 
-_CPU = ("vcpus", "cores", "sockets", "cpulimit")
+_DEFAULT_MEMORY_MIB = 512
+_DEFAULTS = {"swap": 512, "cpuunits": 100, "startup.down": inf}
+_NOT_SET = -1
+
+# The lowest ordinary limits where there was none before.
+_CORES_MIN = 0.5
+_SHUTDOWN_S_MIN = 10
+_IPV6_MTU_MIN = 1280
+_RATES_MIN = {"rate": 5, "mbps_rd": 5, "mbps_wr": 5, "iops_rd": 100, "iops_wr": 100}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Limit:
+    """A limit before and after a write, with the fields that set it. ``inf`` is no limit."""
+
+    fields: tuple[str, ...]
+    before: float
+    after: float
+    needed: float = 0
+    """What the guest needs, judging by its use."""
+    lowest_first_limit: float = 0
+    """The lowest value that is no cut, if there was no limit before."""
 
 
 def lowered_fields(source: PlanInput, write: ConfigureGuest) -> Iterator[tuple[set[str], bool]]:
     """Yield the changed fields of each lower limit, and whether it is too low for a running guest."""
     guest = source.observed.guests[write.vmid]
-    if (have := known_config(guest)) is None:
+    config = known_config(guest)
+    if config is None:
         return
-    stored = {**have.options, **{key: one.properties for key, one in have.nics.items()}}
-    stored |= {key: one.properties for key, one in have.disks.items()}
-    old = {key: one for key, one in stored.items() if key not in have.pending_new}
-    old |= have.running_options
-    new = {key: one for key, one in stored.items() if key not in write.delete}
-    new |= {key: canonical(guest.kind, key, text) for key, text in write.set.items()}
-    for fields, before, after, least in (
-        *_measured(source, write, old, new),
-        *_unmeasured(sorted(write.set.keys() & {*have.nics, *have.disks}), old, new),
-    ):
-        changed = {one for one in fields if _number(stored, one, -1) != _number(new, one, -1)}
-        if changed and after < before:
-            is_cut = after < least or 4 * after < before < inf
-            yield changed, is_cut and guest.power is not Power.STOPPED
+    stored = _stored_options(config)
+
+    # The stored options include pending values, which the running guest does not have yet.
+    old = {key: value for key, value in stored.items() if key not in config.pending_new}
+    old.update(config.running_options)
+    new = {key: value for key, value in stored.items() if key not in write.delete}
+    for key, text in write.set.items():
+        new[key] = canonical(guest.kind, key, text)
+
+    for limit in _limits(source, write, config, old, new):
+        changed = {field for field in limit.fields if _differs(stored, new, field)}
+        if changed and limit.after < limit.before:
+            is_too_low = guest.power is not Power.STOPPED and _is_cut(limit)
+            yield changed, is_too_low
 
 
-_Limit = tuple[tuple[str, ...], float, float, float]
-"""The fields of a limit, its old and new value, and the lowest value that is no cut."""
+def _stored_options(config: GuestConfig) -> Options:
+    """Return the options of a guest together with the properties of its NICs and disks."""
+    stored = dict(config.options)
+    for slot, nic in config.nics.items():
+        stored[slot] = nic.properties
+    for slot, disk in config.disks.items():
+        stored[slot] = disk.properties
+    return stored
 
 
-def _measured(
+def _is_cut(limit: _Limit) -> bool:
+    if limit.after < limit.needed:
+        return True
+    if limit.before == inf:
+        return limit.after < limit.lowest_first_limit
+    return limit.after < limit.before / 4
+
+
+def _limits(
+    source: PlanInput, write: ConfigureGuest, config: GuestConfig, old: Options, new: Options
+) -> Iterator[_Limit]:
+    """Yield the limits of the whole guest, and those of its existing devices that are written."""
+    yield from _memory_limits(source, write, old, new)
+    yield _cpu_limit(source, write, old, new)
+    for field, default in _DEFAULTS.items():
+        yield _Limit(
+            fields=(field,),
+            before=_number(old, field, default),
+            after=_number(new, field, default),
+            lowest_first_limit=_SHUTDOWN_S_MIN,  # Of these, only the timeout can be unlimited.
+        )
+    for slot in sorted(write.set):
+        if slot in config.nics or slot in config.disks:
+            yield from _device_limits(slot, old, new)
+
+
+def _memory_limits(
     source: PlanInput, write: ConfigureGuest, old: Options, new: Options
 ) -> Iterator[_Limit]:
-    """Yield memory and CPU. Before a reboot, half of their use counts."""
-    is_vm, load = write.kind is GuestKind.VM, source.observed.usage.guests.get(write.vmid)
-    load = load if load is not None and load.memory_used_bytes else None
-    plugs = hotplug.features(old) if is_vm else {"memory"}
-    memory, less = (_number(one, "memory", 512) for one in (old, new))
-    used = load.memory_used_bytes / MIB if load else memory
-    yield ("memory",), memory, less, used if "memory" in plugs else used / 2
-    least = used / 2 if _number(new, "shares", 1) or not _number(old, "balloon", 1) else used
-    yield ("balloon",), _number(old, "balloon") or memory, _number(new, "balloon") or inf, least
+    """Yield the memory and the balloon, in MiB. If the use is unknown, all memory counts as used."""
+    old_memory = _number(old, "memory", _DEFAULT_MEMORY_MIB)
+    new_memory = _number(new, "memory", _DEFAULT_MEMORY_MIB)
+    load = _known_load(source, write)
+    used = old_memory if load is None else load.memory_used_bytes / MIB
 
-    def cores(options: Options) -> float:
-        vcpus, count, sockets, limit = (_number(options, key) for key in _CPU)
-        return (vcpus or (count or 1) * (sockets or 1)) if is_vm else (count or limit or inf)
+    if write.kind is GuestKind.VM and "memory" not in hotplug.features(old):
+        needed = used / 2  # The VM reboots first, and much of its used memory is file cache.
+    else:
+        needed = used
+    yield _Limit(fields=("memory",), before=old_memory, after=new_memory, needed=needed)
 
-    before, after = (min(cores(one), _number(one, "cpulimit") or inf) for one in (old, new))
-    node = source.observed.nodes.get(write.node)
-    whole = cores(old) if before < inf else node and node.cores
-    used = load.cpu * whole if load and whole else before / 2
-    is_hot = not is_vm or "cpulimit" in write.set or ("vcpus" in write.set and "cpu" in plugs)
-    yield _CPU, before, after, max(used if is_hot else used / 2, 0.5 if before == inf else 0)
+    has_balloon = _number(old, "balloon", _NOT_SET) != 0
+    is_automatic = _number(new, "shares", _NOT_SET) != 0
+    if has_balloon and not is_automatic:
+        needed = used  # PVE takes the memory at once, and not only when the node is short of it.
+    else:
+        needed = used / 2
+    old_balloon = _number(old, "balloon") or old_memory
+    new_balloon = _number(new, "balloon") or inf
+    yield _Limit(fields=("balloon",), before=old_balloon, after=new_balloon, needed=needed)
 
 
-def _unmeasured(slots: list[str], old: Options, new: Options) -> Iterator[_Limit]:
-    for name, default in (("swap", 512), ("cpuunits", 100), ("startup.down", inf)):
-        before = _number(old, name, default)
-        yield (name,), before, _number(new, name, default), 10 if before == inf else 0
-    for slot in slots:
-        mtus = (_number(one, f"{slot}.mtu") for one in (old, new))
-        before, after = (mtu if 1 < mtu < 1280 else inf for mtu in mtus)
-        yield (f"{slot}.mtu",), before, after, 1280 if before == inf else 0
-        for name in ("rate", "mbps_rd", "mbps_wr", "iops_rd", "iops_wr"):
-            way, both = f"{slot}.{name}", f"{slot}.{name.partition('_')[0]}"
-            before, after = (_number(one, way) or _number(one, both) or inf for one in (old, new))
-            least = 100 if "iops" in name else 5
-            yield (way, both), before, after, least if before == inf else 0
+def _cpu_limit(source: PlanInput, write: ConfigureGuest, old: Options, new: Options) -> _Limit:
+    """Return the limit in cores. If the use is unknown, half of the old limit counts as used."""
+    before = _usable_cores(write.kind, old)
+
+    # PVE lists the use as a share of the guest's cores, or of the node's if the guest has no limit.
+    if before < inf:
+        all_cores = _cores(write.kind, old)
+    else:
+        node = source.observed.nodes.get(write.node)
+        all_cores = node.cores if node is not None else 0
+    load = _known_load(source, write)
+    if load is not None and all_cores:
+        used = load.cpu * all_cores
+    else:
+        used = before / 2
+
+    if _changes_cpu_at_once(write, old):
+        needed = used
+    else:
+        needed = used / 2  # The guest adapts when it reboots.
+    return _Limit(
+        fields=("vcpus", "cores", "sockets", "cpulimit"),
+        before=before,
+        after=_usable_cores(write.kind, new),
+        needed=needed,
+        lowest_first_limit=_CORES_MIN,
+    )
+
+
+def _usable_cores(kind: GuestKind, options: Options) -> float:
+    cpu_limit = _number(options, "cpulimit") or inf
+    return min(_cores(kind, options), cpu_limit)
+
+
+def _cores(kind: GuestKind, options: Options) -> float:
+    """Return the cores that PVE counts for a guest, ``inf`` for a container without a limit."""
+    if kind is not GuestKind.VM:
+        return _limit_in(options, ("cores", "cpulimit"))
+    vcpus = _number(options, "vcpus")
+    if vcpus:
+        return vcpus
+    cores = _number(options, "cores") or 1
+    sockets = _number(options, "sockets") or 1
+    return cores * sockets
+
+
+def _changes_cpu_at_once(write: ConfigureGuest, old: Options) -> bool:
+    if write.kind is not GuestKind.VM:
+        return True
+    if "cpulimit" in write.set:
+        return True
+    return "vcpus" in write.set and "cpu" in hotplug.features(old)
+
+
+def _known_load(source: PlanInput, write: ConfigureGuest) -> Load | None:
+    """Return the use of the guest, None if it is unknown. No running guest uses no memory."""
+    load = source.observed.usage.guests.get(write.vmid)
+    if load is None or not load.memory_used_bytes:
+        return None
+    return load
+
+
+def _device_limits(slot: str, old: Options, new: Options) -> Iterator[_Limit]:
+    """Yield the MTU and the rates of a NIC or a disk. PVE does not list their present use."""
+    mtu = f"{slot}.mtu"
+    yield _Limit(
+        fields=(mtu,),
+        before=_mtu_limit(old, mtu),
+        after=_mtu_limit(new, mtu),
+        lowest_first_limit=_IPV6_MTU_MIN,
+    )
+    for name, lowest in _RATES_MIN.items():
+        # Without a limit for one direction (`mbps_rd`), the limit for both (`mbps`) applies.
+        for_both = name.partition("_")[0]
+        fields = (f"{slot}.{name}", f"{slot}.{for_both}")
+        yield _Limit(
+            fields=fields,
+            before=_limit_in(old, fields),
+            after=_limit_in(new, fields),
+            lowest_first_limit=lowest,
+        )
+
+
+def _mtu_limit(options: Options, field: str) -> float:
+    """Return an MTU that is too small for IPv6, else ``inf``. 1 means the MTU of the bridge."""
+    mtu = _number(options, field)
+    if 1 < mtu < _IPV6_MTU_MIN:
+        return mtu
+    return inf
+
+
+def _limit_in(options: Options, fields: tuple[str, ...]) -> float:
+    """Return the value of the first field that is set and is not 0, else ``inf``."""
+    for field in fields:
+        value = _number(options, field)
+        if value:
+            return value
+    return inf
+
+
+def _differs(old: Options, new: Options, field: str) -> bool:
+    return _number(old, field, _NOT_SET) != _number(new, field, _NOT_SET)
 
 
 def _number(options: Options, field: str, default: float = 0) -> float:
+    """Return the number in a field such as ``memory`` or ``net0.rate``, else ``default``."""
     key, _, name = field.partition(".")
     value = options.get(key, "")
+    text = value if isinstance(value, str) else value.get(name, "")
     try:
-        return float(value if isinstance(value, str) else value[name])
-    except (KeyError, ValueError):
+        return float(text)
+    except ValueError:
         return default

@@ -8,9 +8,8 @@ from qlop.model.guest.health import Condition
 from qlop.model.messages.finding import Finding
 from qlop.model.orders.timed_snapshot import KeepSnapshot
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
-from qlop.model.reading import Known
 from qlop.safety.finding import refused
-from qlop.safety.managed_guests import known_config
+from qlop.safety.managed_guests import known_config, known_snapshots
 
 
 def check_timed_snapshots(source: PlanInput, plan: Plan) -> Iterator[Finding]:
@@ -18,8 +17,7 @@ def check_timed_snapshots(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     for planned in plan.on_guests:
         action = planned.action
         if isinstance(action, CreateSnapshot) and expect.ORDER.is_in(planned):
-            order = _order_of(source, action)
-            if not order or not order.may_take(source.now) or order.id in source.history.restarted:
+            if not _may_take(source, action):
                 yield refused(planned, "snapshot", "takes a snapshot whose order has ended")
         elif is_timed_deletion(planned):
             assert isinstance(action, DeleteSnapshot)
@@ -32,6 +30,15 @@ def is_timed_deletion(planned: PlannedAction) -> bool:
     return isinstance(planned.action, DeleteSnapshot) and expect.TAKEN_FOR.is_in(planned)
 
 
+def _may_take(source: PlanInput, action: CreateSnapshot) -> bool:
+    order = _order_of(source, action)
+    if order is None:
+        return False
+    if order.id in source.history.restarted:
+        return False  # The order was carried out already.
+    return order.may_take(source.now)
+
+
 def _order_of(source: PlanInput, action: CreateSnapshot | DeleteSnapshot) -> KeepSnapshot | None:
     config = known_config(source.observed.guests.get(action.vmid))
     for order in source.orders.snapshots.values():
@@ -42,17 +49,20 @@ def _order_of(source: PlanInput, action: CreateSnapshot | DeleteSnapshot) -> Kee
 
 
 def _why_kept(source: PlanInput, action: DeleteSnapshot) -> str:
+    """Return why a timed snapshot must not be deleted, empty if it may."""
     order = _order_of(source, action)
     if order is None:
         return "which has no order"
-    listed = source.observed.guests[action.vmid].snapshots
-    snapshots = listed.value if isinstance(listed, Known) else ()
-    if (order.snapshot, order.first) not in {(seen.name, seen.order) for seen in snapshots}:
+    # A person may have taken another snapshot under the same name.
+    snapshots = known_snapshots(source.observed.guests[action.vmid])
+    made_for_order = [snapshot.name for snapshot in snapshots if snapshot.order == order.first]
+    if order.snapshot not in made_for_order:
         return "which qlop did not make"
     if order.deletes:
         return ""
     if source.now < order.ends_at:
         return "before its end"
+    # The snapshot may be the only way back for a guest that does not work.
     health = source.observed.health.get(action.vmid)
     if health is None or health.condition is not Condition.HEALTHY or not health.is_confirmed:
         return "although no new health check has passed"

@@ -5,7 +5,9 @@ from collections.abc import Iterator
 from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
 from qlop.model.addresses import guest_addresses
 from qlop.model.guest.guest import Power
+from qlop.model.ids import VmId
 from qlop.model.messages.finding import Finding
+from qlop.model.observed.last_known import AddressClaim
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.safety.finding import refused
 
@@ -19,22 +21,28 @@ def check_addresses(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     ]
     if not starts:
         return
-    guests = source.observed.guests
+    users = _users_of_addresses(source, plan)
+    for planned in starts:
+        guest = source.observed.guests.get(planned.action.vmid)
+        claims = set(guest_addresses.observed_addresses(guest))
+        for claim in sorted(claims):
+            user = users.get(claim)
+            if user is not None and user != planned.action.vmid:
+                address, _bridge, _vlan = claim
+                why = f"would start a second guest with {address}, which guest {user} uses"
+                yield refused(planned, "address", why)
+
+
+def _users_of_addresses(source: PlanInput, plan: Plan) -> dict[AddressClaim, VmId]:
+    """Return the running guest with each address or MAC, except guests that the plan shuts down."""
     shut_down = {
         planned.action.vmid
         for planned in plan.on_guests
         if isinstance(planned.action, ShutdownGuest)
     }
-    users = {
-        address: vmid
-        for vmid, guest in guests.items()
-        if guest.power is Power.RUNNING and vmid not in shut_down
-        for address in guest_addresses.observed_addresses(guest)
-    }
-    for planned in starts:
-        vmid = planned.action.vmid
-        for address in sorted(set(guest_addresses.observed_addresses(guests.get(vmid)))):
-            user = users.get(address, vmid)
-            if user != vmid:
-                why = f"would start a second guest with {address[0]}, which guest {user} uses"
-                yield refused(planned, "address", why)
+    users = {}
+    for vmid, guest in source.observed.guests.items():
+        if guest.power is Power.RUNNING and vmid not in shut_down:
+            for claim in guest_addresses.observed_addresses(guest):
+                users[claim] = vmid
+    return users

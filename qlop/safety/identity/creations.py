@@ -3,97 +3,134 @@
 from collections.abc import Iterator
 
 from qlop.model.action.action import Creation
-from qlop.model.ids import ReplicaId
+from qlop.model.history.records import History
+from qlop.model.ids import ReplicaId, VmId
 from qlop.model.messages.finding import Finding
-from qlop.model.orders.active_orders import in_force
+from qlop.model.orders.active_orders import Orders, in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.plan.relocation import is_retired
 from qlop.safety.finding import broken, refused
 from qlop.safety.identity.restores import is_ordered
-from qlop.safety.managed_guests import is_data, is_on_template, known_config
+from qlop.safety.managed_guests import is_data, is_on_template, known_config, remembered_guests
 
 
 def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the creations that would give a replica an empty guest instead of its old one."""
-    yield from _second_copies(source, plan)
-    created = [
-        planned
-        for planned in plan.on_guests
-        if isinstance(planned.action, Creation) and not is_ordered(source, planned)
-    ]
-    if not created:
+    creations = [planned for planned in plan.on_guests if isinstance(planned.action, Creation)]
+    if not creations:
         return
-    has_run, existing = _replicas_that_ran(source), _existing_replicas(source)
+    yield from _second_copies(source, creations)
+
+    # A restore that a person has ordered brings the data back.
+    unordered = [planned for planned in creations if not is_ordered(source, planned)]
+    if not unordered:
+        return
     orders = in_force(source.orders, source.now)
-    confirmed = orders.confirmed
-    is_confirmed = confirmed is not None and confirmed.id != source.history.former_confirmation
-    if source.history.gap and not is_confirmed and not all(map(is_on_template, created)):
+    builds_only_templates = all(is_on_template(planned) for planned in unordered)
+    if _has_unconfirmed_gap(source.history, orders) and not builds_only_templates:
         yield broken("unconfirmed", "guests would be created although the journal is incomplete")
-    for planned in created:
-        if _is_unchecked(source, planned):
+
+    lost_replicas = _replicas_that_ran(source) - _existing_replicas(source)
+    for planned in unordered:
+        if _is_unchecked(source, orders, planned):
             yield refused(
                 planned,
                 "vmid-unchecked",
                 "uses a VMID that may still have backups or disks of a deleted guest",
             )
         replica = (planned.service, planned.index)
-        want = source.desired.guests.get(planned.action.subject)
-        if replica not in has_run or replica in existing:
-            continue
-        if want is not None and not is_data(want):
-            continue
-        vanished, order = source.history.vanished.get(replica), orders.recreations.get(replica)
-        if vanished is None or order is None or order.missing_since != vanished.since:
+        if replica in lost_replicas and not _may_recreate(source, orders, planned):
             yield refused(
                 planned, "recreated", "would create an empty guest in place of one that has run"
             )
 
 
-def _second_copies(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+def _second_copies(source: PlanInput, creations: list[PlannedAction]) -> Iterator[Finding]:
     """Yield the creations and restores of replicas that have an unreadable guest on an offline node."""
-    created = [one for one in plan.on_guests if isinstance(one.action, Creation)]
-    for guest in source.observed.guests.values() if created else ():
-        known = source.history.last_known.get(guest.vmid)
-        if known is None or known_config(guest) or source.observed.is_online(guest.node):
+    for guest in source.observed.guests.values():
+        remembered = source.history.last_known.get(guest.vmid)
+        if remembered is None:
             continue
-        for planned in () if is_retired(source, guest) else created:
-            if (planned.service, planned.index) == known.replica:
+        if known_config(guest) is not None or source.observed.is_online(guest.node):
+            continue
+        if is_retired(source, guest):
+            continue
+        # The node may only be cut off from the cluster, and still run the guest.
+        for planned in creations:
+            if (planned.service, planned.index) == remembered.replica:
                 yield refused(planned, "second-copy", "would duplicate a guest on an offline node")
 
 
-def _is_unchecked(source: PlanInput, planned: PlannedAction) -> bool:
-    """Return whether a new guest could inherit backups. Those of its own replica do not count."""
-    vmid, replica, history = planned.action.vmid, (planned.service, planned.index), source.history
-    gone, reserved = history.vanished.get(replica), history.reservations.get(replica)
-    known, uses = history.last_known.get(vmid), source.observed.vmid_uses
-    if (
-        (gone is not None and gone.guest.vmid == vmid)
-        or (reserved is not None and reserved.vmid == vmid)
-        or (known is not None and known.replica == replica)
-    ):
+def _has_unconfirmed_gap(history: History, orders: Orders) -> bool:
+    """Return whether the journal may lack guests that ran, and nobody has confirmed the missing ones."""
+    if not history.gap:
         return False
-    is_ignored = in_force(source.orders, source.now).ignore_unreadable(replica)
-    if uses is None or (uses.unread and not is_ignored):
+    if orders.confirmed is None:
         return True
-    return not (uses.checked is None or vmid in uses.checked or vmid in source.observed.guests)
+    # A confirmation from before this gap was about another list of guests.
+    return orders.confirmed.id == history.former_confirmation
 
 
-def _replicas_that_ran(source: PlanInput) -> frozenset[ReplicaId]:
+def _replicas_that_ran(source: PlanInput) -> set[ReplicaId]:
     """Return the replicas that had a running guest, according to the journal."""
-    vanished = (gone.guest for gone in source.history.vanished.values())
-    return frozenset(
-        guest.replica
-        for guest in (*source.history.last_known.values(), *vanished)
-        if guest.replica is not None and guest.has_run
-    )
+    replicas = set()
+    for guest in remembered_guests(source):
+        if guest.replica is not None and guest.has_run:
+            replicas.add(guest.replica)
+    return replicas
 
 
-def _existing_replicas(source: PlanInput) -> frozenset[ReplicaId]:
+def _existing_replicas(source: PlanInput) -> set[ReplicaId]:
     """Return the replicas whose guest in use exists."""
-    configs = map(known_config, source.observed.guests.values())
-    return frozenset(
-        (config.mark.service, config.mark.index)
-        for config in configs
-        if config is not None and config.mark is not None
-        if all(turn.vmid == config.mark.vmid for turn in config.mark.line[-1:])
-    )
+    replicas = set()
+    for guest in source.observed.guests.values():
+        config = known_config(guest)
+        if config is None or config.mark is None:
+            continue
+        mark = config.mark
+        if mark.line and mark.line[-1].vmid != mark.vmid:
+            continue  # A replaced guest must not hide that its successor is missing.
+        replicas.add((mark.service, mark.index))
+    return replicas
+
+
+def _is_unchecked(source: PlanInput, orders: Orders, planned: PlannedAction) -> bool:
+    """Return whether a new guest could inherit backups. Those of its own replica do not count."""
+    vmid = planned.action.vmid
+    replica = (planned.service, planned.index)
+    if _is_own_vmid(source.history, replica, vmid):
+        return False
+    uses = source.observed.vmid_uses
+    if uses is None:
+        return True
+    if uses.unread and not orders.ignore_unreadable(replica):
+        return True
+    if uses.checked is None:
+        return False  # The storages were listed for all VMIDs.
+    return vmid not in uses.checked and vmid not in source.observed.guests
+
+
+def _is_own_vmid(history: History, replica: ReplicaId, vmid: VmId) -> bool:
+    """Return whether a replica has had or has reserved a VMID, according to the journal."""
+    missing = history.vanished.get(replica)
+    if missing is not None and missing.guest.vmid == vmid:
+        return True
+    reserved = history.reservations.get(replica)
+    if reserved is not None and reserved.vmid == vmid:
+        return True
+    remembered = history.last_known.get(vmid)
+    return remembered is not None and remembered.replica == replica
+
+
+def _may_recreate(source: PlanInput, orders: Orders, planned: PlannedAction) -> bool:
+    """Return whether the manifest or a person accepts an empty guest in place of a lost one."""
+    want = source.desired.guests.get(planned.action.subject)
+    if want is not None and not is_data(want):
+        return True
+    replica = (planned.service, planned.index)
+    missing = source.history.vanished.get(replica)
+    order = orders.recreations.get(replica)
+    if missing is None or order is None:
+        return False
+    # An order for an earlier loss must not recreate a guest that has vanished again.
+    return order.missing_since == missing.since

@@ -3,7 +3,7 @@
 This uses only the observation, the journal and the orders.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 
 from qlop.model.action.action import ConfigureGuest, Creation
@@ -12,7 +12,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.owner_mark import OwnerMark, parse_mark, strip_damaged_mark, strip_mark
 from qlop.model.ids import ReplicaId, VmId
 from qlop.model.messages.finding import Finding
-from qlop.model.observed.state import GuestConfig
+from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders.active_orders import Orders, in_force
 from qlop.model.orders.orders import Rename
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
@@ -36,52 +36,109 @@ def check_duplicates(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     wants = [source.desired.guests[name] for name in created if name in source.desired.guests]
     if not wants:
         return
-    names = {_display_name(want): want for want in wants}
-    replicas = {(want.service, want.index): want for want in wants}
-    macs = {nic.mac.lower(): want for want in wants for nic in want.nics if nic.mac}
     orders = in_force(source.orders, source.now)
     owned = _owned_replicas(source, orders)
-    identified = {want.vmid for want in source.desired.guests.values()} | owned.keys()
-    identified |= {one.action.vmid for one in created.values() if overwrites_nothing(source, one)}
+
+    identified = set(owned)
+    for want in source.desired.guests.values():
+        if want.vmid is not None:
+            identified.add(want.vmid)
+    for planned in created.values():
+        if overwrites_nothing(source, planned):
+            identified.add(planned.action.vmid)
+
+    unidentified = _unidentified_guests(source, orders, identified)
+    for vmid, want in _similar_guests(unidentified, wants):
+        if (want.service, want.index) in owned.values():
+            continue  # The replica has its guest, so the similar one is another.
+        why = f"may create a second guest: guest {vmid} could be the same"
+        yield refused(created[want.name], "duplicate", why)
+
+
+def _unidentified_guests(
+    source: PlanInput, orders: Orders, identified: Collection[VmId]
+) -> Iterator[tuple[ObservedGuest, GuestConfig]]:
+    """Yield the readable guests of which nothing says whose they are, without templates."""
     for guest in source.observed.guests.values():
-        config, excluded = known_config(guest), orders.not_ours.get(guest.vmid)
-        if config is None or guest.template or guest.vmid in identified:
+        if guest.template or guest.vmid in identified:
             continue
-        if excluded is not None and excluded.hardware_id == config.hardware_id:
+        config = known_config(guest)
+        if config is None:
             continue
+        not_ours = orders.not_ours.get(guest.vmid)
+        # The order says nothing about a later guest with the same VMID.
+        if not_ours is not None and not_ours.hardware_id == config.hardware_id:
+            continue
+        yield guest, config
+
+
+def _similar_guests(
+    guests: Iterable[tuple[ObservedGuest, GuestConfig]], wants: list[DesiredGuest]
+) -> Iterator[tuple[VmId, DesiredGuest]]:
+    """Yield each guest that resembles one of ``wants``: by its mark, else its name, else a MAC."""
+    by_replica = {(want.service, want.index): want for want in wants}
+    by_name = {_display_name(want): want for want in wants}
+    by_mac = {}
+    for want in wants:
+        for nic in want.nics:
+            if nic.mac:
+                by_mac[nic.mac.lower()] = want
+
+    for guest, config in guests:
         mark = config.mark
-        by_mark = replicas.get((mark.service, mark.index)) if mark is not None else None
-        by_mac = (macs.get(nic.mac.lower()) for nic in config.nics.values())
-        want = by_mark or names.get(guest.name.lower()) or next(filter(None, by_mac), None)
-        if want is not None and (want.service, want.index) not in owned.values():
-            why = f"may create a second guest: guest {guest.vmid} could be the same"
-            yield refused(created[want.name], "duplicate", why)
+        name = guest.name.lower()
+        macs = [nic.mac.lower() for nic in config.nics.values()]
+        wanted_macs = [mac for mac in macs if mac in by_mac]
+        if mark is not None and (mark.service, mark.index) in by_replica:
+            yield guest.vmid, by_replica[mark.service, mark.index]
+        elif name in by_name:
+            yield guest.vmid, by_name[name]
+        elif wanted_macs:
+            yield guest.vmid, by_mac[wanted_macs[0]]
 
 
 def only_marks(source: PlanInput, planned: PlannedAction, config: GuestConfig) -> bool:
     """Return whether an action only writes the owner mark that a claim or a rename requires."""
-    action, precondition = planned.action, planned.precondition
-    if not isinstance(action, ConfigureGuest) or action.delete or precondition is None:
+    new_mark = _mark_written_alone(planned, config)
+    if new_mark is None:
         return False
-    if action.set.keys() != {"description"}:
+
+    # Without this precondition, the write could reach another guest that has got the VMID.
+    expected = planned.precondition
+    if expected is None:
         return False
-    written, text = action.set["description"], str(config.options.get("description", ""))
-    mark = parse_mark(written)
-    if mark is None or precondition.hardware_id != config.hardware_id:
+    if expected.mark != config.mark or expected.hardware_id != config.hardware_id:
         return False
-    if precondition.mark != config.mark:
-        return False
-    if strip_mark(written) != strip_damaged_mark(strip_mark(text)):
-        return False
+
+    vmid = planned.action.vmid
     replica = (planned.service, planned.index)
-    identity = (source.desired.cluster.name, *replica, action.vmid, config.hardware_id)
-    if identity != (mark.cluster, mark.service, mark.index, mark.vmid, mark.hardware_id):
+    if new_mark.cluster != source.desired.cluster.name:
         return False
+    if (new_mark.service, new_mark.index) != replica:
+        return False
+    if new_mark.vmid != vmid or new_mark.hardware_id != config.hardware_id:
+        return False
+
     orders = in_force(source.orders, source.now)
-    claim = orders.claims.get(action.vmid)
+    claim = orders.claims.get(vmid)
     if claim is not None and claim.hardware_id == config.hardware_id:
         return (claim.service, claim.index) == replica
-    return config.mark is not None and _renamed(orders, config.mark) == mark
+    return config.mark is not None and _renamed(orders, config.mark) == new_mark
+
+
+def _mark_written_alone(planned: PlannedAction, config: GuestConfig) -> OwnerMark | None:
+    """Return the owner mark that an action writes. None if it writes none, or changes more."""
+    action = planned.action
+    if not isinstance(action, ConfigureGuest):
+        return None
+    if action.delete or action.set.keys() != {"description"}:
+        return None
+    old_notes = str(config.options.get("description", ""))
+    new_notes = action.set["description"]
+    notes_of_people = strip_damaged_mark(strip_mark(old_notes))
+    if strip_mark(new_notes) != notes_of_people:
+        return None
+    return parse_mark(new_notes)
 
 
 def _renamed(orders: Orders, mark: OwnerMark) -> OwnerMark:
@@ -90,7 +147,8 @@ def _renamed(orders: Orders, mark: OwnerMark) -> OwnerMark:
         if order.guests.get(mark.vmid) != mark.hardware_id:
             continue
         if isinstance(order, Rename):
-            mark = replace(mark, service=order.new) if order.old == mark.service else mark
+            if order.old == mark.service:
+                mark = replace(mark, service=order.new)
         elif order.old == mark.cluster:
             mark = replace(mark, cluster=order.new)
     return mark
@@ -98,20 +156,23 @@ def _renamed(orders: Orders, mark: OwnerMark) -> OwnerMark:
 
 def _owned_replicas(source: PlanInput, orders: Orders) -> dict[VmId, ReplicaId]:
     """Return the replica of each guest with a valid owner mark of this cluster."""
-    found: dict[VmId, ReplicaId] = {}
+    replicas: dict[VmId, ReplicaId] = {}
     for guest in source.observed.guests.values():
         config = known_config(guest)
-        if config is None or config.mark is None or config.mark.vmid != guest.vmid:
+        if config is None or config.mark is None:
             continue
+        if config.mark.vmid != guest.vmid:
+            continue  # A copy of a guest has the mark of its original.
         mark = _renamed(orders, config.mark)
+        if mark.cluster != source.desired.cluster.name:
+            continue
         replica = (mark.service, mark.index)
+        # A guest that qlop is creating may not have the hardware id of its mark yet.
         reserved = source.history.reservations.get(replica)
         is_new = reserved is not None and reserved.hardware_id == mark.hardware_id
-        if mark.cluster == source.desired.cluster.name and (
-            mark.hardware_id == config.hardware_id or is_new
-        ):
-            found[guest.vmid] = replica
-    return found
+        if is_new or mark.hardware_id == config.hardware_id:
+            replicas[guest.vmid] = replica
+    return replicas
 
 
 def _display_name(want: DesiredGuest) -> str:

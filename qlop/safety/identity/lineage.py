@@ -10,17 +10,18 @@ from qlop.model.desired.source_name import is_restored, source_name
 from qlop.model.guest.guest import Power
 from qlop.model.guest.lineage import Turn
 from qlop.model.guest.owner_mark import OwnerMark, parse_mark
+from qlop.model.ids import VmId
 from qlop.model.messages.finding import Finding
 from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import refused
 from qlop.safety.identity.restores import is_ordered_swap
-from qlop.safety.managed_guests import ManagedGuest, managed_guests
+from qlop.safety.managed_guests import ManagedGuest, managed_guests, remembered_guests
 
 
 def last_turn(guests: Iterable[ManagedGuest]) -> Turn | None:
     """Return the newest turn in the marks of a replica, None if they have no lineage."""
-    turns = (turn for guest in guests for turn in guest.mark.line[-1:])
+    turns = [guest.mark.line[-1] for guest in guests if guest.mark.line]
     return max(turns, key=lambda turn: turn.generation, default=None)
 
 
@@ -31,82 +32,143 @@ def check_lines(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """
     managed = managed_guests(source)
     for planned in plan.on_guests:
-        action, own = planned.action, managed.get(planned.action.vmid)
+        own = managed.get(planned.action.vmid)
         if own is None or planned.after:
             continue
-        written = action.set.get("description", "") if isinstance(action, ConfigureGuest) else ""
-        mark = parse_mark(written)
-        if not (own.mark.line or own.mark.next_build or (mark is not None and mark.line)):
+        new_mark = _written_mark(planned)
+        if not _involves_a_replacement(own.mark, new_mark):
             continue
-        replica = (own.mark.service, own.mark.index)
-        guests = [one for one in managed.values() if (one.mark.service, one.mark.index) == replica]
-        if isinstance(action, StartGuest | ResumeGuest) and not _may_start(own, guests):
+        guests = [other for other in managed.values() if _is_same_replica(other.mark, own.mark)]
+        if isinstance(planned.action, StartGuest | ResumeGuest) and not _may_start(own, guests):
             yield refused(planned, "replaced", "starts a guest that is not in use")
-        if mark is not None and (why := _refusal(source, planned, own, mark, guests)):
-            yield refused(planned, "replaced", why)
+        if new_mark is not None:
+            why = _refusal(source, planned, own, new_mark, guests)
+            if why:
+                yield refused(planned, "replaced", why)
+
+
+def _written_mark(planned: PlannedAction) -> OwnerMark | None:
+    if not isinstance(planned.action, ConfigureGuest):
+        return None
+    return parse_mark(planned.action.set.get("description", ""))
+
+
+def _involves_a_replacement(mark: OwnerMark, new_mark: OwnerMark | None) -> bool:
+    """Return whether a guest has a lineage, awaits a successor, or gets a lineage now."""
+    if mark.line or mark.next_build:
+        return True
+    return new_mark is not None and bool(new_mark.line)
+
+
+def _is_same_replica(mark: OwnerMark, other: OwnerMark) -> bool:
+    return mark.service == other.service and mark.index == other.index
+
+
+def _with_vmid(guests: list[ManagedGuest], vmid: VmId) -> ManagedGuest | None:
+    for managed in guests:
+        if managed.guest.vmid == vmid:
+            return managed
+    return None
 
 
 def _may_start(own: ManagedGuest, guests: list[ManagedGuest]) -> bool:
+    """Return whether ``own`` is in use among the ``guests`` of its replica, or is their new one."""
     last = last_turn(guests)
     if last is None:
         return False
-    if last.vmid == own.guest.vmid:
-        return own.mark.line[-1:] == (last,)
-    return _is_new_guest(own, guests, last)
+    if last.vmid != own.guest.vmid:
+        return _is_new_guest(own, guests, last)
+    # Its own mark must have the turn too, or the lineage would be lost with the old guest.
+    return last_turn([own]) == last
 
 
 def _is_new_guest(new: ManagedGuest, guests: list[ManagedGuest], last: Turn) -> bool:
     """Return whether the manifest replaces the guest in use by this one, which may run beside it."""
-    awaited = [one.mark.next_build for one in guests if one.guest.vmid == last.vmid]
-    is_awaited = any(build and not is_restored(build) for build in awaited)
-    return is_awaited and new.mark.generation > last.generation and not new.mark.next_build
+    in_use = _with_vmid(guests, last.vmid)
+    if in_use is None or not in_use.mark.next_build:
+        return False
+    if is_restored(in_use.mark.next_build):
+        return False  # A restored copy must never run beside its original.
+    return new.mark.generation > last.generation and not new.mark.next_build
 
 
 def _refusal(
     source: PlanInput,
     planned: PlannedAction,
     own: ManagedGuest,
-    mark: OwnerMark,
+    new_mark: OwnerMark,
     guests: list[ManagedGuest],
 ) -> str:
-    """Return why a mark must not be written, empty if it may."""
-    last = last_turn(guests)
-    if own.mark.line and not mark.line:
-        return "removes the line from an owner mark"
-    if last is None or not mark.line or mark.line[-1].generation <= last.generation:
+    """Return why ``own`` must not get a mark, empty if it may. ``guests`` are those of its replica."""
+    if not new_mark.line:
+        if own.mark.line:
+            return "removes the line from an owner mark"
         return ""
-    following = next((one for one in guests if one.guest.vmid == mark.line[-1].vmid), None)
+    last = last_turn(guests)
+    new_turn = new_mark.line[-1]
+    if last is None or new_turn.generation <= last.generation:
+        return ""  # The mark ends no turn.
+
+    following = _with_vmid(guests, new_turn.vmid)
     if following is None:
         return "puts a guest into use that does not exist"
-    has_begun = following.guest.power is Power.RUNNING and _is_new_guest(following, guests, last)
-    if has_begun or _is_known(source, mark):
-        return ""
+    if following.guest.power is Power.RUNNING and _is_new_guest(following, guests, last):
+        return ""  # The mark only records that the successor has started.
+    if _is_in_journal(source, new_turn):
+        return ""  # Somebody has restored an older mark, which this one repairs.
     if following is own:
-        orders, replica = in_force(source.orders, source.now), (planned.service, planned.index)
-        is_ordered = own.guest.vmid in orders.claims or replica in orders.recreations
-        may_return = is_ordered or _has_kept_running(planned, own)
-        return "" if may_return else "puts a guest into use without an order"
-    is_stopped = planned.precondition is not None and planned.precondition.power is Power.STOPPED
-    build, want = own.mark.next_build, source.desired.guests.get(planned.action.subject)
-    is_declared = want is not None and source_name(want.source) == build
-    is_decided = (
-        own.guest.vmid == last.vmid
-        and build
-        and (not is_restored(build) or is_declared or is_ordered_swap(source, planned))
-    )
-    return "" if is_stopped and is_decided else "ends the turn of a guest that has to stay in use"
+        if _is_ordered_into_use(source, planned) or _has_kept_running(planned, own):
+            return ""
+        return "puts a guest into use without an order"
+    if _may_end_turn(source, planned, own, last):
+        return ""
+    return "ends the turn of a guest that has to stay in use"
+
+
+def _is_in_journal(source: PlanInput, turn: Turn) -> bool:
+    """Return whether the journal knows a guest whose lineage ends with this turn."""
+    return any(guest.line[-1] == turn for guest in remembered_guests(source) if guest.line)
+
+
+def _is_ordered_into_use(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether a person has claimed the guest, or has ordered to recreate its replica."""
+    orders = in_force(source.orders, source.now)
+    if planned.action.vmid in orders.claims:
+        return True
+    return (planned.service, planned.index) in orders.recreations
 
 
 def _has_kept_running(planned: PlannedAction, old: ManagedGuest) -> bool:
     """Return whether a guest still runs beside its successor, and its own turn has not ended."""
-    mark, required = old.mark, planned.precondition
-    is_running = required is not None and required.power is old.guest.power is Power.RUNNING
-    is_whole = bool(mark.next_build) and not is_restored(mark.next_build) and not mark.moved_disks
-    return is_running and is_whole and mark.is_in_use
+    if old.guest.power is not Power.RUNNING or not _requires_power(planned, Power.RUNNING):
+        return False
+    if not old.mark.next_build or is_restored(old.mark.next_build):
+        return False
+    if old.mark.moved_disks:
+        return False  # The successor may have its disks.
+    return old.mark.is_in_use
 
 
-def _is_known(source: PlanInput, mark: OwnerMark) -> bool:
-    """Return whether the journal has this turn already: somebody has restored an older mark."""
-    vanished = (gone.guest for gone in source.history.vanished.values())
-    known = (*source.history.last_known.values(), *vanished)
-    return any(guest.line[-1:] == mark.line[-1:] for guest in known)
+def _may_end_turn(
+    source: PlanInput, planned: PlannedAction, own: ManagedGuest, last: Turn
+) -> bool:
+    """Return whether ``own`` is the guest in use, and may now leave its place to a successor."""
+    if own.guest.vmid != last.vmid:
+        return False
+    if not _requires_power(planned, Power.STOPPED):
+        return False  # Otherwise both guests could run.
+    next_build = own.mark.next_build
+    if not next_build:
+        return False
+    if not is_restored(next_build):
+        return True
+    # A restore goes back to older data, so the manifest or an order must still ask for it.
+    want = source.desired.guests.get(planned.action.subject)
+    if want is not None and source_name(want.source) == next_build:
+        return True
+    return is_ordered_swap(source, planned)
+
+
+def _requires_power(planned: PlannedAction, power: Power) -> bool:
+    """Return whether an action is sent only while its guest is in a power state."""
+    return planned.precondition is not None and planned.precondition.power is power

@@ -1,11 +1,13 @@
 """Check that a renamed service keeps its filter and its route, and gets no empty guest."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from typing import TypeVar
 
 from qlop.model.action.action import Creation, WriteFile
 from qlop.model.desired.contact_address import static_address
-from qlop.model.features.balancer import CONFIG_FILE, saving_command
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.balancer import CONFIG_FILE, Endpoint, Server, Setting, saving_command
 from qlop.model.features.firewall import (
     AccessChange,
     AccessMode,
@@ -19,18 +21,24 @@ from qlop.model.features.firewall import (
 from qlop.model.guest.guest import FileLocation
 from qlop.model.ids import ServiceName
 from qlop.model.messages.finding import Finding
+from qlop.model.observed.last_known import KnownGuest
 from qlop.model.orders.orders import Rename
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.safety.finding import refused
 from qlop.safety.managed_guests import is_data
 
+_OfService = TypeVar("_OfService", Endpoint, Server, Setting)
+
 
 def service_now(source: PlanInput, name: ServiceName) -> ServiceName:
     """Return the service of the manifests that was called ``name``, else ``name`` itself."""
-    found = _last_name(source, name)
-    is_renamed = name not in source.desired.services and found in source.desired.services
-    return found if is_renamed else name
+    if name in source.desired.services:
+        return name
+    last_name = _last_name(source, name)
+    if last_name in source.desired.services:
+        return last_name
+    return name
 
 
 def _last_name(source: PlanInput, name: ServiceName) -> ServiceName:
@@ -44,147 +52,225 @@ def _old_names(source: PlanInput, service: ServiceName) -> list[ServiceName]:
     """Return the names from which renames lead to a service, newest first."""
     names = [service]
     for order in reversed(source.orders.renames):
-        if isinstance(order, Rename) and order.new in names and order.old not in names:
+        if not isinstance(order, Rename):
+            continue
+        if order.new in names and order.old not in names:
             names.append(order.old)
     return names[1:]
 
 
 def _firewall(source: PlanInput, service: ServiceName) -> ServiceFirewall | None:
     reading = source.observed.firewalls.get(service)
-    return reading.found.value if reading and isinstance(reading.found, Known) else None
+    if reading is None or not isinstance(reading.found, Known):
+        return None
+    return reading.found.value
 
 
-def _is_enforced(found: ServiceFirewall | None) -> bool:
-    return found is not None and (found.version or Version()).is_enforced
+def _is_enforced(firewall: ServiceFirewall | None) -> bool:
+    if firewall is None:
+        return False
+    version = firewall.version or Version()
+    return version.is_enforced
 
 
 def _wants_enforced(source: PlanInput, name: ServiceName) -> bool:
     service = source.desired.services.get(name)
-    return bool(service and service.access and service.access.mode is AccessMode.ENFORCE)
+    if service is None or service.access is None:
+        return False
+    return service.access.mode is AccessMode.ENFORCE
+
+
+def _has_group_of(guest: GuestFirewall, service: ServiceName) -> bool:
+    """Return whether any rule of a guest names the group of a service, also a disabled rule."""
+    return any(includes(rule, group_name(service)) for rule in guest.rules)
+
+
+def _begins_with_group_of(guest: GuestFirewall, service: ServiceName) -> bool:
+    """Return whether the first rule of a guest is exactly qlop's rule for a service."""
+    if not guest.rules:
+        return False
+    return guest.rules[0] == group_rule(group_name(service))
 
 
 def under_new_name(source: PlanInput, change: AccessChange) -> AccessChange:
     """Return a change as if the group of the old name, and the rules for it, had the new name."""
-    name, found = change.question.service, change.found
-    old_names, group = _old_names(source, name), group_name(name)
+    name = change.question.service
+    old_names = _old_names(source, name)
     if not old_names:
         return change
-    is_used = any(includes(rule, group) for one in found.guests.values() for rule in one.rules)
-    enforced = (one for one in (_firewall(source, old) for old in old_names) if _is_enforced(one))
-    if not (is_used or _is_enforced(found)):
-        found = next(enforced, None) or found
-    guests = {
-        vmid: replace(one, rules=(group_rule(group),))
-        if any(includes(rule, group_name(old)) for rule in one.rules for old in old_names)
-        else one
-        for vmid, one in change.found.guests.items()
-    }
-    return replace(change, found=replace(found, guests=guests))
+    guests = dict(change.found.guests)
+    for vmid, guest in change.found.guests.items():
+        if any(_has_group_of(guest, old_name) for old_name in old_names):
+            guests[vmid] = replace(guest, rules=(group_rule(group_name(name)),))
+    firewall = _firewall_in_effect(source, change, old_names)
+    return replace(change, found=replace(firewall, guests=guests))
+
+
+def _firewall_in_effect(
+    source: PlanInput, change: AccessChange, old_names: list[ServiceName]
+) -> ServiceFirewall:
+    """Return the group of the new name, or an enforced old one as long as the new one is idle."""
+    new = change.found
+    is_used = any(_has_group_of(guest, change.question.service) for guest in new.guests.values())
+    if is_used or _is_enforced(new):
+        return new
+    for old_name in old_names:
+        old = _firewall(source, old_name)
+        if old is not None and _is_enforced(old):
+            return old
+    return new
 
 
 def opens_guests(source: PlanInput, change: AccessChange) -> bool:
     """Return whether a group that only logs would come before an enforced one of the old name."""
-    name, content = change.question.service, change.content
-    is_enforced = content.version.is_enforced if content else _is_enforced(change.found)
-    if is_enforced or not _wants_enforced(source, name):
+    name = change.question.service
+    if change.content is not None:
+        will_be_enforced = change.content.version.is_enforced
+    else:
+        will_be_enforced = _is_enforced(change.found)
+    if will_be_enforced or not _wants_enforced(source, name):
         return False
-    old = [one for one in _old_names(source, name) if _is_enforced(_firewall(source, one))]
-    firsts = (change.found.guests[edit.place.vmid].rules[:1] for edit in change.guests)
-    return any(first == (group_rule(group_name(one)),) for first in firsts for one in old)
+
+    old_names = _old_names(source, name)
+    enforced_names = [old for old in old_names if _is_enforced(_firewall(source, old))]
+    for edit in change.guests:
+        guest = change.found.guests[edit.place.vmid]
+        if any(_begins_with_group_of(guest, old) for old in enforced_names):
+            return True
+    return False
 
 
 def is_replaced(source: PlanInput, removal: AccessChange, service: ServiceName) -> bool:
     """Return whether the group of ``service`` filters all guests that lose the rule of its old name."""
     new = _firewall(source, service)
-    if new is None or not (new.version or Version()).number:
+    if new is None:
         return False
-    if _is_enforced(removal.found) and _wants_enforced(source, service) and not _is_enforced(new):
+    version = new.version or Version()
+    if not version.number:
         return False
-    guests = (new.guests.get(edit.place.vmid, GuestFirewall()) for edit in removal.guests)
-    return all(one.is_on and one.rules[:1] == (group_rule(group_name(service)),) for one in guests)
+    must_stay_enforced = _is_enforced(removal.found) and _wants_enforced(source, service)
+    if must_stay_enforced and not version.is_enforced:
+        return False  # The new group only logs, so everybody could connect.
+    for edit in removal.guests:
+        guest = new.guests.get(edit.place.vmid, GuestFirewall())
+        if not guest.is_on or not _begins_with_group_of(guest, service):
+            return False
+    return True
 
 
 def carried_routes(
     source: PlanInput, balancer: ServiceName, action: WriteFile
 ) -> dict[str, ServiceName]:
-    """Return the new names of backends, if a declared configuration gets all their servers."""
-    found, service = (
-        source.observed.load_balancers.get(action.vmid),
-        source.desired.services.get(balancer),
-    )
-    if action.file.path != CONFIG_FILE or not isinstance(found, Known) or service is None:
+    """Return the new name of each renamed backend, by its old name, if a write carries them over.
+
+    It does so if it has the declared configuration, and saves all servers under both names.
+    """
+    running = source.observed.load_balancers.get(action.vmid)
+    if action.file.path != CONFIG_FILE or not isinstance(running, Known):
         return {}
-    backends = {name for name, _ in found.value.slots}
-    routes = {route.service for route in service.balancer.routes} if service.balancer else set()
-    names: dict[str, ServiceName] = {
-        old: new
-        for new in routes - backends
-        for old in _old_names(source, new)
-        if old in backends and old not in source.desired.services
-    }
-    old = found.value.servers
-    servers = {*old, *(replace(one, service=names.get(one.service, one.service)) for one in old)}
-    expected = (
-        replace(one, prepare=saving_command(servers, one.prepare)) for one in service.files
-    )
-    return names if names and action.file in expected else {}
+    service = source.desired.services.get(balancer)
+    if service is None or service.balancer is None:
+        return {}
+    backends = {name for name, _ in running.value.slots}
+    published = {route.service for route in service.balancer.routes}
+    without_backend = published - backends
+    new_names: dict[str, ServiceName] = {}
+    for new_name in without_backend:
+        for old_name in _old_names(source, new_name):
+            if old_name in backends and old_name not in source.desired.services:
+                new_names[old_name] = new_name
+    if not new_names:
+        return {}
+
+    # Without saved servers, the renamed backend would be empty after the reload.
+    servers = set(running.value.servers)
+    for server in running.value.servers:
+        servers.add(_with_new_name(server, new_names))
+    for file in service.files:
+        if action.file == replace(file, prepare=saving_command(servers, file.prepare)):
+            return new_names
+    return {}
+
+
+def _with_new_name(part: _OfService, new_names: Mapping[str, ServiceName]) -> _OfService:
+    if part.service not in new_names:
+        return part
+    return replace(part, service=new_names[part.service])
 
 
 def with_carried_routes(source: PlanInput, balancer: ServiceName, action: WriteFile) -> PlanInput:
-    """Return the input as if the backends that a write carries over had their new names."""
-    names, observed = carried_routes(source, balancer, action), source.observed
-    location = FileLocation(vmid=action.vmid, node=action.node, path=action.file.path)
-    running, file = observed.load_balancers.get(action.vmid), observed.guest_files.get(location)
-    if not names or not isinstance(running, Known) or not isinstance(file, Known):
+    """Return the input as if the backends that a write carries over had their new names.
+
+    If there are such backends, the result has only the load balancer and the file of this write.
+    """
+    new_names = carried_routes(source, balancer, action)
+    if not new_names:
         return source
-    slots = {
-        (new := names.get(old, old), index): replace(
-            slot, server=slot.server and replace(slot.server, service=new)
-        )
-        for (old, index), slot in running.value.slots.items()
-    }
-    config = replace(
-        file.value,
-        endpoints=tuple(
-            replace(e, service=names.get(e.service, e.service)) for e in file.value.endpoints
-        ),
-        settings=tuple(
-            replace(s, service=names.get(s.service, s.service)) for s in file.value.settings
-        ),
-    )
+    location = FileLocation(vmid=action.vmid, node=action.node, path=action.file.path)
+    running = source.observed.load_balancers.get(action.vmid)
+    file = source.observed.guest_files.get(location)
+    if not isinstance(running, Known) or not isinstance(file, Known):
+        return source
+
+    slots = {}
+    for (old_name, index), slot in running.value.slots.items():
+        name = new_names.get(old_name, old_name)
+        server = slot.server
+        if server is not None:
+            server = replace(server, service=name)
+        slots[name, index] = replace(slot, server=server)
+    endpoints = tuple(_with_new_name(endpoint, new_names) for endpoint in file.value.endpoints)
+    settings = tuple(_with_new_name(setting, new_names) for setting in file.value.settings)
     observed = replace(
-        observed,
+        source.observed,
         load_balancers={action.vmid: Known(replace(running.value, slots=slots))},
-        guest_files={location: Known(config)},
+        guest_files={location: Known(replace(file.value, endpoints=endpoints, settings=settings))},
     )
     return replace(source, observed=observed)
 
 
 def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the first creations that take the VMID or the address of a missing guest."""
-    answered = {order.missing_since for order in source.orders.recreations.values()}
-    missing = [
-        gone.guest
-        for (service, _), gone in source.history.vanished.items()
-        if _last_name(source, service) not in source.desired.services
-        and service not in source.desired.services
-        and gone.guest.has_run
-        and not gone.guest.is_removed
-        and gone.guest.vmid not in source.observed.guests
-        and gone.since not in answered
-    ]
-    for planned in plan.on_guests if missing else ():
+    missing = list(_missing_without_manifest(source))
+    if not missing:
+        return
+    for planned in plan.on_guests:
         want = source.desired.guests.get(planned.action.subject)
         if want is None or not isinstance(planned.action, Creation):
             continue
         is_known = (want.service, want.index) in source.history.replicas
         if is_known or not is_data(want):
             continue
-        places = {
-            (static_address(want), nic.properties.get("bridge"), nic.properties.get("tag", ""))
-            for nic in want.nics[:1]
-        }
+        # A service that is renamed while its guest is missing looks new, and would start empty.
         for guest in missing:
-            if guest.kind is want.kind and (want.vmid == guest.vmid or places & {*guest.claims}):
+            if _takes_place_of(want, guest):
                 why = f"creates an empty guest, although guest {guest.vmid} may be renamed"
                 yield refused(planned, "missing", why)
+
+
+def _missing_without_manifest(source: PlanInput) -> Iterator[KnownGuest]:
+    """Yield the lost guests whose service is in no manifest, unless a person lets qlop recreate them."""
+    answered = {order.missing_since for order in source.orders.recreations.values()}
+    for (service, _), missing in source.history.vanished.items():
+        guest = missing.guest
+        if service_now(source, service) in source.desired.services:
+            continue
+        if not guest.has_run or guest.is_removed:
+            continue
+        if guest.vmid in source.observed.guests:
+            continue
+        if missing.since not in answered:
+            yield guest
+
+
+def _takes_place_of(want: DesiredGuest, guest: KnownGuest) -> bool:
+    """Return whether ``want`` has the kind of a guest, and also its VMID or one of its addresses."""
+    if want.kind is not guest.kind:
+        return False
+    if want.vmid == guest.vmid:
+        return True
+    if not want.nics:
+        return False
+    first_nic = want.nics[0].properties
+    claim = (static_address(want), first_nic.get("bridge"), first_nic.get("tag", ""))
+    return claim in guest.claims

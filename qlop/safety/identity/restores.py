@@ -13,7 +13,8 @@ from qlop.safety.managed_guests import known_config, managed_guests
 
 def is_ordered(source: PlanInput, planned: PlannedAction) -> bool:
     """Return whether a person ordered this restore, of this guest from this backup."""
-    action, replica = planned.action, (planned.service, planned.index)
+    action = planned.action
+    replica = (planned.service, planned.index)
     order = valid_orders(source).restores.get(replica)
     if not isinstance(action, RestoreGuest) or not isinstance(order, Restore):
         return False
@@ -22,19 +23,24 @@ def is_ordered(source: PlanInput, planned: PlannedAction) -> bool:
     if order.replaces is not None:
         old = managed_guests(source).get(order.replaces)
         return old is not None and (old.mark.service, old.mark.index) == replica
-    gone = source.history.vanished.get(replica)
-    return (
-        gone is not None and gone.since == order.missing_since and gone.guest.vmid == action.vmid
-    )
+    missing = source.history.vanished.get(replica)
+    if missing is None:
+        return False
+    if missing.since != order.missing_since:
+        return False  # An order for an earlier loss would bring back old data.
+    return missing.guest.vmid == action.vmid
 
 
 def is_just_restored(source: PlanInput, planned: PlannedAction) -> bool:
     """Return whether an action is for a missing guest that an order in force has brought back."""
     replica = (planned.service, planned.index)
     order = valid_orders(source).restores.get(replica)
-    made = source.history.reservations.get(replica)
-    is_made = made is not None and (made.vmid, made.by) == (planned.action.vmid, Verb.RESTORE)
-    return is_made and isinstance(order, Restore) and order.replaces is None
+    if not isinstance(order, Restore) or order.replaces is not None:
+        return False
+    reserved = source.history.reservations.get(replica)
+    if reserved is None:
+        return False
+    return reserved.vmid == planned.action.vmid and reserved.by is Verb.RESTORE
 
 
 def is_ordered_swap(source: PlanInput, planned: PlannedAction) -> bool:
@@ -42,19 +48,25 @@ def is_ordered_swap(source: PlanInput, planned: PlannedAction) -> bool:
 
     A guest of a dead node may also be replaced by a new one from its manifest.
     """
-    moved = relocation_of(source, planned.action.vmid)
-    if moved is not None and moved.order.means is Means.MANIFEST and moved.may_be_replaced:
-        return True
+    action = planned.action
+    relocation = relocation_of(source, action.vmid)
+    if relocation is not None:
+        if relocation.order.means is Means.MANIFEST and relocation.may_be_replaced:
+            return True
+
     order = valid_orders(source).restores.get((planned.service, planned.index))
-    guest = managed_guests(source).get(planned.action.vmid)
+    guest = managed_guests(source).get(action.vmid)
     if order is None or guest is None:
         return False
-    action, vmid = planned.action, planned.action.vmid
-    build = action.build if isinstance(action, MarkForReplacement) else guest.mark.next_build
+    if isinstance(action, MarkForReplacement):
+        next_build = action.build
+    else:
+        next_build = guest.mark.next_build
     if isinstance(order, UndoRestore):
-        return (order.vmid, guest_name(order.previous)) == (vmid, build)
-    is_same = order.hardware_id == guest.config.hardware_id
-    return is_same and (order.replaces, f"backup:{order.volume}") == (vmid, build)
+        return order.vmid == action.vmid and next_build == guest_name(order.previous)
+    if order.hardware_id != guest.config.hardware_id:
+        return False  # The order must not replace another guest that has got the VMID.
+    return order.replaces == action.vmid and next_build == f"backup:{order.volume}"
 
 
 def overwrites_nothing(source: PlanInput, planned: PlannedAction) -> bool:
@@ -64,10 +76,13 @@ def overwrites_nothing(source: PlanInput, planned: PlannedAction) -> bool:
         return False
     guest = source.observed.guests.get(action.vmid)
     config = known_config(guest)
-    return (
-        guest is not None
-        and config is not None
-        and (guest.kind, guest.power) == (GuestKind.VM, Power.STOPPED)
-        and not (config.disks or config.nics or config.unused or config.mark)
-        and action.vmid in source.history.interrupted_creations
-    )
+    if guest is None or config is None:
+        return False
+    if guest.kind is not GuestKind.VM or guest.power is not Power.STOPPED:
+        return False
+    if config.disks or config.unused:
+        return False
+    if config.nics or config.mark is not None:
+        return False
+    # An empty VM that qlop did not leave behind belongs to somebody else.
+    return action.vmid in source.history.interrupted_creations

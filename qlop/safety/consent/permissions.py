@@ -1,0 +1,285 @@
+"""Check that a plan respects orders, approvals and maintenance windows.
+
+This uses only the orders, the manifests and the clock, not the results of ``planner.gates``.
+"""
+
+from collections.abc import Collection, Iterator
+
+from qlop.model.action.action import (
+    ConfigureGuest,
+    Creation,
+    DeleteSnapshot,
+    MarkForReplacement,
+    ProvisionGuest,
+    RebootGuest,
+    RunAction,
+    ShutdownGuest,
+)
+from qlop.model.action.traits import nodes_of
+from qlop.model.archives.retention import is_scheduled
+from qlop.model.desired.change_policy import (
+    PROVISION,
+    ChangeMode,
+)
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest_run import RunKind
+from qlop.model.guest.impact import Impact
+from qlop.model.history.by_hand import Watched
+from qlop.model.history.trial import TrialRole
+from qlop.model.ids import VmId
+from qlop.model.messages.finding import Finding
+from qlop.model.orders.active_orders import Orders, in_force
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
+from qlop.model.times.windows import is_open
+from qlop.safety.changes import writes
+from qlop.safety.consent.change_modes import option_of, required_mode
+from qlop.safety.consent.orders import has_begun, is_approved, is_emergency
+from qlop.safety.finding import broken, refused
+from qlop.safety.identity import restores
+from qlop.safety.managed_guests import is_on_template, known_config
+
+
+def check_orders(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield the actions that an order forbids, or that lack an approval."""
+    orders = in_force(source.orders, source.now)
+    if _violates_a_freeze(orders, plan):
+        yield broken("frozen", "actions are planned although everything is frozen")
+
+    marked = {
+        planned.action.vmid
+        for planned in plan.on_guests
+        if isinstance(planned.action, MarkForReplacement)
+    }
+    reboots = writes.last_reboots(plan)
+    watched = _watched_guests(source, plan)
+    for planned in plan.on_guests:
+        yield from _check_suspensions(orders, planned)
+        if is_on_template(planned):
+            continue  # Such a VM has no users.
+        vmid = planned.action.vmid
+        if isinstance(planned.action, RunAction) or _completes_update(source, planned):
+            is_allowed = _is_run_allowed(source, orders, planned)
+        elif _prunes_a_schedule(planned) or _forces_a_stop(source, planned):
+            # Both can lose data, so no change policy, window or emergency allows them.
+            is_allowed = is_approved(source, orders, planned)
+        elif _undoes_as_approved(source, orders, planned, watched.get(vmid)):
+            is_allowed = True
+        else:
+            is_allowed = _is_allowed(source, orders, planned, marked, reboots.get(vmid))
+        if not is_allowed:
+            yield refused(planned, "consent", "lacks a required approval or maintenance window")
+
+
+def _violates_a_freeze(orders: Orders, plan: Plan) -> bool:
+    """Return whether a freeze forbids the plan. A team that leaves qlop may release its guests."""
+    if not orders.freezes:
+        return False
+    if all(freeze.is_leaving for freeze in orders.freezes):
+        return not _only_releases(orders, plan)
+    return True
+
+
+def _only_releases(orders: Orders, plan: Plan) -> bool:
+    """Return whether each action only writes the notes and the tags of a released guest."""
+    for planned in plan.actions:
+        action = planned.action
+        if not isinstance(action, ConfigureGuest):
+            return False
+        if action.vmid not in orders.releases:
+            return False
+        for option in (*action.set, *action.delete):
+            if option not in {"description", "tags"}:
+                return False
+    return True
+
+
+def _watched_guests(source: PlanInput, plan: Plan) -> dict[VmId, Watched]:
+    """Return each guest's record of changes made in PVE. The plan is newer than the journal."""
+    watched = dict(source.history.watched)
+    if plan.seen is not None:
+        for guest in plan.seen.watched:
+            watched[guest.vmid] = guest
+    return watched
+
+
+def _check_suspensions(orders: Orders, planned: PlannedAction) -> Iterator[Finding]:
+    """Yield a refusal for each suspension that forbids an action."""
+    if orders.passes_suspension(planned.action):
+        return
+    nodes = nodes_of(planned.action)
+    for order in orders.suspensions:
+        if order.scope.covers(planned.action.subject, planned.service, nodes):
+            yield refused(
+                planned, "suspended", f"changes {order.scope.text()}, which is suspended"
+            )
+
+
+def _completes_update(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether an action is the one reboot after an update of packages."""
+    if not isinstance(planned.action, RebootGuest):
+        return False
+    trial = source.history.trials.get((planned.service, planned.index))
+    if trial is None or trial.run is None:
+        return False
+    return trial.run.kind is RunKind.UPDATE and not trial.run.is_rebooted
+
+
+def _is_run_allowed(source: PlanInput, orders: Orders, planned: PlannedAction) -> bool:
+    """Return whether a run in a guest, or the reboot after an update, may begin."""
+    want = source.desired.guests.get(planned.action.subject)
+    if want is None or planned.undoes:
+        return _has_failed_trial(source, planned)
+    if planned.impact is Impact.NONE:
+        return True  # `check_runs` makes sure that only checks and new guests lack an impact.
+    if is_approved(source, orders, planned):
+        return True
+    if isinstance(planned.action, ProvisionGuest):
+        return _may_provision_unasked(source, orders, want, planned)
+    return _may_update_unasked(source, want, planned)
+
+
+def _may_provision_unasked(
+    source: PlanInput, orders: Orders, want: DesiredGuest, planned: PlannedAction
+) -> bool:
+    mode = want.change_policy.of(PROVISION, planned.impact)
+    if mode is ChangeMode.DO:
+        return True
+    if mode not in {ChangeMode.WINDOW, ChangeMode.ASK}:
+        return False
+    if is_emergency(orders, planned):
+        return True
+    if mode is ChangeMode.ASK:
+        return False
+    return is_open(want.windows, source.desired.cluster.policy.blackouts, source.cluster_now)
+
+
+def _may_update_unasked(source: PlanInput, want: DesiredGuest, planned: PlannedAction) -> bool:
+    updates = source.desired.services[want.service].os_updates
+    if updates is None:
+        return False
+    if isinstance(planned.action, RebootGuest) and not updates.may_reboot:
+        return False
+    return is_open(updates.windows, source.desired.cluster.policy.blackouts, source.cluster_now)
+
+
+def _prunes_a_schedule(planned: PlannedAction) -> bool:
+    """Return whether a scheduled snapshot is deleted for another reason than its retention."""
+    action = planned.action
+    is_loss = planned.impact is Impact.DATA_LOSS
+    return is_loss and isinstance(action, DeleteSnapshot) and is_scheduled(action.snapshot)
+
+
+def _forces_a_stop(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether a guest is stopped by force, although its manifest does not allow that."""
+    action = planned.action
+    if not isinstance(action, ShutdownGuest) or not action.force_stop:
+        return False
+    want = source.desired.guests.get(action.subject)
+    return want is not None and not want.may_stop
+
+
+def _undoes_as_approved(
+    source: PlanInput, orders: Orders, planned: PlannedAction, watched: Watched | None
+) -> bool:
+    """Return whether a write only undoes changes made in PVE, and a person has approved that.
+
+    The approval has the name of the last step, such as a reboot, and includes the steps before it.
+    """
+    if watched is None or not isinstance(planned.action, ConfigureGuest):
+        return False
+    if planned.impact is Impact.DATA_LOSS:
+        return False
+    written = {option_of(change.field) for change in planned.changes}
+    written.discard("owner mark")
+    if not written:
+        return False
+    return written.issubset(_options_to_undo(source, orders, watched))
+
+
+def _options_to_undo(source: PlanInput, orders: Orders, watched: Watched) -> Iterator[str]:
+    """Yield the options that were changed in PVE, and that an approval lets qlop undo now."""
+    for change in watched.open:
+        if change.approval is None:
+            continue
+        approval = orders.approvals.get(change.approval)
+        if approval is None:
+            continue
+        if approval.at < change.asked_at:
+            continue  # An old approval must not undo what somebody has changed after it.
+        if has_begun(approval, source.now):
+            yield option_of(change.field)
+
+
+def _is_allowed(
+    source: PlanInput,
+    orders: Orders,
+    planned: PlannedAction,
+    marked: Collection[VmId],
+    reboot: PlannedAction | None,
+) -> bool:
+    """Return whether the manifest or a person allows an action.
+
+    ``marked`` are guests whose replacement begins with this plan. ``reboot`` is the reboot with
+    which the actions of this guest end, if they do.
+    """
+    want = source.desired.guests.get(planned.action.subject)
+    if want is None:
+        return True  # Without a manifest there is no change policy. Removals have other checks.
+    if _is_for_new_guest(source, planned):
+        return True
+    if _is_already_approved(source, planned):
+        return True
+    mode = required_mode(source, orders, want, planned, marked=marked, reboot=reboot)
+    return _has_consent(source, orders, want, planned, mode)
+
+
+def _is_for_new_guest(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether qlop is still creating the guest, or is only making it its own."""
+    guest = source.observed.guests.get(planned.action.vmid)
+    if guest is None or isinstance(planned.action, Creation):
+        return True
+    reserved = source.history.reservations.get((planned.service, planned.index))
+    if reserved is not None and not reserved.ran:
+        return True
+    config = known_config(guest)
+    if config is None:
+        return False  # An unreadable guest may have users.
+    # `check_ownership` limits what may be done to a guest without a matching mark.
+    return config.mark is None or config.mark.hardware_id != config.hardware_id
+
+
+def _is_already_approved(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether an earlier decision includes this action.
+
+    The approval of a change includes its undoing. The order to restore a guest includes the steps
+    of its replacement.
+    """
+    if planned.role is TrialRole.UNDO:
+        return _has_failed_trial(source, planned)
+    is_step = isinstance(planned.action, MarkForReplacement | ShutdownGuest)
+    return is_step and restores.is_ordered_swap(source, planned)
+
+
+def _has_failed_trial(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether the change on trial in this guest was judged as bad."""
+    trial = source.history.trials.get((planned.service, planned.index))
+    if trial is None or trial.bad is None:
+        return False
+    # The failure of a guest is no reason to change its successor.
+    return trial.vmid is None or trial.vmid == planned.action.vmid
+
+
+def _has_consent(
+    source: PlanInput, orders: Orders, want: DesiredGuest, planned: PlannedAction, mode: ChangeMode
+) -> bool:
+    """Return whether an action has the window or the approval that ``mode`` requires."""
+    if mode is ChangeMode.DO:
+        return True
+    if mode not in {ChangeMode.WINDOW, ChangeMode.ASK}:
+        return False
+    if planned.impact is not Impact.DATA_LOSS and is_emergency(orders, planned):
+        return True
+    if mode is ChangeMode.WINDOW:
+        blackouts = source.desired.cluster.policy.blackouts
+        return is_open(want.windows, blackouts, source.cluster_now)
+    return is_approved(source, orders, planned)
