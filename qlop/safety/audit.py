@@ -161,7 +161,7 @@ def _without_refused(plan: Plan, findings: tuple[Finding, ...]) -> Plan:
 
 def _holds_of_refused(plan: Plan, findings: tuple[Finding, ...]) -> dict[SubjectId, Held]:
     """Return a hold for each refused subject, with the first finding of its first refused action."""
-    first_findings: dict[str | None, Finding] = {}
+    first_findings: dict[ActionId | None, Finding] = {}
     for finding in findings:
         first_findings.setdefault(finding.action, finding)
 

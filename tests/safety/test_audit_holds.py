@@ -1,13 +1,15 @@
 """What the audit refuses leaves the plan, and each subject that is not changed is told why."""
 
 from qlop.model.action.action import ShutdownGuest, StartGuest
+from qlop.model.features.load_tests import LoadTests
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import GuestsSeen
 from qlop.model.orders.orders import Freeze
-from qlop.model.verdict import Act, Converged, Held, SubjectVerdict
+from qlop.model.verdict import Act, Converged, Held, Hold, SubjectVerdict
 from qlop.safety.audit import checked
 from tests import builders as b
 from tests.safety.cases import OFF, WEB, A, B, Case, on_trial, order, step, vm, want
+from tests.safety.features.test_restore_tests import load
 
 
 def acting(**actions):
@@ -66,3 +68,13 @@ def test_unsafe_plan_writes_nothing_and_names_its_own_fault():
     assert [one.code for one in plan.findings] == ["audit-data-loss", "audit-frozen"]
     assert holds(plan).keys() == {"web", "db", "file_of_web", "file_of_db"}
     assert all(one.endswith("everything is frozen.") for one in holds(plan).values())
+
+
+def test_refused_load_test_is_held_and_the_other_actions_go_on():
+    tests = LoadTests(measurement=load())
+
+    plan = checked(*TWO.but(steps=[START], plan={"load_tests": tests}).built())
+
+    assert [planned.id for planned in plan.actions] == ["start"]
+    assert plan.load_tests.measurement is None
+    assert [held.reason for held in plan.load_tests.due.values()] == [Hold.AUDIT]

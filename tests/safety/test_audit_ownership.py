@@ -41,6 +41,9 @@ def test_adoption_only_adds_the_mark():
         other_replica=ADOPT.but("not-ours", last={"index": 2}),
         other_mark=ADOPT.but("not-ours", last={"set": writes(index=2)}),
         changes_the_notes=ADOPT.but("not-ours", last={"set": writes("Call Budi")}),
+        tags_are_no_text=ADOPT.but(
+            "not-ours", guests=[vm(owner=None, options=OPTIONS | {"tags": {"a": "b"}})]
+        ),
         removes_a_tag=ADOPT.but("not-ours", last={"set": writes(tags="qlop")}),
         sets_an_option=ADOPT.but("not-ours", last={"set": writes() | {"cores": "1"}}),
         deletes_an_option=ADOPT.but("not-ours", last={"delete": ("net0",)}),

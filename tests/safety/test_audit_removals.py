@@ -1,5 +1,6 @@
 """The audit refuses to remove a guest too early, or without a backup of this very guest."""
 
+from dataclasses import replace
 from datetime import timedelta
 
 from qlop.model.action.action import ConfigureGuest, DestroyGuest, ShutdownGuest, StartGuest
@@ -52,6 +53,13 @@ def test_guest_is_removed_only_when_nothing_is_in_doubt():
         clocks_disagree=DESTROY.but("clock", source={"cluster_ahead": timedelta(hours=1)}),
         qlop_did_not_run_for_the_grace_period=DESTROY.but(
             "grace", history={**DESTROY.history, "runs": (CLOCK_JUMPED,)}
+        ),
+        tombstone_of_another_replica=DESTROY.but(
+            "other-tombstone", history={"tombstones": {A: replace(TOMBSTONE, index=2)}}
+        ),
+        tombstone_of_other_hardware=DESTROY.but(
+            "other-tombstone",
+            history={"tombstones": {A: replace(TOMBSTONE, hardware_id="uuid:x")}},
         ),
         undelete_has_ended=DESTROY.but(orders=[order(Undelete, until=b.NOW)]),
         unread_guest=DESTROY.but("no-tombstone not-ours running", guests=[b.guest(config=UNREAD)]),

@@ -182,7 +182,7 @@ def _changes_cpu_at_once(write: ConfigureGuest, old: Options) -> bool:
 
 
 def _known_load(source: PlanInput, write: ConfigureGuest) -> Load | None:
-    """Return the use of the guest, None if it is unknown. No running guest uses no memory."""
+    """Return the use of the guest, None if it is unknown. A used memory of 0 means that too."""
     load = source.observed.usage.guests.get(write.vmid)
     if load is None or not load.memory_used_bytes:
         return None

@@ -13,6 +13,7 @@ from qlop.model.action.action import (
 from qlop.model.desired.change_policy import Rollback
 from qlop.model.desired.site_policy import Budget
 from qlop.model.features.software import OsUpdates
+from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.impact import Impact
@@ -148,6 +149,9 @@ def test_no_approval_allows_a_rollback_on_a_pool_that_may_be_full():
         metadata=APPROVED.but("data-loss", **on("lvmthin", pools(metadata=70))),
         unread=APPROVED.but("data-loss", **on("lvmthin")),
         zfs=APPROVED.but(**on("zfspool", used=89)),
+        snapshot_without_a_time=APPROVED.but(
+            **on("zfspool", snapshots=[replace(newer, name="before", taken_at=None)])
+        ),
         full_zfs=APPROVED.but("data-loss", **on("zfspool", used=90)),
         newer_snapshot=APPROVED.but("data-loss", **on("zfspool", snapshots=[newer])),
     )
@@ -239,6 +243,8 @@ def test_disks_go_back_unasked_only_after_a_prompt_and_failed_boot():
         not_applied=ROLLBACK.but("consent", history=applied(None)),
         reboot_failed=ROLLBACK.but("consent", history=applied(failed=True)),
         undone_except_for_the_disks=ROLLBACK.but("consent", history=applied(undone_at=b.NOW)),
+        paused=ROLLBACK.but("consent", guests=[replace(ROLLBACK.guests[0], power=Power.PAUSED)]),
+        unread_guest=APPROVED.but("not-ours", guests=[replace(with_disk, config=UNREAD)]),
         unknown_storage=APPROVED.but("data-loss", guests=[with_disk]),
     )
 

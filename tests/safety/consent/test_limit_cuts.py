@@ -10,7 +10,7 @@ from qlop.model.observed.usage import Load, Usage
 from qlop.model.units import GIB
 from qlop.safety.consent.limit_cuts import lowered_fields
 from tests import builders as b
-from tests.safety.cases import OFF, A, Case, step, vm
+from tests.safety.cases import OFF, UNREAD, A, Case, step, vm
 
 LOAD = Load(cpu=0.75, memory_used_bytes=3 * GIB, memory_bytes=4 * GIB)
 SIZE = {"memory": "4096", "cores": "8"}
@@ -97,3 +97,7 @@ def test_new_limit_is_compared_with_the_one_in_effect():
 
     assert lowered(guest, {"memory": "5000"}) == [({"memory"}, True)]
     assert lowered(guest, {"cores": "2"}) == []
+
+
+def test_unread_guest_has_no_known_limits():
+    assert lowered(b.guest(config=UNREAD), {"memory": "16"}) == []

@@ -241,6 +241,9 @@ def test_each_kind_of_action_has_its_own_mode():
         file=FILE_WRITE,
         file_asks=FILE_WRITE.but("consent", wants=policy(ASK)),
         shutdown=SHUTDOWN.but(wants=policy(ASK, power=DO)),
+        shutdown_of_an_unread_guest=SHUTDOWN.but(
+            "consent not-ours", guests=[b.guest(config=UNREAD)]
+        ),
         shutdown_asks=SHUTDOWN,
         shutdown_again=SHUTDOWN.but(
             history=ended("web/start", "web/shutdown", "web/snapshot", "db/start")

@@ -268,4 +268,8 @@ def test_agreed_replacement_of_a_guest_of_a_dead_node_is_not_counted():
         orders=[order(NodeOff, node=b.PVE2), moved],
         observed={"nodes": {b.PVE1: b.node(b.PVE1), b.PVE2: b.node(b.PVE2, online=False)}},
     )
-    assert_refusals(agreed=agreed, not_agreed=agreed.but("fuse", orders=[]))
+    assert_refusals(
+        agreed=agreed,
+        not_agreed=agreed.but("fuse", orders=[]),
+        node_may_run=agreed.but("fuse", orders=[moved]),
+    )

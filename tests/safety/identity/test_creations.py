@@ -4,14 +4,16 @@ from dataclasses import replace
 
 from qlop.model.action.action import CreateGuest, StartGuest
 from qlop.model.desired.state import WhenMissing
+from qlop.model.guest.lineage import parse_lineage
 from qlop.model.observed.vmid_uses import VmidUses
-from qlop.model.orders.orders import ConfirmMissing, Recreate
+from qlop.model.orders.orders import ConfirmMissing, NodeOff, Recreate
 from qlop.model.reading import NOT_READ
 from tests import builders as b
 from tests.safety.cases import (
     EARLIER,
     OFF,
     SECOND,
+    UNREAD,
     A,
     B,
     C,
@@ -125,4 +127,19 @@ def test_new_guest_inherits_no_backups():
         last_vmid_of_another_replica=UNLISTED.but(
             "vmid-unchecked", history={"last_known": {B: known(B, replica=("db", 1))}}
         ),
+    )
+
+
+def test_guest_of_an_offline_node_is_duplicated_only_if_it_never_starts_again():
+    retired = CREATE.but(
+        guests=[b.guest(node=b.PVE2, config=UNREAD)],
+        wants=[want(when_missing=WhenMissing.RECREATE)],
+        observed={"nodes": {b.PVE1: b.node(b.PVE1), b.PVE2: b.node(b.PVE2, online=False)}},
+        history={"last_known": {A: known(line=parse_lineage(f"0:{A},1:{C}"))}},
+        orders=[order(NodeOff, node=b.PVE2)],
+    )
+    assert_refusals(
+        replaced_earlier=retired,
+        in_use=retired.but("second-copy", history=RAN),
+        node_may_run=retired.but("second-copy", orders=[]),
     )

@@ -120,6 +120,8 @@ def test_claim_allows_only_to_write_the_mark():
         sets_an_option=CLAIM.but("not-ours", last={"set": notes()["set"] | {"cores": "1"}}),
         changes_the_notes=CLAIM.but("not-ours", last=notes("Call Budi")),
         writes_no_mark=CLAIM.but("not-ours", last={"set": {"description": "Call Ani"}}),
+        mark_of_another_cluster=CLAIM.but("not-ours", last=notes(cluster="lab")),
+        mark_of_another_replica=CLAIM.but("not-ours", last=notes(index=2)),
         writes_another_mark=CLAIM.but("not-ours", last=notes(hardware_id="uuid:x")),
         no_precondition=CLAIM.but("not-ours", last={"precondition": None}),
         expects_other_hardware=CLAIM.but("not-ours", last={"requires": {"hardware_id": "uuid:x"}}),

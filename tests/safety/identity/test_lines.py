@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from qlop.model.action.action import ConfigureGuest, CreateGuest, ResumeGuest, StartGuest
+from qlop.model.desired.state import BackupSource
 from qlop.model.guest.lineage import parse_lineage
 from qlop.model.orders.orders import Claim, Recreate, Restore
 from tests.safety.cases import (
@@ -22,6 +23,7 @@ from tests.safety.cases import (
     step,
     vanished,
     vm,
+    want,
 )
 
 FIRST, THEN = f"0:{A}", f"0:{A},1:{B}"
@@ -100,6 +102,7 @@ def test_turn_ends_only_when_this_was_decided():
             steps=writes(C, THEN, requires={"power": OFF}),
         ),
         swap_without_an_order=SWAP,
+        declared_swap=SWAP.but(wants=[want(source=BackupSource(volume=VOLUME))]),
         ordered_swap=SWAP.but(
             orders=[order(Restore, volume=VOLUME, replaces=A, hardware_id=f"uuid:{A}")]
         ),
@@ -133,4 +136,20 @@ def test_turn_ends_only_when_this_was_decided():
             guests=[vm(A, OFF, line=f"0:{C},1:{A}", next_build="empty"), NEW],
             last={"set": marked(line=THIRD)},
         ),
+    )
+
+
+def test_old_guest_takes_its_turn_back_only_if_it_ran_all_the_time():
+    def beside(power=ON, **more):
+        return [vm(A, power, **{"line": FIRST, "next_build": "empty"} | more), IN_USE]
+
+    back = Case(steps=writes(A, f"{THEN},2:{A}", requires={"power": ON}), guests=beside())
+    assert_refusals(
+        kept_running=back,
+        stopped=back.but("replaced", guests=beside(OFF)),
+        may_stop_before_the_write=back.but("replaced", last={"requires": {}}),
+        not_marked=back.but("replaced", guests=beside(next_build="")),
+        replaced_by_a_backup=back.but("replaced", guests=beside(next_build=RESTORED)),
+        gives_away_a_disk=back.but("replaced", guests=beside(moved_disks=("scsi1",))),
+        has_ended_its_turn=back.but("replaced", guests=beside(line=THEN)),
     )

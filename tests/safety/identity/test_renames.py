@@ -34,6 +34,7 @@ from qlop.model.orders.orders import Recreate, Rename, RenameCluster
 from qlop.model.plan.plan import Plan, PlannedObject
 from qlop.model.reading import Known
 from qlop.model.subject import access_of
+from qlop.safety.identity.renames import opens_guests
 from tests import builders as b
 from tests.features.firewall.test_plans import ENFORCED, NO_WARDS, REPORTED, site, web
 from tests.planner import planning
@@ -51,6 +52,7 @@ from tests.safety.cases import (
     vm,
     want,
 )
+from tests.safety.one_action import declared, ordered, seen
 
 
 def renames(*pairs):
@@ -91,6 +93,7 @@ def test_new_service_does_not_take_the_place_of_a_missing_guest():
                 )
             ]
         ),
+        other_vmid_without_a_nic=SAME_VMID.but(wants=[want(vmid=B)], last={"vmid": B}),
         other_kind=SAME_VMID.but(history=gone(kind=GuestKind.CONTAINER)),
         never_ran=SAME_VMID.but(history=gone(has_run=False)),
         was_removed=SAME_VMID.but(history=gone(is_removed=True)),
@@ -287,11 +290,13 @@ def carrying(file):
     )
 
 
-def balancer(*backends):
+def balancer(*backends, beside=""):
     slots = {("old", 1): Slot(server=OLD_SERVER, is_up=True), ("old", 2): Slot()} | {
         (one, 1): Slot() for one in backends
     }
-    found = replace(observed_file(with_mark(config(service="old", server_port=81))), digest="d1")
+    old = config(service="old", server_port=81)
+    old = replace(old, content=old.content + beside)
+    found = replace(observed_file(with_mark(old)), digest="d1")
     return {
         "load_balancers": {A: Known(ObservedBalancer(slots=slots))},
         "guest_files": {FileLocation(vmid=A, node=b.PVE1, path=CONFIG_FILE): Known(found)},
@@ -314,6 +319,9 @@ OTHER_FILE = DesiredFile(path="/etc/motd", content="")
 def test_route_follows_a_rename_only_with_its_servers_and_ports():
     assert_refusals(
         carried=CARRY,
+        route_that_keeps_its_name=CARRY.but(
+            observed=balancer(beside=config(port=90, service="db").content)
+        ),
         other_port=CARRY.but("consent", **declaring(config(port=81))),
         servers_are_not_saved=CARRY.but("consent", last={"file": config()}),
         content_is_not_declared=CARRY.but(
@@ -331,3 +339,19 @@ def test_route_follows_a_rename_only_with_its_servers_and_ports():
         no_manifest=CARRY.but("unwanted", wants=[]),
         port_that_no_server_has_proved=CARRY.but("consent", **declaring(config(server_port=82))),
     )
+
+
+def test_group_that_only_logs_opens_no_guest_whose_manifest_has_no_rules():
+    source = ordered(site(web()), Rename, old="old", new="web", guests={})
+    source = seen(source, firewalls={"old": source.observed.firewalls[b.WEB]})
+    guest = GuestFirewall(rules=(group_rule("qlop-old"),))
+    place = GuestPlace(vmid=A, kind=GuestKind.VM, node=b.PVE1)
+    change = AccessChange(
+        question=FirewallQuestion(service=b.WEB),
+        found=ServiceFirewall(is_cluster_on=True, guests={A: guest}),
+        mark="",
+        guests=(GuestEdit(place=place, mark=None, hardware_id=""),),
+    )
+
+    assert opens_guests(source, change)
+    assert not opens_guests(declared(source, access=None), change)

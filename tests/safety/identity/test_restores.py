@@ -17,6 +17,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import InterruptedCreation
 from qlop.model.observed.vmid_uses import VmidUses
 from qlop.model.orders.orders import Restore, UndoRestore
+from qlop.safety.identity.restores import is_just_restored
 from tests import builders as b
 from tests.safety.cases import (
     EARLIER,
@@ -35,6 +36,7 @@ from tests.safety.cases import (
     mark,
     marked,
     order,
+    reserved,
     step,
     vanished,
     vm,
@@ -172,3 +174,18 @@ def test_restore_overwrites_only_the_empty_vm_of_a_failed_restore():
         network=having(nics=[b.nic()]),
         owner=having(owner=mark(service="db")),
     )
+
+
+def test_guest_is_just_restored_only_if_the_order_has_made_it():
+    def is_restored(**changes):
+        source, plan = MISSING.but(**changes).built()
+        return is_just_restored(source, plan.actions[0])
+
+    made = reserved(by=b.Verb.RESTORE)
+
+    assert is_restored(history=made)
+    assert not is_restored(history=made, orders=[])
+    assert not is_restored(history=made, orders=restore(replaces=B))
+    assert not is_restored(history=reserved(B, by=b.Verb.RESTORE))
+    assert not is_restored(history=reserved(by=b.Verb.CLONE))
+    assert not is_restored(history={})
