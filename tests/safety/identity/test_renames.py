@@ -341,7 +341,7 @@ def test_route_follows_a_rename_only_with_its_servers_and_ports():
     )
 
 
-def test_group_that_only_logs_opens_no_guest_whose_manifest_has_no_rules():
+def test_group_that_only_logs_opens_guests_if_known_rules_should_stay_enforced():
     source = ordered(site(web()), Rename, old="old", new="web", guests={})
     source = seen(source, firewalls={"old": source.observed.firewalls[b.WEB]})
     guest = GuestFirewall(rules=(group_rule("qlop-old"),))
@@ -354,4 +354,5 @@ def test_group_that_only_logs_opens_no_guest_whose_manifest_has_no_rules():
     )
 
     assert opens_guests(source, change)
+    assert not opens_guests(seen(source, firewalls={}), change)
     assert not opens_guests(declared(source, access=None), change)
