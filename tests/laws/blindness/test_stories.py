@@ -69,6 +69,20 @@ IN_NO_STORY = frozenset(
     )
 )
 
+OF_PROTECTIONS = frozenset(
+    f"GET {route}"
+    for route in (
+        "/cluster/config/totem",
+        "/nodes/{node}/disks/list",
+        "/nodes/{node}/disks/zfs/{name}",
+        "/nodes/{node}/firewall/options",
+        "/nodes/{node}/hosts",
+        "/nodes/{node}/rrddata",
+        "/nodes/{node}/services",
+    )
+)
+"""Only a whole daemon reads these. They fail in ``features/protections/test_failed_reads.py``."""
+
 OTHERS = 4
 """The number of other stories in a run, and of the faults in each."""
 
@@ -113,4 +127,4 @@ def test_witnesses_read_all_routes() -> None:
     routes = {route for route in compatibility.listed() if route.startswith("GET ")}
     read = {" ".join(read.kind.split()[:2]) for name in WITNESSES for read in _reads(name)}
 
-    assert routes - read == IN_NO_STORY, "add a story with the new route to WITNESSES"
+    assert routes - read == IN_NO_STORY | OF_PROTECTIONS, "add a story with the new route to WITNESSES"
