@@ -32,7 +32,11 @@ def setup(app: Sphinx) -> None:
 
 
 def _add_contents(_app: Sphinx, page: str, source: list[str]) -> None:
-    """Make the sidebar from the lists of pages in ``index.md``."""
+    """Make the sidebar from the lists of pages in ``index.md`` and ``emergencies.md``."""
+    if page == "emergencies":
+        listed = _LISTED_PAGE.findall(source[0])
+        pages = "\n".join(name for name in listed if name.startswith("emergencies/"))
+        source[0] += f"\n```{{toctree}}\n:hidden:\n\n{pages}\n```\n"
     if page == "index":
         for section in source[0].split("\n## ")[1:]:
             caption = section.partition("\n")[0]

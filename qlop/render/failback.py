@@ -26,7 +26,7 @@ def plan_lines(plan: Failback) -> list[Line]:
         )
     if any(guest.frees for guest in plan.guests):
         warning = "The old disks have the last data from before the failure, which no backup has."
-        rescue = " To rescue it first, see docs/emergencies.md#when-the-node-returns."
+        rescue = " To rescue it first, see docs/emergencies/node-returns.md."
         lines.append(line(Span(warning, Tone.WARN), rescue))
     return lines
 

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.guides.blocks import anchor
+from tests.guides.released_links import RELEASED_LINKS
 
 ROOT = Path(__file__).parents[2]
 LAWS = (ROOT / "tests" / "laws" / "README.md").read_text()
@@ -91,7 +92,8 @@ def test_readme_is_short() -> None:
 def test_readme_and_contents_link_every_page() -> None:
     readme = (ROOT / "README.md").read_text()
     listed = re.findall(r"\n- \[.+?\]\((.+?)\)", (ROOT / "docs" / "index.md").read_text())
-    names = sorted(str(page.relative_to(ROOT / "docs")) for page in PAGES)
+    pages = [page for page in PAGES if page.parent.name != "emergencies"]  # They have an index.
+    names = sorted(str(page.relative_to(ROOT / "docs")) for page in pages)
 
     assert [name for name in names if f"(docs/{name})" not in readme] == []
     assert sorted(["index.md", *listed]) == names
@@ -117,6 +119,11 @@ def test_links_lead_to_one_heading(document: Path) -> None:
     links = set(re.findall(r"\]\((?!https?:|mailto:)([^)\s]+)", prose(document)))
 
     assert sorted(link for link in links if not is_valid(link, document)) == []
+
+
+@pytest.mark.parametrize("link", RELEASED_LINKS)
+def test_link_of_a_released_version_leads_to_one_heading(link: str) -> None:
+    assert is_valid(link, ROOT / "docs" / "index.md")
 
 
 @pytest.mark.slow  # reads all files of the product

@@ -240,12 +240,15 @@ def test_dumps_are_taken_verified_and_restored_and_each_printed_remedy_works(
     assert place.cluster.changes == []
 
 
-@pytest.mark.guide("emergencies.md#rows-or-a-table-were-deleted")
-@pytest.mark.guide("emergencies.md#a-deleted-guest-with-newer-dumps")
+@pytest.mark.guide("emergencies/damaged-database.md")
+@pytest.mark.guide("emergencies/lost-rows.md")
+@pytest.mark.guide("emergencies/deleted-guest.md#a-deleted-guest-with-newer-dumps")
 def test_one_table_and_one_guest_come_back(guide: Guide, hospital: Hospital) -> None:
     place, source = hospital.place, hospital.source
     names = {"simrs-db --table simrs.pasien": "lis --table lis.patients", "yesterday": "today"}
     names |= {"restore simrs-db": "restore lis-db --wait"}
+    names |= {"simrs-db --into simrs-db": "lis --into lis-db --yes", "simrs": "lis"}
+    names |= {"2026-11-25T08:00": "today"}
     shell = Shell(directory=place.home, environment=place.environment, replace=names)
     place.confirm_missing()
     hospital.declare()
@@ -269,3 +272,6 @@ def test_one_table_and_one_guest_come_back(guide: Guide, hospital: Hospital) -> 
         )
         assert "The old database lis is kept" in " ".join(guide.run(shell, "--dumps").split())
         assert source.sql("SELECT sum(id) FROM patients", "lis") == "6"
+
+        guide.run(shell, "--as")
+        assert source.sql("SELECT sum(id) FROM patients", "lis_restored") == "6"

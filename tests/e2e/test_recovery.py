@@ -1,4 +1,4 @@
-"""Every command in ``docs/emergencies.md`` works in the disaster that its section describes."""
+"""The commands in ``docs/emergencies/`` work in the disaster that their page describes."""
 
 import time
 from collections.abc import Callable
@@ -45,25 +45,19 @@ def keep(*_: object) -> None:
     [
         pytest.param(
             delete,
-            marks=pytest.mark.guide(
-                "emergencies.md#lost-guests-and-data", "Somebody deleted a guest"
-            ),
+            marks=pytest.mark.guide("emergencies/deleted-guest.md", "Somebody deleted a guest"),
         ),
         pytest.param(
             keep,
-            marks=pytest.mark.guide(
-                "emergencies.md#lost-guests-and-data", "The data in a guest is damaged"
-            ),
+            marks=pytest.mark.guide("emergencies/damaged-guest.md"),
         ),
         pytest.param(
             keep,
-            marks=pytest.mark.guide(
-                "emergencies.md#lost-guests-and-data", "A change to the manifests was wrong"
-            ),
+            marks=pytest.mark.guide("emergencies/wrong-commit.md"),
         ),
         pytest.param(
             lose_qlop,
-            marks=pytest.mark.guide("emergencies.md#the-vm-of-qlop-is-lost"),
+            marks=pytest.mark.guide("emergencies/lost-qlop.md"),
         ),
     ],
 )

@@ -94,9 +94,7 @@ def desk(
         yield Desk(server, tmp_path / "here", capsys)
 
 
-@pytest.mark.guide(
-    "emergencies.md#a-file-was-deleted-or-overwritten", "Fetch it from a Proxmox Backup Server"
-)
+@pytest.mark.guide("emergencies/lost-file.md")
 def test_commands_of_the_manual_fetch_files_and_change_no_guest(desk: Desk, guide: Guide) -> None:
     desk.back_up(10000, f"write {CONF} old", to="pbs age=2")
     desk.back_up(10000, f"write {CONF} new")
@@ -396,9 +394,7 @@ def test_interruption_and_full_disk_leave_nothing(
     assert desk.is_empty()
 
 
-@pytest.mark.guide(
-    "emergencies.md#a-file-was-deleted-or-overwritten", "Unpack it from another storage"
-)
+@pytest.mark.guide("emergencies/unpack-backup.md")
 def test_other_storage_gets_the_commands_of_the_manual(
     desk: Desk, guide: Guide, tmp_path: Path
 ) -> None:

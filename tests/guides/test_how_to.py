@@ -103,7 +103,9 @@ def test_service_and_cluster_are_renamed_without_a_restart(
     assert {route.rpartition("/")[2] for route in cluster.routes()} == {"config"}
 
 
-@pytest.mark.guide("emergencies.md#a-dead-node")
+@pytest.mark.guide("emergencies/dead-node.md")
+@pytest.mark.guide("emergencies/node-returns.md")
+@pytest.mark.guide("emergencies/remove-node.md")
 def test_guests_of_a_dead_node_run_again(guide: Guide, hospital: Hospital) -> None:
     shell = hospital.shell
     hospital.site.do("node pve3 down")
@@ -137,7 +139,7 @@ def test_guests_of_a_dead_node_run_again(guide: Guide, hospital: Hospital) -> No
     assert "nothing to do. 3/3 guests match" in shell.run("qlop plan")
 
 
-@pytest.mark.guide("emergencies.md#lost-guests-and-data", "Go back to an earlier day")
+@pytest.mark.guide("emergencies/earlier-day.md")
 def test_backup_is_tried_as_a_copy_and_replaces_the_guest(
     guide: Guide, hospital: Hospital
 ) -> None:
@@ -147,7 +149,7 @@ def test_backup_is_tried_as_a_copy_and_replaces_the_guest(
 
     guide.run(shell)
     hospital.wait_for("copy-checked", "/history")
-    assert ": passed" in guide.run(shell, "qlop history")
+    assert ": passed" in shell.run("qlop history")
     assert {9900, 10000} <= hospital.running().keys()
 
     guide.run(shell, "--swap", typed="app\n")

@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(400)]  # s
 DISK = "[{slot: scsi0, storage: local-lvm, size: 1GiB}]"
 
 
-@pytest.mark.guide("emergencies.md#all-nodes-are-lost")
+@pytest.mark.guide("emergencies/lost-site.md")
 def test_site_is_restored_on_a_new_cluster(guide, tmp_path):
     (tmp_path / "old").mkdir()
     (tmp_path / "new").mkdir()

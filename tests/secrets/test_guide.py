@@ -90,6 +90,7 @@ def everything_shown(site: Site, daemon: Daemon) -> str:
     return "\n".join([*texts, *(one.stdout + one.stderr for one in results)])
 
 
+@pytest.mark.guide("emergencies/leaked-token.md")
 @pytest.mark.guide("git.md#secrets")
 def test_secrets_are_used_and_replaced_but_never_shown(guide: Guide, tmp_path: Path) -> None:
     clone, received = git_server.clone(tmp_path / "people"), list[str]()

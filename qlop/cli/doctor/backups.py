@@ -35,7 +35,7 @@ async def _keys(api: PveApi) -> list[CheckResult]:
             f"Storage {name} encrypts backups. Without its key, none of them can be restored."
             " qlop can't check that you have a copy.",
             f"Keep /etc/pve/priv/storage/{name}.enc outside the cluster, with the entry of {name}"
-            " in /etc/pve/storage.cfg. See docs/emergencies.md#keep-outside-the-cluster.",
+            " in /etc/pve/storage.cfg. See docs/keep-outside.md.",
         )
         for name, key in sorted(found.value.items())
         if key

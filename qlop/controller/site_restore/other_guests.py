@@ -19,7 +19,7 @@ from qlop.rules.existence import offline_guests
 
 OWN_MACHINE = (
     "It seems to be the machine of qlop, which must never run twice. Follow"
-    " docs/emergencies.md#qlop-was-on-the-dead-node."
+    " docs/emergencies/qlop-on-dead-node.md."
 )
 
 

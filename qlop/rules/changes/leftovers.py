@@ -168,7 +168,7 @@ def process_hold(guest: ObservedGuest, observed: Observed) -> Held | None:
         if all(map(observed.is_shared, stored))
         else "The migration has written into the local disks there, so they may be incomplete. The"
         " VM starts when the process ends, so first read"
-        " docs/emergencies.md#a-node-died-during-a-task."
+        " docs/emergencies/failed-migration.md."
     )
     return Held(
         reason=Hold.LOCKED,

@@ -29,7 +29,7 @@ from qlop.rules.failback.returning import Returning
 from qlop.rules.ownership import ownership
 from qlop.rules.ownership.marks import config_of, mark_of
 
-RESCUE: Final = "docs/emergencies.md#when-the-node-returns"
+RESCUE: Final = "docs/emergencies/node-returns.md"
 
 
 def kept_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:

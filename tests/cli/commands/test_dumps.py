@@ -72,7 +72,7 @@ def test_without_a_daemon_the_page_on_restoring_by_hand_is_named(
 ) -> None:
     assert main.outcome(command) == 1
     assert (
-        "docs/emergencies.md#only-a-dump-and-the-offline-key-are-left shows how to restore a dump without qlop"
+        "docs/emergencies/only-a-dump.md shows how to restore a dump without qlop"
         in capsys.readouterr().err
     )
 

@@ -54,6 +54,7 @@ def set_up(site: Site, steps: list[str], origin: Path) -> list[dict[str, str]]:
     return machines
 
 
+@pytest.mark.guide("emergencies/standby-waits.md")
 @pytest.mark.guide("standby.md#hot-standby")
 def test_standby_continues_with_journal_orders_and_commit(tmp_path: Path, guide: Guide) -> None:
     work, guests = clone(tmp_path), (managed_vm("app", 10_010), managed_vm("db", 10_011))

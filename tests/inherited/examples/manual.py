@@ -11,7 +11,7 @@ from tests.guides import blocks
 from tests.guides.blocks import Block
 
 _SSH_KEY = "AAAAC3NzaC1lZDI1NTE5AAAAIOUQSN2lFGLYMcyV0Z/6r1oSGt4RLTyxfXh1hKckkCQ8"
-_PAGES = ("../README.md", *(page for page in blocks.PAGES if "/" not in page))
+_PAGES = ("../README.md", *(page for page in blocks.PAGES if not page.startswith("development/")))
 
 
 @functools.cache

@@ -16,7 +16,7 @@ from qlop.text.line import Span, Tone, line
 
 POLL_S: Final = 0.5
 NO_DAEMON: Final = "No daemon is running. Dumps need the daemon."
-NO_DAEMON_REMEDY: Final = "Start it with `systemctl start qlop`. docs/emergencies.md#only-a-dump-and-the-offline-key-are-left shows how to restore a dump without qlop"
+NO_DAEMON_REMEDY: Final = "Start it with `systemctl start qlop`. docs/emergencies/only-a-dump.md shows how to restore a dump without qlop"
 
 
 def do(request: DumpRequest, socket: Path) -> str:

@@ -28,7 +28,7 @@ def refusal(source: Source, path: PurePosixPath) -> CommandError:
         steps = [
             f"Run this as root on {source.node}, in a folder with room for all data of the VM:",
             f"  {expand} {archive} | vma extract - disks",
-            "Then mount a disk from it: see 'A file was deleted or overwritten' in emergencies.md.",
+            "Then mount a disk from it: see docs/emergencies/unpack-backup.md.",
         ]
     return CommandError(
         "PVE reads single files only from a Proxmox Backup Server, but this backup is on the"

@@ -21,7 +21,7 @@ from qlop.text.duration import age_text
 
 REPLICA_STARTED: Final = "replica-started"
 _MUCH_NEWER: Final = timedelta(hours=1)
-_RESCUE: Final = "docs/protections.md#after-a-failover"
+_RESCUE: Final = "docs/emergencies/failover.md"
 
 
 def problems(status: Status, records: GuestRecords) -> Problems:

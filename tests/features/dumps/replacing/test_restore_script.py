@@ -22,7 +22,7 @@ pytestmark = [
 ]
 
 
-@pytest.mark.guide("emergencies.md#only-a-dump-and-the-offline-key-are-left")
+@pytest.mark.guide("emergencies/only-a-dump.md")
 def test_commands_in_the_folder_restore_a_dump_without_qlop(
     guide: Guide, dumped: Ward, tmp_path: Path
 ) -> None:

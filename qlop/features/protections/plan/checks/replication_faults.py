@@ -86,9 +86,7 @@ def fault_of(look: Look, results: Sequence[Judged], cause: str) -> Fault:
     if start is not None and start.better_on and first.state in {State.DISABLED, State.DELETED}:
         nodes = " and ".join(sorted(start.better_on))
         message = f"The disks on {nodes} still have data that the guest has lost in its failover."
-        first_step = (
-            "If you need that data, copy it first: see docs/protections.md#after-a-failover. "
-        )
+        first_step = "If you need that data, copy it first: see docs/emergencies/failover.md. "
         return replace(fault, message=message, remedy=Remedy(first_step, fault.remedy))
     if first.state is State.DELETED:
         return replace(fault, message=_without_job(look, first.job))

@@ -1,0 +1,32 @@
+"""The pages for a guest that hangs, and for a guest that stays locked, repair the guest."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.guides.guide import Guide
+from tests.guides.office import opened
+from tests.guides.test_daily import GUESTS
+from tests.simulated import node_commands
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(400)]  # runs a daemon
+
+
+@pytest.mark.guide("emergencies/hung-guest.md")
+@pytest.mark.guide("emergencies/locked-guest.md")
+def test_guest_is_unlocked_and_reset(guide: Guide, tmp_path: Path) -> None:
+    with opened(tmp_path, guests=GUESTS[:1]) as office:
+        [(vmid, guest)] = office.cluster.world.guests.items()
+        name = guest.config["name"]
+        office.do(f"lock {vmid} backup")
+        node_commands.run(office.cluster, guide.take("unlock").replace("10000", str(vmid)))
+        office.do(f"guest {vmid} hang")
+
+        restart = guide.take("qlop restart").replace("app", name)
+        office.type(f"{restart} --no-wait")
+        office.wait(20)
+        office.type(guide.take("--reset").replace("app", name), f"{name}\n")
+        office.wait(60)
+
+        assert "qmreset" in {task.type for task in office.cluster.world.tasks.values()}
+        assert guest.is_running
