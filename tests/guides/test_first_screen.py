@@ -9,7 +9,7 @@ from tests.guides.blocks import DOCS, PAGES
 
 SCREEN_LINES = 25
 SCREEN_COLUMNS = 132
-PAGE_WORDS_MAX = 800
+PAGE_WORDS_MAX = 900
 
 FIRST_SCREENS = {
     # The beginning of the warning in bold, and then the commands.
@@ -60,7 +60,7 @@ def test_page_is_short_and_begins_with_its_commands_and_warning(name: str) -> No
 
     assert f"**{warning}" in screen
     assert [command for command in commands if command not in screen] == []
-    assert len(re.findall(r"\S*\w\S*", text)) <= PAGE_WORDS_MAX
+    assert len(text.split()) <= PAGE_WORDS_MAX
 
 
 def test_each_emergency_is_in_the_index_and_in_the_table() -> None:

@@ -19,7 +19,8 @@ def test_guest_is_unlocked_and_reset(guide: Guide, tmp_path: Path) -> None:
         [(vmid, guest)] = office.cluster.world.guests.items()
         name = guest.config["name"]
         office.do(f"lock {vmid} backup")
-        node_commands.run(office.cluster, guide.take("unlock").replace("10000", str(vmid)))
+        unlock = guide.take("unlock").strip().replace("10000", str(vmid))
+        node_commands.run(office.cluster, unlock)
         office.do(f"guest {vmid} hang")
 
         restart = guide.take("qlop restart").replace("app", name)
