@@ -93,6 +93,7 @@ def test_readme_and_contents_link_every_page() -> None:
     readme = (ROOT / "README.md").read_text()
     listed = re.findall(r"\n- \[.+?\]\((.+?)\)", (ROOT / "docs" / "index.md").read_text())
     pages = [page for page in PAGES if page.parent.name != "emergencies"]  # They have an index.
+    pages = [page for page in pages if "orphan: true" not in page.read_text()]  # They have moved.
     names = sorted(str(page.relative_to(ROOT / "docs")) for page in pages)
 
     assert [name for name in names if f"(docs/{name})" not in readme] == []
