@@ -1,0 +1,38 @@
+"""What the input of a plan says about a time without records."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from qlop.model.history.absence import Absence
+from qlop.model.history.folds.fold import fold
+from qlop.model.history.uptime import Heartbeat
+from qlop.model.orders.orders import Acknowledge
+from tests import builders as b
+from tests.planner.planning import ORDER
+
+QUIET = Absence(since=b.NOW, until=b.NOW)
+WORKED = replace(QUIET, signs=("a task of qlop",))
+
+
+@pytest.mark.parametrize(
+    ("absence", "confirmed", "checks_journal", "is_open"),
+    [
+        pytest.param(QUIET, "other", False, False, id="no-sign"),
+        pytest.param(QUIET, "other", True, True, id="first-cycle"),
+        pytest.param(replace(QUIET, unread=(b.PVE1,)), "other", False, True, id="unread-node"),
+        pytest.param(WORKED, "other", False, True, id="sign-of-work"),
+        pytest.param(WORKED, WORKED.fingerprint, True, False, id="confirmed"),
+    ],
+)
+def test_absence_is_open_until_it_is_checked_or_confirmed(
+    absence, confirmed, checks_journal, is_open
+):
+    beat = Heartbeat(at=b.NOW, uptime=timedelta(), absence=absence)
+    order = Acknowledge(**ORDER, fuse=confirmed)
+    source = b.plan_input(b.desired(), b.observed(), fold([beat]), orders=[order])
+
+    source = replace(source, checks_journal=checks_journal)
+
+    assert source.absence == (absence if is_open else None)
