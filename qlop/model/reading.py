@@ -1,4 +1,8 @@
-"""Describe whether a value is known, absent or unknown."""
+"""Describe whether a value is known, absent or unknown.
+
+Unknown is not absent. If a failed read looked like a missing value, qlop would create a second
+copy of something that exists. So each user of a ``Reading`` has to decide all three cases.
+"""
 
 from dataclasses import dataclass, field
 from typing import Generic, TypeVar
@@ -28,8 +32,9 @@ class Unknown:
 
     def remedy(self, after_failure: str) -> str:
         """Return what a person does. That is nothing if no read has failed."""
-        is_early = self in {NOT_READ, CHANGED} or self.is_early
-        return "No action needed: qlop reads it in a moment." if is_early else after_failure
+        if self.is_early or self in {NOT_READ, CHANGED}:
+            return "No action needed: qlop reads it in a moment."
+        return after_failure
 
 
 Reading = Known[T_co] | Absent | Unknown

@@ -11,18 +11,19 @@ from dataclasses import replace
 from qlop.model.action.action import BackUpGuest, ConfigureGuest
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.state import DesiredGuest, ExistingSource
-from qlop.model.guest.guest import OptionValue, Power
+from qlop.model.guest.guest import OptionValue
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OWN_TAG, OwnerMark, parse_mark, signed_description
 from qlop.model.ids import ClusterName, GuestName, VmId
 from qlop.model.messages.text import after_colon, sentence
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.orders.orders import Adopt
 from qlop.model.plan import change_text
-from qlop.model.plan.plan import PlanInput, PlannedAction, ProposedAction
+from qlop.model.plan.plan import Change, PlanInput, PlannedAction, ProposedAction
 from qlop.model.plan.preview import AdoptionPreview
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold, held_in
-from qlop.planner import existing_guest
+from qlop.planner import adoption_obstacles, existing_guest
 from qlop.rules.adoption import lost_mark, mark_write
 from qlop.rules.adoption.claim import is_used
 from qlop.rules.adoption.mark_write import guest_text, not_possible, option_text
@@ -59,13 +60,15 @@ def adoption_previews(
     No order is necessary for this.
     """
     builder = PlanBuilder(source)
-    return {
-        name: preview
-        for name, want in sorted(source.desired.guests.items())
-        if want.replica not in builder.ownership.owned
-        and only in {None, want.vmid}
-        and (preview := preview_adoption(builder, want)) is not None
-    }
+    previews = {}
+    for name, want in sorted(source.desired.guests.items()):
+        if want.replica in builder.ownership.owned:
+            continue
+        if only is not None and want.vmid != only:
+            continue
+        if preview := preview_adoption(builder, want):
+            previews[name] = preview
+    return previews
 
 
 def preview_adoption(builder: PlanBuilder, want: DesiredGuest) -> AdoptionPreview | None:
@@ -74,7 +77,10 @@ def preview_adoption(builder: PlanBuilder, want: DesiredGuest) -> AdoptionPrevie
     ``builder`` must not be used for anything else.
     """
     guest = _existing(builder, want)
-    return _preview(builder, want, guest)[0] if guest is not None else None
+    if guest is None:
+        return None
+    preview, _ = _preview(builder, want, guest)
+    return preview
 
 
 def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
@@ -82,12 +88,18 @@ def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[D
 
     A guest is to be adopted if somebody ordered it, or if its manifest has ``source.existing``.
     """
-    wants = [*missing]
+    wants = list(missing)
     if all(want.vmid is None for want in wants):
         return wants
+
+    # A preview plans the guest as if it were managed. None of that may enter the real plan.
     scratch = PlanBuilder(builder.source)
-    others = [want for want in wants if not _plan_guest(builder, scratch, want)]
-    builder.capacity.was_used |= scratch.capacity.was_used
+    others = []
+    for want in wants:
+        if not _plan_guest(builder, scratch, want):
+            others.append(want)
+    if scratch.capacity.was_used:
+        builder.capacity.was_used = True
     return others
 
 
@@ -96,45 +108,41 @@ def _plan_guest(builder: PlanBuilder, scratch: PlanBuilder, want: DesiredGuest) 
     if want.replica in builder.ownership.generations:
         return False  # Its guest in use is missing. `qlop claim` continues its line.
     guest = _existing(builder, want)
-    is_existing = isinstance(want.source, ExistingSource)
+    must_exist = isinstance(want.source, ExistingSource)
     if guest is None:
-        if is_existing:
-            held = missing_guest.why_not_recreated(builder, want) or not_possible(
+        if not must_exist:
+            return False
+        held = missing_guest.why_not_recreated(builder, want)
+        if held is None:
+            held = not_possible(
                 f"Guest {want.vmid} does not exist. Its manifest says source.existing, so"
                 " qlop does not create it.",
                 f"Restore it with VMID {want.vmid}, or give the manifest another source.",
             )
-            _hold_missing(builder, want, held)
-        return is_existing
-    if is_existing and (shared := _shared_vmid_hold(builder, want, guest)):
-        _hold_missing(builder, want, shared)
+        _hold_missing(builder, want, held)
         return True
+    if must_exist:
+        if held := _shared_vmid_hold(builder, want, guest):
+            _hold_missing(builder, want, held)
+            return True
     return _plan_candidate(builder, scratch, want, guest)
 
 
 def _plan_candidate(
     builder: PlanBuilder, scratch: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> bool:
-    """Plan the adoption of the guest with the VMID of a manifest; return False without one."""
-    history = builder.source.history
-    order = builder.orders.adoptions.get(guest.vmid)
-    if order is not None and (order.replica != want.replica or is_used(order, history)):
-        order = None
+    """Adopt or hold the guest that has the VMID of a manifest. Return False to leave it to other rules."""
     is_unread = unreadable_guest.of_replica(builder, want.replica) is not None
     if is_unread or want.replica in builder.ownership.duplicates:
         return False  # The guest was adopted before.
-    if order is None and (
-        lost := lost_mark.hold(builder, want)
-        or missing_guest.reused_vmid_hold(builder, want, guest)
-    ):
-        builder.reread.add(guest.vmid)
-        if lost.reason is Hold.MISSING:
-            _hold_missing(builder, want, lost)
-        else:
-            builder.set_verdict(want.name, guest.vmid, lost)
-        return True
-    if order is None and not isinstance(want.source, ExistingSource):
-        return False
+
+    order = _open_order(builder, want, guest)
+    if order is None:
+        if _hold_if_lost(builder, want, guest):
+            return True
+        if not isinstance(want.source, ExistingSource):
+            return False
+
     preview, step = _preview(scratch, want, guest)
     if step is None:
         assert preview.held is not None, "a guest that is not adopted is held"
@@ -148,17 +156,49 @@ def _plan_candidate(
     return True
 
 
+def _open_order(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Adopt | None:
+    """Return the order to adopt this guest for this manifest, unless it was carried out already."""
+    order = builder.orders.adoptions.get(guest.vmid)
+    if order is None or order.replica != want.replica:
+        return None
+    if is_used(order, builder.source.history):
+        return None
+    return order
+
+
+def _hold_if_lost(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
+    """Hold a replica whose guest has lost its owner mark, or whose VMID another guest has taken.
+
+    Return whether the replica was held.
+    """
+    held = lost_mark.hold(builder, want) or missing_guest.reused_vmid_hold(builder, want, guest)
+    if held is None:
+        return False
+    builder.reread.add(guest.vmid)
+    if held.reason is Hold.MISSING:
+        _hold_missing(builder, want, held)
+    else:
+        builder.set_verdict(want.name, guest.vmid, held)
+    return True
+
+
 def _hold_missing(builder: PlanBuilder, want: DesiredGuest, held: Held) -> None:
     builder.set_verdict(want.name, None, possible_duplicate.with_lookalikes(builder, want, held))
 
 
 def prepare_claims(builder: PlanBuilder) -> None:
-    """Ask for what a person must see who claims a missing guest under another VMID."""
+    """Ask the observer what refers to VMIDs, if a hold offers to claim a guest under another VMID.
+
+    A person must see these references before the claim.
+    """
     for replica, gone in last_seen.vanished(builder).items():
         want = builder.wanted.get(replica)
-        subject = builder.verdicts.get(want.name) if want else None
-        held = held_in(subject.verdict) if subject else None
-        if held is not None and {*held.to_claim} - {gone.guest.vmid}:
+        if want is None or want.name not in builder.verdicts:
+            continue
+        held = held_in(builder.verdicts[want.name].verdict)
+        if held is None:
+            continue
+        if any(vmid != gone.guest.vmid for vmid in held.to_claim):
             builder.ask(references.QUESTIONS)
 
 
@@ -167,11 +207,15 @@ def _shared_vmid_hold(
 ) -> Held | None:
     """Return the hold of a manifest whose VMID is in another one too, which has the guest."""
     replica = builder.replicas.get(guest.vmid)
-    other = builder.wanted.get(replica) if replica is not None else None
-    if other is None or other.replica == want.replica or other.vmid != want.vmid:
+    if replica is None or replica == want.replica:
+        return None
+    other = builder.wanted.get(replica)
+    if other is None or other.vmid != want.vmid:
         return None
     # Without the journal, only the backups show that this manifest has had a guest.
-    return missing_guest.why_not_recreated(builder, want) or not_possible(
+    if held := missing_guest.why_not_recreated(builder, want):
+        return held
+    return not_possible(
         f"Guest {guest.vmid} is {other.name}, whose manifest has the same vmid.",
         f"Write the VMID of {want.name} in its manifest.",
     )
@@ -207,29 +251,46 @@ def _preview(
         kind=guest.kind,
         node=guest.node,
     )
-    held = _identity_hold(builder, want, guest)
-    if held is not None:
-        return replace(preview, held=held), None
+    if obstacle := adoption_obstacles.hold(builder, want, guest):
+        return replace(preview, held=obstacle), None
+
     have = config_of(guest)
     marked = _with_mark(builder.source.desired.cluster.name, want, guest, have)
-    needed = existing_guest.needs(
-        builder, _without_waits(want), replace(guest, config=Known(marked))
-    )
-    if needed.held is None and all(map(_is_live_backup, needed.steps)):
-        step = _marking(want, guest, have, marked)
-        return replace(preview, writes=step.changes), step
-    changes = tuple(change for step in needed.steps for change in step.changes)
-    reasons = tuple(step.reason for step in needed.steps if not step.changes)
+    as_if_adopted = replace(guest, config=Known(marked))
+    needed = existing_guest.needs(builder, _without_waits(want), as_if_adopted)
+    if needed.held is None and all(_is_live_backup(step) for step in needed.steps):
+        marking = _marking(want, guest, have, marked)
+        return replace(preview, writes=marking.changes), marking
+    return _with_differences(builder, want, guest, preview, needed), None
+
+
+def _with_differences(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    preview: AdoptionPreview,
+    needed: Proposal,
+) -> AdoptionPreview:
+    """Return the preview of a refused adoption. ``needed`` is what qlop would do to the guest."""
+    changes: list[Change] = []
+    reasons = []
+    for step in needed.steps:
+        if step.changes:
+            changes += step.changes
+        else:
+            reasons.append(step.reason)
     if needed.held is not None:
-        reasons = (*reasons, needed.held.message)
+        reasons.append(needed.held.message)
+
     if needed.held is not None and needed.held.reason in _TEMPORARY and not needed.steps:
         held = needed.held
-    elif lost := lost_mark.hold(builder, want):
-        held, reasons = lost, (*reasons, lost.message)
+    elif mark_hold := lost_mark.hold(builder, want):
+        held = mark_hold
+        reasons.append(mark_hold.message)
     else:
         texts = change_text.mismatches(want.kind, changes)
         held = _differs(want, guest, [*texts, *reasons])
-    return replace(preview, held=held, changes=changes, reasons=reasons), None
+    return replace(preview, held=held, changes=tuple(changes), reasons=tuple(reasons))
 
 
 def _is_live_backup(step: ProposedAction) -> bool:
@@ -255,17 +316,25 @@ def _with_mark(
     options["description"] = signed_description(option_text(have, "description"), mark)
     tags = want.options.get("tags", "")
     if isinstance(tags, str) and OWN_TAG in tags.split(";"):
-        old_tags = [*filter(None, option_text(have, "tags").split(";"))]
-        new_tags = [*dict.fromkeys([*old_tags, OWN_TAG])]
-        options["tags"] = ";".join(sorted(new_tags) if old_tags == sorted(old_tags) else new_tags)
+        options["tags"] = _with_own_tag(option_text(have, "tags"))
     return replace(have, options=options, mark=mark)
+
+
+def _with_own_tag(text: str) -> str:
+    """Return PVE's list of tags with qlop's tag, each tag once. A sorted list stays sorted."""
+    old_tags = [tag for tag in text.split(";") if tag]
+    new_tags = list(dict.fromkeys([*old_tags, OWN_TAG]))
+    if old_tags == sorted(old_tags):
+        new_tags.sort()
+    return ";".join(new_tags)
 
 
 def _marking(
     want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, marked: GuestConfig
 ) -> ProposedAction:
     """Return the action that adopts a guest: it writes the owner mark, and the tag if needed."""
-    old_tags, tags = option_text(have, "tags"), option_text(marked, "tags")
+    old_tags = option_text(have, "tags")
+    tags = option_text(marked, "tags")
     written = {"description": option_text(marked, "description")}
     changes = [change_of("owner mark", "", have.hardware_id, Impact.NONE)]
     if tags != old_tags:
@@ -280,86 +349,6 @@ def _marking(
         reason="the guest matches its manifest",
     )
     return recording.with_first_record(want, step)
-
-
-def _identity_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
-    """Return the hold of a guest that can't be adopted at all, whatever its manifest says."""
-    who = guest_text(guest)
-    if not isinstance(guest.config, Known):
-        return Held(
-            reason=Hold.CONFIG_UNREAD,
-            message=f"{who} can't be adopted: its configuration could not be read.",
-            remedy="Bring the node back, or check that the API token has VM.Audit on this guest.",
-        )
-    have = guest.config.value
-    if guest.power is Power.UNKNOWN:
-        return Held(
-            reason=Hold.POWER_UNKNOWN,
-            message=f"{who} can't be adopted: node {guest.node} does not report"
-            " whether it is running.",
-            remedy="qlop continues when the node reports again. If this lasts, check the"
-            " pvestatd service on the node.",
-        )
-    if guest.power is Power.SUSPENDED:
-        return Held(
-            reason=Hold.LOCKED,
-            message=f"{who} can't be adopted: it is hibernated, and PVE refuses"
-            " changes until it has been started.",
-            remedy="Start it in PVE, then shut it down.",
-            is_stuck=True,
-        )
-    in_flight = builder.source.history.inflight.values()
-    if any(action.intended.vmid == guest.vmid for action in in_flight):
-        return Held(
-            reason=Hold.IN_FLIGHT, message=f"An action on guest {guest.vmid} is still running."
-        )
-    held = _owner_hold(builder, guest, have) or _missing_replica_hold(builder, want, guest)
-    if held is not None:
-        return held
-    if not have.hardware_id:
-        return not_possible(
-            f"{who} can't be adopted: it has no SMBIOS UUID, so qlop could"
-            " not distinguish it from a copy.",
-            "Set a UUID in PVE (Options, SMBIOS settings) and restart the guest.",
-        )
-    if want.snapshots.keep or want.snapshots.prune:
-        return not_possible(
-            f"{who} can't be adopted: its manifest has snapshots, which"
-            " the adoption would create or delete.",
-            "Remove snapshots from the manifest until the guest is adopted.",
-        )
-    return mark_write.length_hold(want, guest, have)
-
-
-def _owner_hold(builder: PlanBuilder, guest: ObservedGuest, have: GuestConfig) -> Held | None:
-    """Return the hold of a guest that this or another qlop manages already."""
-    mark = have.mark
-    if mark is None or mark.vmid != guest.vmid or mark.hardware_id != have.hardware_id:
-        return None  # The mark of a copy is that of the original guest.
-    owner = f"{mark.service}, guest {mark.index}"
-    if mark.cluster != builder.source.desired.cluster.name:
-        return not_possible(
-            f"{guest_text(guest)} is managed by the qlop of cluster {mark.cluster} ({owner}).",
-            "Release it there, or remove the owner mark (the last line) from its notes.",
-        )
-    return not_possible(
-        f"{guest_text(guest)} is already managed, as {owner}.",
-        f"Run `qlop release {mark.service}` first, then adopt it again. Or put its manifest back.",
-    )
-
-
-def _missing_replica_hold(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
-) -> Held | None:
-    """Return the hold of a guest that is probably another missing one without its owner mark."""
-    other, match = builder.lookalikes.of_missing.get(guest.vmid, (want, None))
-    if match is None or not match.is_known or other.name == want.name:
-        return None
-    return not_possible(
-        f"{guest_text(guest)} may be the missing guest {other.name} ({', '.join(match.reasons)}).",
-        f"If it is: remove the manifest of {want.name}, then run `qlop claim"
-        f" {other.name} {guest.vmid}`. If it is not: `qlop not-ours {guest.vmid}`.",
-    )
 
 
 def _without_waits(want: DesiredGuest) -> DesiredGuest:
@@ -394,9 +383,6 @@ def _differs(want: DesiredGuest, guest: ObservedGuest, differences: Sequence[str
     )
 
 
-# Suggest ``qlop adopt`` if the VMID in a manifest belongs to an unmanaged guest.
-
-
 def suggest_adoption(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> None:
     """Add the command for an adoption to the holds of guests whose VMID is in use.
 
@@ -406,15 +392,23 @@ def suggest_adoption(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> N
     scratch: PlanBuilder | None = None
     for want in missing:
         held = builder.verdicts[want.name].verdict
-        if not isinstance(held, Held) or held.reason is not Hold.NOT_OURS or want.vmid is None:
+        if not isinstance(held, Held) or held.reason is not Hold.NOT_OURS:
             continue
-        scratch = scratch or PlanBuilder(builder.source)
+        if want.vmid is None:
+            continue
+        if scratch is None:  # A builder is costly, and most plans need no second one.
+            scratch = PlanBuilder(builder.source)
         preview = preview_adoption(scratch, want)
         if preview is None or preview.kind is not want.kind:
             continue
-        is_template = builder.source.observed.guests[preview.vmid].template
-        if is_template or not (preview.fits or preview.changes or preview.reasons):
+        if builder.source.observed.guests[preview.vmid].template:
             continue
-        command = f"qlop adopt {want.name}" + ("" if preview.fits else " --dry-run")
+
+        if preview.fits:
+            command = f"qlop adopt {want.name}"
+        elif preview.changes or preview.reasons:
+            command = f"qlop adopt {want.name} --dry-run"
+        else:
+            continue
         remedy = f"If that is this guest: `{command}`. If not: {after_colon(held.remedy)}"
         builder.reword_hold(want.name, replace(held, remedy=remedy))

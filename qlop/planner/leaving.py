@@ -4,6 +4,8 @@ The manifests stay, so the usual rules would take the released guests out of bac
 firewall rules and load balancers.
 """
 
+from qlop.model.ids import ReplicaId, VmId
+from qlop.model.plan.plan import PlanInput
 from qlop.model.verdict import Held, Hold
 from qlop.rules.adoption import release
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -13,25 +15,49 @@ from qlop.rules.removal import waiting_for_deletion
 
 def plan_releases(builder: PlanBuilder) -> bool:
     """Plan the ordered releases, and hold all else. Return False if the team has not left."""
-    order = next((one for one in builder.orders.freezes if one.is_leaving), None)
-    if order is None:
+    freezes = builder.orders.freezes
+    orders_to_leave = [freeze for freeze in freezes if freeze.is_leaving]
+    if not orders_to_leave:
         return False
-    may_write = all(one.is_leaving for one in builder.orders.freezes)
-    for vmid, replica in sorted(builder.replicas.items()) if may_write else ():
-        guest, want = builder.source.observed.guests[vmid], builder.wanted.get(replica)
-        name = waiting_for_deletion.last_known_name(builder, guest, replica)
-        if want is not None and builder.ownership.owned.get(replica) is guest:
-            name = want.name
-        if not builder.orders.suspensions and not in_flight.hold_predecessor(builder, name, vmid):
-            release.plan_guest(builder, name, replica, guest)
+
+    has_other_freeze = any(not freeze.is_leaving for freeze in freezes)
+    if not has_other_freeze and not builder.orders.suspensions:
+        for vmid, replica in sorted(builder.replicas.items()):
+            _plan_release(builder, vmid, replica)
+
     held = Held(
         reason=Hold.FROZEN,
-        message=f"{order.by} has released all guests, so qlop changes nothing.",
+        message=f"{orders_to_leave[0].by} has released all guests, so qlop changes nothing.",
         remedy="Uninstall qlop. To return instead, see Leave qlop in docs/recipes.md.",
     )
-    known = sorted(builder.source.history.last_known.values(), key=lambda one: one.generation)
-    vmids = {one.replica: one.vmid for one in known if one.vmid in builder.source.observed.guests}
+    vmids = _newest_vmids(builder.source)
     for name, want in builder.source.desired.guests.items():
         if name not in builder.verdicts:
             builder.set_verdict(name, vmids.get(want.replica), held)
     return True
+
+
+def _plan_release(builder: PlanBuilder, vmid: VmId, replica: ReplicaId) -> None:
+    """Plan the ordered release of a managed guest, unless an action on it is still running."""
+    guest = builder.source.observed.guests[vmid]
+    want = builder.wanted.get(replica)
+    is_in_use = builder.ownership.owned.get(replica) is guest
+    if want is not None and is_in_use:
+        name = want.name
+    else:
+        name = waiting_for_deletion.last_known_name(builder, guest, replica)
+    if not in_flight.hold_predecessor(builder, name, vmid):
+        release.plan_guest(builder, name, replica, guest)
+
+
+def _newest_vmids(source: PlanInput) -> dict[ReplicaId, VmId]:
+    """Return the VMID of the newest guest of each replica that still exists.
+
+    A released guest has no owner mark, so only the journal knows its replica.
+    """
+    vmids = {}
+    oldest_first = sorted(source.history.last_known.values(), key=lambda guest: guest.generation)
+    for guest in oldest_first:
+        if guest.replica is not None and guest.vmid in source.observed.guests:
+            vmids[guest.replica] = guest.vmid
+    return vmids

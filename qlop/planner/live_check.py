@@ -23,56 +23,91 @@ def check(desired: Desired, observed: Observed) -> tuple[Finding, ...]:
     """Return one finding for everything that a service needs and the cluster does not have."""
     owners = ownership.identify(desired.cluster.name, observed, History())
     capacity = Capacity(desired, observed, owners)
-    found: dict[tuple[str, str], Finding] = {}
+    findings = []
+    reported: set[tuple[str, str]] = set()
     for name in sorted(desired.guests):
         want = desired.guests[name]
-        for message in _problems(want, owners.owned.get(want.replica), observed, capacity):
-            found.setdefault(
-                (want.service, message),
-                Finding.error(
-                    "not-in-cluster",
-                    f"{want.service}: {message}",
-                    origin=want.origin,
-                    hint="Correct the manifest, or add what is missing in PVE."
-                    + (f" {VNET}" if _lacks_bridge(want, capacity) else ""),
-                ),
-            )
-    unread = observed.site.unread if observed.site is not None else ()
-    warnings = (Finding.warning("not-checked", text) for text in unread)
-    return (*found.values(), *warnings)
+        guest = owners.owned.get(want.replica)
+        for message in _problems(want, guest, observed, capacity):
+            if (want.service, message) not in reported:
+                reported.add((want.service, message))
+                findings.append(_error(want, message, capacity))
+
+    if observed.site is not None:
+        for text in observed.site.unread:
+            findings.append(Finding.warning("not-checked", text))
+    return tuple(findings)
+
+
+def _error(want: DesiredGuest, message: str, capacity: Capacity) -> Finding:
+    hint = "Correct the manifest, or add what is missing in PVE."
+    if _lacks_bridge(want, capacity):
+        hint += f" {VNET}"  # The bridge may exist: PVE hides the VNets that a token may not use.
+    return Finding.error(
+        "not-in-cluster", f"{want.service}: {message}", origin=want.origin, hint=hint
+    )
 
 
 def _lacks_bridge(want: DesiredGuest, capacity: Capacity) -> bool:
-    """Return whether no node lists one of the bridges of a guest."""
+    """Return whether a guest needs a bridge that no node lists. False if no bridges were read."""
     site = capacity.site()
-    listed = {name for bridges in site.bridges.values() for name in bridges} if site else set()
-    names = {nic.properties["bridge"] for nic in want.nics if "bridge" in nic.properties}
-    return bool(listed) and not names <= listed
+    if site is None:
+        return False
+    listed: set[str] = set()
+    for bridges in site.bridges.values():
+        listed.update(bridges)
+    if not listed:
+        return False
+    needed = {nic.properties["bridge"] for nic in want.nics if "bridge" in nic.properties}
+    return not needed.issubset(listed)
 
 
 def _problems(
     want: DesiredGuest, guest: ObservedGuest | None, observed: Observed, capacity: Capacity
 ) -> Iterator[str]:
-    """Yield why a guest can't match its manifest: on its node or, without a node, on any node."""
-    present = guest.pool if guest is not None else None
-    stays_outside = guest is not None and present is None
-    is_checked = not (want.leaves_pool and (stays_outside or observed.token_rights is None))
-    held = node_check.pool_hold(want, capacity, present) if is_checked else None
-    if held is not None and want.pool not in capacity.declared_pools:
-        yield held.message
-    nodes = [
-        name
-        for name, node in sorted(observed.nodes.items())
-        if node.online and is_allowed(want, name)
-    ]
-    if guest is not None:
-        nodes = [guest.node]
-    by_node = {node: set(_node_problems(want, guest, node, observed, capacity)) for node in nodes}
-    if not all(by_node.values()):
-        return
-    for node, texts in by_node.items():
-        for text in sorted(texts):
+    """Yield why a guest can't match its manifest. ``guest`` is None if it does not exist yet."""
+    if pool_problem := _pool_problem(want, guest, observed, capacity):
+        yield pool_problem
+
+    problems_by_node = {}
+    for node in _possible_nodes(want, guest, observed):
+        problems = set(_node_problems(want, guest, node, observed, capacity))
+        if guest is None:
+            problems.update(_source_problems(want, node, observed, capacity))
+        if not problems:
+            return  # One suitable node is enough.
+        problems_by_node[node] = problems
+    for node, problems in problems_by_node.items():
+        for text in sorted(problems):
             yield f"node {node} {text}"
+
+
+def _pool_problem(
+    want: DesiredGuest, guest: ObservedGuest | None, observed: Observed, capacity: Capacity
+) -> str:
+    """Return why a guest can't join or leave a pool, empty if nothing is known against it."""
+    present_pool = guest.pool if guest is not None else None
+    if want.leaves_pool:
+        if guest is not None and present_pool is None:
+            return ""
+        if observed.token_rights is None:
+            return ""  # Unread privileges are no fault of the manifest.
+    held = node_check.pool_hold(want, capacity, present_pool)
+    if held is None:
+        return ""
+    if want.pool in capacity.declared_pools:
+        return ""  # qlop creates this pool itself.
+    return held.message
+
+
+def _possible_nodes(
+    want: DesiredGuest, guest: ObservedGuest | None, observed: Observed
+) -> list[NodeName]:
+    """Return the node of an existing guest, or the online nodes that are allowed for a new one."""
+    if guest is not None:
+        return [guest.node]
+    online = [name for name, node in observed.nodes.items() if node.online]
+    return sorted(name for name in online if is_allowed(want, name))
 
 
 def _node_problems(
@@ -82,26 +117,38 @@ def _node_problems(
     observed: Observed,
     capacity: Capacity,
 ) -> Iterator[str]:
-    needs = replace(can_start.declared(want), home=node if guest else None, runs=False)
-    for found in can_start.obstacles(needs, node, capacity):
-        if found.weight is not can_start.Weight.UNKNOWN:
-            yield found.text
-    mappings = (device_check.lacks(device, node, capacity) for device in needs.mappings)
-    yield from filter(None, (node_check.memory_problem(want, node, capacity), *mappings))
+    """Yield what a node lacks for the hardware in a manifest. Each text follows the node's name."""
+    home = node if guest is not None else None
+    needs = replace(can_start.declared(want), home=home, runs=False)
+    for obstacle in can_start.obstacles(needs, node, capacity):
+        if obstacle.weight is not can_start.Weight.UNKNOWN:
+            yield obstacle.text
+    if text := node_check.memory_problem(want, node, capacity):
+        yield text
+    for device in needs.mappings:
+        if text := device_check.lacks(device, node, capacity):
+            yield text
+
     storages = [disk.storage for disk in want.disks]
     if guest is None and isinstance(want.source, CloneSource) and want.source.full:
         storages.append(want.source.storage)
-    for storage in filter(None, storages):
-        text = node_check.storage_refusal(want, storage, storage_on(observed, storage, node))
-        if text:
+    for storage in storages:
+        if not storage:
+            continue
+        if text := node_check.storage_refusal(want, storage, storage_on(observed, storage, node)):
             yield text
-    if guest is not None:
-        return
-    refused = node_check.file_refusal(want, node, capacity)
-    if refused is not None:
-        yield refused[1]
+
+
+def _source_problems(
+    want: DesiredGuest, node: NodeName, observed: Observed, capacity: Capacity
+) -> Iterator[str]:
+    """Yield why a node can't use the file or the template from which a new guest is made."""
+    if refusal := node_check.file_refusal(want, node, capacity):
+        _, text = refusal
+        yield text
+    # A template that qlop builds itself does not have to exist yet.
     if isinstance(want.source, CloneSource) and not want.source.is_built:
         templates = [guest for guest in observed.guests.values() if guest.template]
-        template = find_template.find(want, want.source, node, observed, templates)
-        if isinstance(template, str):
-            yield template
+        template_or_problem = find_template.find(want, want.source, node, observed, templates)
+        if isinstance(template_or_problem, str):
+            yield template_or_problem

@@ -12,6 +12,7 @@ Without a quorum or a complete list of guests, nothing is certain, and all subje
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from datetime import datetime
 
 from qlop.features.backups.plan import (
     foreign_jobs,
@@ -35,6 +36,7 @@ from qlop.features.software.plan.plan_software import SoftwarePlan
 from qlop.features.survive.plan import failover_memory
 from qlop.features.survive.plan.plan_survive import plan_survive
 from qlop.features.templates.plan.plan_templates import TemplatePlan, plan_templates
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.drain import NodeDrain
 from qlop.model.features.firewall import AccessStatus
 from qlop.model.features.load_tests import LoadTests
@@ -216,7 +218,8 @@ def _gated(builder: PlanBuilder, proposed: _Proposed) -> Iterator[None]:
     """Let the actions that are added in this block pass the gates."""
     builder.phase = Phase.CARE
     yield
-    if builder.actions.keys() - builder.passed:
+    new_actions = builder.actions.keys() - builder.passed
+    if new_actions:
         _gate(builder, proposed)
         builder.phase = Phase.CARE
 
@@ -229,7 +232,9 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     spread.warn(builder)
     proposed.software.set_verdicts()
     patching = proposed.software.round.described()
-    built_at = {name: at for one in proposed.templates for name, at in one.set_verdict().items()}
+    built_at: dict[ObjectId, datetime] = {}
+    for template in proposed.templates:
+        built_at.update(template.set_verdict())
     guest_files.conclude(builder, proposed.differing_files)
     plan_survive(builder)  # PVE HA gets a guest only between two changes.
     ha_manager.release_guests(builder)
@@ -246,7 +251,10 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     moved_guest.watch(builder)
     after_return = old_disks.findings(builder)
     question.ask(builder)
-    builder.seen = detection.noted(builder, journal_gap.noted(builder, last_seen.changes(builder)))
+
+    seen = last_seen.changes(builder)
+    seen = journal_gap.noted(builder, seen)
+    builder.seen = detection.noted(builder, seen)
     return replace(
         _built(builder),
         load_tests=proposed.load_tests,
@@ -263,40 +271,9 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
 
 
 def _plan_guests(builder: PlanBuilder) -> None:
-    """Plan existing, missing and removed guests, and copies. Each group gets the room that is left.
-
-    The largest new guest comes first, because small ones fit where large ones do not.
-    """
-    source = builder.source
-    missing = []
-    wanted = [source.desired.guests[name] for name in sorted(source.desired.guests)]
-    idle = [
-        want for want in wanted if not in_flight.hold_if_busy(builder, want.name, want.replica)
-    ]
-    for want in idle:
-        owned = builder.ownership.owned.get(want.replica)
-        if owned is None:
-            missing.append(want)
-        elif not (
-            release.plan_guest(builder, want.name, want.replica, owned)
-            or renaming.plan_replica(builder, want.name, want.replica, owned)
-        ):
-            existing_guest.plan_guest(builder, want, owned)
-    missing = [want for want in missing if not restore_by_hand.hold(builder, want)]
-    if missing:
-        missing = restore_order.ordered_first(builder, claim.plan_guests(builder, missing))
-        missing = restore_missing.plan_guests(builder, missing)
-        missing = adopt_guest.plan_guests(builder, undo.plan_returns(builder, missing))
-        builder.renamed = {
-            **missing_under_old_name.creation_holds(builder, missing),
-            **rename_check.creation_holds(builder, missing),
-        }
-        with failover_memory.kept_free(builder):
-            for want in sorted(
-                missing, key=lambda one: (-one.memory_bytes, one.service, one.index)
-            ):
-                create_guest.plan_guest(builder, following.with_version(builder, want))
-    adopt_guest.suggest_adoption(builder, missing)
+    """Plan existing, missing and removed guests, and copies. Each group gets the room that is left."""
+    missing = _plan_existing_guests(builder)
+    _plan_missing_guests(builder, missing)
     adopt_guest.prepare_claims(builder)
     bad_revision.hold_same_revision(builder)
     removed_guest.plan_removed_guests(builder)
@@ -309,10 +286,67 @@ def _plan_guests(builder: PlanBuilder) -> None:
     journal_gap.hold_final_actions(builder)
 
 
+def _plan_existing_guests(builder: PlanBuilder) -> list[DesiredGuest]:
+    """Plan the declared guests that exist. Return those that are missing and have no running action."""
+    idle = []
+    for name in sorted(builder.source.desired.guests):
+        want = builder.source.desired.guests[name]
+        if not in_flight.hold_if_busy(builder, want.name, want.replica):
+            idle.append(want)
+
+    missing = []
+    for want in idle:
+        guest = builder.ownership.owned.get(want.replica)
+        if guest is None:
+            missing.append(want)
+            continue
+        if release.plan_guest(builder, want.name, want.replica, guest):
+            continue
+        if renaming.plan_replica(builder, want.name, want.replica, guest):
+            continue
+        existing_guest.plan_guest(builder, want, guest)
+    return missing
+
+
+def _plan_missing_guests(builder: PlanBuilder, missing: list[DesiredGuest]) -> None:
+    """Claim, restore, adopt or create each missing guest, or hold it.
+
+    Each rule returns the guests that it leaves to the next one. Creation comes last, because an
+    empty guest must not take the place of one that has data.
+    """
+    remaining = []
+    for want in missing:
+        if not restore_by_hand.hold(builder, want):
+            remaining.append(want)
+    if not remaining:
+        return
+    remaining = claim.plan_guests(builder, remaining)
+    remaining = restore_order.ordered_first(builder, remaining)
+    remaining = restore_missing.plan_guests(builder, remaining)
+    remaining = undo.plan_returns(builder, remaining)
+    remaining = adopt_guest.plan_guests(builder, remaining)
+
+    # A service that was only renamed would get a second, empty guest.
+    builder.renamed = {
+        **missing_under_old_name.creation_holds(builder, remaining),
+        **rename_check.creation_holds(builder, remaining),
+    }
+    # Small guests still fit where large ones do not.
+    largest_first = sorted(
+        remaining, key=lambda want: (-want.memory_bytes, want.service, want.index)
+    )
+    with failover_memory.kept_free(builder):
+        for want in largest_first:
+            create_guest.plan_guest(builder, following.with_version(builder, want))
+    adopt_guest.suggest_adoption(builder, remaining)
+
+
 def _all_held(builder: PlanBuilder, held: Held) -> Plan:
+    """Return a plan without actions, in which each declared guest and object has this hold."""
     for name, want in builder.source.desired.guests.items():
         owned = builder.ownership.owned.get(want.replica)
-        builder.set_verdict(name, owned.vmid if owned is not None else None, held)
+        vmid = owned.vmid if owned is not None else None
+        builder.set_verdict(name, vmid, held)
     for subject in cluster_objects.declared(builder.source.desired):
         builder.set_object_verdict(subject, held)
     builder.ask(FIRST)  # Otherwise objects that only the cluster still names would be forgotten.
@@ -320,6 +354,7 @@ def _all_held(builder: PlanBuilder, held: Held) -> Plan:
 
 
 def _built(builder: PlanBuilder) -> Plan:
+    """Return the builder's decisions as a plan, with the lists of guests that every plan has."""
     deleted = deleted_by_hand.find(builder)
     built = builder.build(unmanaged_guests.unmanaged(builder), unreadable_guest.unknown(builder))
     return replace(built, left_off=left_off.find(builder), deleted_by_hand=deleted)

@@ -15,15 +15,15 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Tombstone
-from qlop.model.ids import GuestName, ReplicaId
+from qlop.model.ids import GuestName, ReplicaId, ServiceName
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.observed.task_words import WAIT_FOR_TASK, task_text
 from qlop.model.orders.orders import Undelete
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.times.local_time import local_text, utc_text
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
+from qlop.planner.removal_delay import removal_delay_hold
 from qlop.rules.adoption import release, renaming
-from qlop.rules.builder.decisions import REPLAN_AFTER
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.rules.changes import power, replication_targets
@@ -59,6 +59,11 @@ class _Orphan:
     may_start: bool
 
     @property
+    def service(self) -> ServiceName:
+        """Return the service that the guest belonged to."""
+        return self.replica[0]
+
+    @property
     def is_protected(self) -> bool:
         """Return whether PVE refuses to delete the guest."""
         return self.have.options.get("protection") == "1"
@@ -75,28 +80,42 @@ class _Deletion:
 
 def plan_removed_guests(builder: PlanBuilder) -> None:
     """Plan the next step of each orphaned guest, as far as the policy allows it."""
-    wanted, owners = builder.wanted, builder.ownership
+    deletions = _plan_undeclared(builder)
+    deletions += _plan_out_of_use(builder)
+    oldest_first = sorted(deletions, key=lambda due: (due.tombstone.at, due.orphan.replica))
+    for deletion in oldest_first:
+        _destroy(builder, deletion)
+    builder.journal_notes += waiting_for_deletion.cleared_tombstones(builder)
+
+
+def _plan_undeclared(builder: PlanBuilder) -> list[_Deletion]:
+    """Plan the guests in use that have no manifest any more. Return the deletions that are due."""
+    owned = builder.ownership.owned
     deletions: list[_Deletion] = []
-    for replica in sorted(owners.owned.keys() - wanted.keys()):
-        guest = owners.owned[replica]
+    for replica in sorted(owned.keys() - builder.wanted.keys()):
+        guest = owned[replica]
         name = waiting_for_deletion.last_known_name(builder, guest, replica)
         builder.orphans.add(name)
         if not in_flight.hold_if_busy(builder, name, replica):
             deletions += _plan_orphan(builder, replica, guest, name=name, replacing=None)
-    for replica in sorted({*owners.predecessors, *owners.successors}):
-        guests = [*owners.predecessors.get(replica, ())]
-        if replica in owners.successors and replica not in wanted:
+    return deletions
+
+
+def _plan_out_of_use(builder: PlanBuilder) -> list[_Deletion]:
+    """Plan replaced guests, and successors without a manifest. Return the deletions that are due."""
+    owners = builder.ownership
+    deletions: list[_Deletion] = []
+    for replica in sorted(owners.predecessors.keys() | owners.successors.keys()):
+        want = builder.wanted.get(replica)
+        guests = list(owners.predecessors.get(replica, ()))
+        if want is None and replica in owners.successors:
             guests.append(owners.successors[replica])
         for guest in guests:
             name = waiting_for_deletion.last_known_name(builder, guest, replica)
             builder.orphans.add(name)
             if not in_flight.hold_predecessor(builder, name, guest.vmid):
-                deletions += _plan_orphan(
-                    builder, replica, guest, name=name, replacing=wanted.get(replica)
-                )
-    for deletion in sorted(deletions, key=lambda due: (due.tombstone.at, due.orphan.replica)):
-        _destroy(builder, deletion)
-    builder.journal_notes += waiting_for_deletion.cleared_tombstones(builder)
+                deletions += _plan_orphan(builder, replica, guest, name=name, replacing=want)
+    return deletions
 
 
 def _plan_orphan(
@@ -115,19 +134,22 @@ def _plan_orphan(
         return []
     if renaming.plan_guest(builder, name, replica, guest):
         return []
-    if replacing is None and not guest.template:
-        builder.removed.add(name)
-    why = (
-        "removed from the manifests"
-        if replacing is None
-        else predecessor.text(builder, replica, guest)
-    )
+
+    if replacing is None:
+        why = "removed from the manifests"
+        if not guest.template:
+            builder.removed.add(name)
+    else:
+        why = predecessor.text(builder, replica, guest)
+
     held = _why_unchangeable(builder, name, guest, why)
     if held is None and replacing is not None and replica not in builder.ownership.owned:
+        # The guest that replaced this one is missing, so this one may have the only data left.
         held = predecessor.last_guest_hold(builder, replacing, guest)
     if held is not None:
         builder.set_verdict(name, guest.vmid, held)
         return []
+
     orphan = _Orphan(
         name=name,
         replica=replica,
@@ -137,8 +159,11 @@ def _plan_orphan(
         was_replaced=replacing is not None,
         may_start=builder.ownership.owned.get(replica) is guest,
     )
-    shutdown = predecessor.retire(builder, name, replacing, guest) if replacing else None
-    step = shutdown or _next_step(builder, orphan)
+    if replacing is not None:
+        if retirement := predecessor.retire(builder, name, replacing, guest):
+            builder.add_actions(name, guest.vmid, replica, retirement)
+            return []
+    step = _next_step(builder, orphan)
     if isinstance(step, _Deletion):
         return [step]
     builder.add_actions(name, guest.vmid, replica, step)
@@ -152,12 +177,20 @@ def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     undelete = builder.orders.undeleted.get(orphan.replica)
     if undelete is not None:
         return _undeleted(builder, orphan, undelete)
+
     pruning = builder.source.desired.cluster.policy.prune
-    mode, is_stopped = pruning.mode_of(orphan.replica[0]), orphan.guest.power is Power.STOPPED
-    if mode is not Prune.NEVER and is_stopped and (write := _stop_booting(builder, orphan)):
-        return Proposal(steps=(write,))
-    if mode is Prune.NEVER or (mode is Prune.STOP and is_stopped):
-        return _retired(orphan) if pruning.keeps(orphan.replica[0]) else _undecided(orphan)
+    mode = pruning.mode_of(orphan.service)
+    is_stopped = orphan.guest.power is Power.STOPPED
+    if mode is not Prune.NEVER and is_stopped:
+        if write := _stop_booting(builder, orphan):
+            return Proposal(steps=(write,))
+
+    stays_as_it_is = mode is Prune.NEVER or (mode is Prune.STOP and is_stopped)
+    if stays_as_it_is:
+        if pruning.keeps(orphan.service):
+            return _retired(orphan)
+        return _undecided(orphan)
+
     if orphan.is_protected:
         return Proposal.hold(
             Hold.PROTECTED,
@@ -171,32 +204,39 @@ def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     if held is not None:
         return Proposal(held=held)
     if not is_stopped:
-        held = removal_delay_hold(builder, orphan.replica)
-        return Proposal(held=held) if held else Proposal(steps=(_shutdown(orphan),))
+        if held := removal_delay_hold(builder, orphan.replica):
+            return Proposal(held=held)
+        return Proposal(steps=(_shutdown(orphan),))
     return _deletion(builder, orphan)
 
 
 def _stop_booting(builder: PlanBuilder, orphan: _Orphan) -> ProposedAction | None:
-    """Return the write that turns ``onboot`` off, if it is due. Another guest may get the address.
+    """Return the write that turns ``onboot`` off, if it is due.
 
-    A failed write delays no last backup. A write after the tombstone would restart the grace period.
+    Otherwise the guest would start with its node, when another guest may have its address.
     """
-    write = handover.stop_booting(orphan.name, orphan.guest) if orphan.may_start else None
-    if (
-        write is None
-        or builder.ownership.unread
-        or last_seen.keeps_onboot(builder, orphan.guest, orphan.replica)
-        or waiting_for_deletion.valid_tombstone(builder, orphan.replica, orphan.guest, orphan.have)
-        or removal_delay_hold(builder, orphan.replica)
-        or builder.backoff_hold(action_id(write.action))
-    ):
+    if not orphan.may_start:
         return None
+    write = handover.stop_booting(orphan.name, orphan.guest)
+    if write is None:
+        return None
+    if builder.ownership.unread:
+        return None  # No removed guest is changed until all configurations were read.
+    if last_seen.keeps_onboot(builder, orphan.guest, orphan.replica):
+        return None  # An older qlop has retired the guest, and an upgrade changes no guest.
+    if waiting_for_deletion.valid_tombstone(builder, orphan.replica, orphan.guest, orphan.have):
+        return None  # The write would restart the grace period.
+    if removal_delay_hold(builder, orphan.replica):
+        return None
+    if builder.backoff_hold(action_id(write.action)):
+        return None  # A write that has failed must not delay the last backup.
     return write
 
 
 def _deletion(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     """Return the deletion of a stopped guest, or why it is still kept."""
-    guest, pruning = orphan.guest, builder.source.desired.cluster.policy.prune
+    guest = orphan.guest
+    pruning = builder.source.desired.cluster.policy.prune
     tombstone = waiting_for_deletion.valid_tombstone(builder, orphan.replica, guest, orphan.have)
     unconfirmed = removal_delay_hold(builder, orphan.replica)
     if tombstone is None:
@@ -211,6 +251,8 @@ def _deletion(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
                 builder, tombstone, None, orphan.why, was_replaced=orphan.was_replaced
             )
         )
+
+    # The backup is judged during the grace period too, so that the hold can report a missing one.
     backup: ObservedBackup | Held | None = None
     if pruning.backup is BackupNeed.REQUIRED:
         backup = backup_check.judge(builder, tombstone, guest)
@@ -228,7 +270,9 @@ def _deletion(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
 
 
 def _destroy(builder: PlanBuilder, deletion: _Deletion) -> None:
-    orphan, backup = deletion.orphan, deletion.backup
+    """Add the deletion of a guest to the plan, unless one of the last checks holds it."""
+    orphan = deletion.orphan
+    backup = deletion.backup
     guest = orphan.guest
     held = (
         waiting_for_deletion.removal_hold(builder, guest)
@@ -260,8 +304,9 @@ def _undeleted(builder: PlanBuilder, orphan: _Orphan, order: Undelete) -> Propos
             precondition=precondition_of(orphan.have, guest.power),
         )
         return Proposal(steps=(start,))
-    if orphan.may_start and (write := handover.boot_again(builder, orphan.name, guest)):
-        return Proposal(steps=(write,))
+    if orphan.may_start:
+        if write := handover.boot_again(builder, orphan.name, guest):
+            return Proposal(steps=(write,))
     return Proposal(
         held=Held(
             reason=Hold.ORPHANED,
@@ -329,30 +374,33 @@ def _undecided(orphan: _Orphan) -> Proposal:
     message = f"The guest was {orphan.why}. It stays as it is until you decide."
     remedy = (
         "If that was a mistake, put its manifest back. To retire it, write"
-        f" `prune: {{services: {{{orphan.replica[0]}: stop}}}}` under `policy` in the manifest"
+        f" `prune: {{services: {{{orphan.service}: stop}}}}` under `policy` in the manifest"
         " with `kind: Cluster`. qlop then shuts it down and keeps it."
     )
     if orphan.was_replaced:
         message = f"The guest was {orphan.why}. qlop does not delete it by itself (policy.prune)."
         remedy = (
             "When nobody needs its data, remove it in PVE. To let qlop do that, write `prune:"
-            f" {{services: {{{orphan.replica[0]}: destroy}}}}` under `policy` in the manifest"
+            f" {{services: {{{orphan.service}: destroy}}}}` under `policy` in the manifest"
             " with `kind: Cluster`."
         )
     if orphan.is_protected:
         remedy += " Its protection flag in PVE prevents each deletion."
-    is_open = not orphan.was_replaced
+    needs_decision = not orphan.was_replaced
     return Proposal(
-        held=Held(reason=Hold.ORPHANED, message=message, remedy=remedy, is_stuck=is_open)
+        held=Held(reason=Hold.ORPHANED, message=message, remedy=remedy, is_stuck=needs_decision)
     )
 
 
 def _retired(orphan: _Orphan) -> Proposal:
     """Return the hold of a guest that is as ``policy.prune`` says, with the steps to delete it."""
     guest = orphan.guest
-    steps = ["shut it down"] if guest.power is Power.RUNNING else []
-    steps += ["turn off Options > Protection"] if orphan.is_protected else []
-    steps += ["choose More > Remove"]
+    steps = []
+    if guest.power is Power.RUNNING:
+        steps.append("shut it down")
+    if orphan.is_protected:
+        steps.append("turn off Options > Protection")
+    steps.append("choose More > Remove")
     back = "" if orphan.was_replaced else " To use it again, put its manifest back."
     return Proposal(
         held=Held(
@@ -363,51 +411,3 @@ def _retired(orphan: _Orphan) -> Proposal:
             is_intended=True,
         )
     )
-
-
-# Wait before a removal from the manifests has any effect on a guest.
-
-
-def removal_delay_hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:
-    """Return why a removed guest is not changed yet, None if its removal counts.
-
-    A file can be missing for a moment, and so can the removal policy in the Cluster document.
-    """
-    reads, policy = builder.source.reads, builder.source.desired.cluster.policy
-    if reads.is_settled(replica, policy.prune.settle):
-        return None
-    builder.awaits_manifests = True
-    soon, due = builder.source.now + REPLAN_AFTER, reads.counts_at(replica, policy.prune.settle)
-    if reads.busy:
-        builder.replan_at(soon)
-        return Held(
-            reason=Hold.REMOVAL_UNCONFIRMED,
-            message=f"{_since(builder, replica)} {reads.busy}."
-            " The guest is left as it is until git has finished.",
-            remedy="Finish or abort the work of git. To keep the guest, put its manifest back.",
-        )
-    if due <= builder.source.now:  # The manifests have to be read again to confirm it.
-        due = soon
-    builder.replan_at(due)
-    fate = "destroyed later" if policy.prune.mode_of(replica[0]) is Prune.DESTROY else "kept"
-    is_replaced = replica in builder.wanted
-    way_back = "" if is_replaced else " If the removal was a mistake, put its manifest back."
-    return Held(
-        reason=Hold.REMOVAL_UNCONFIRMED,
-        message=f"{_since(builder, replica)} qlop leaves the guest as it is until"
-        f" {local_text(due, policy.timezone)}, in case the manifests are still being edited.",
-        remedy="After that, policy.prune in the Cluster document applies: the guest is"
-        f" stopped, and {fate}.{way_back}",
-        until=due,
-    )
-
-
-def _since(builder: PlanBuilder, replica: ReplicaId) -> str:
-    """Return why the guest counts as removed, and since when this has been certain."""
-    reads, desired = builder.source.reads, builder.source.desired
-    why = "replaced" if replica in builder.wanted else "removed from the manifests"
-    removed_at, zone = reads.removed_at.get(replica), desired.cluster.policy.timezone
-    if removed_at is not None and removed_at >= reads.steady_since:
-        return f"The guest was {why}. qlop noticed this at {local_text(removed_at, zone)}."
-    steady = local_text(reads.steady_since, zone)
-    return f"The guest was {why}. The waiting time began at {steady}."

@@ -6,7 +6,13 @@ from dataclasses import dataclass, replace
 from qlop.model.cluster import privileges
 from qlop.model.cluster.privileges import MAPPING_PATH, RUNNER_PATH, STORAGE_PATH, Feature, Grant
 from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.state import Desired, DesiredGuest, ExistingSource, user_data_of
+from qlop.model.desired.state import (
+    Desired,
+    DesiredGuest,
+    DesiredService,
+    ExistingSource,
+    user_data_of,
+)
 from qlop.model.features.healing import StepKind
 from qlop.model.guest import node_device
 from qlop.model.guest.guest import GuestKind
@@ -40,50 +46,36 @@ class PrivilegeCheck:
 
 def required_features(desired: Desired) -> frozenset[Feature]:
     """Return the features that the manifests use."""
-    found = {Feature.READ}
-    if desired.guests:
-        found.add(Feature.GUESTS)
-    if desired.images or any(user_data_of(guest.source) for guest in desired.guests.values()):
-        found.add(Feature.IMAGES)
+    features = {Feature.READ}
+    if desired.images:
+        features.add(Feature.IMAGES)
     if desired.templates:
-        found |= {Feature.GUESTS, Feature.IMAGES, Feature.AGENT, Feature.AGENT_COMMANDS}
-    found.update(_FEATURES_OF_OBJECTS[want.subject.kind] for want in desired.cluster.objects)
-    if any(guest.pool is not None or guest.leaves_pool for guest in desired.guests.values()):
-        found.add(Feature.POOLS)
-    if any(service.access is not None for service in desired.services.values()):
-        found.add(Feature.FIREWALL)
-    if _has_probes_in_vms(desired):
-        found.add(Feature.PROBES)
+        features |= {Feature.GUESTS, Feature.IMAGES, Feature.AGENT, Feature.AGENT_COMMANDS}
     if desired.cluster.test_network is not None:
-        found.add(Feature.TEST_NETWORK)
-    if any(service.backup is not None for service in desired.services.values()):
-        found.add(Feature.BACKUP_JOBS)
+        features.add(Feature.TEST_NETWORK)
+    if _has_probes_in_vms(desired):
+        features.add(Feature.PROBES)
+    for cluster_object in desired.cluster.objects:
+        features.add(_FEATURES_OF_OBJECTS[cluster_object.subject.kind])
+    for service in desired.services.values():
+        features.update(_features_of_service(service))
     for guest in desired.guests.values():
-        found.update(_features_of_guest(guest, desired))
-        found.update([Feature.CPU_MODELS] if _cpu_model(guest) else ())
-    return frozenset(found | _features_to_survive(desired))
-
-
-def _features_to_survive(desired: Desired) -> set[Feature]:
-    return {
-        feature
-        for service in desired.services.values()
-        if (wanted := service.survive) is not None
-        for feature, part in ((Feature.HA, wanted.ha), (Feature.REPLICATION, wanted.replication))
-        if part is not None
-    }
+        features.update(_features_of_guest(guest, desired.services[guest.service]))
+    return frozenset(features)
 
 
 def setup_features(desired: Desired | None) -> frozenset[Feature]:
     """Return the features of a new token. Without backup jobs, qlop makes the backups itself."""
     if desired is None:
         return privileges.STANDARD
-    return required_features(desired) - {Feature.BACKUP_JOBS} | {Feature.GUESTS, Feature.LEASE}
+    features = required_features(desired) - {Feature.BACKUP_JOBS}
+    return features | {Feature.GUESTS, Feature.LEASE}
 
 
 def _has_agent(guest: DesiredGuest) -> bool:
     agent = guest.options.get("agent", "")
-    return (agent if isinstance(agent, str) else agent.get("enabled")) == "1"
+    enabled = agent if isinstance(agent, str) else agent.get("enabled")
+    return enabled == "1"
 
 
 def _cpu_model(guest: DesiredGuest) -> str:
@@ -94,57 +86,95 @@ def _cpu_model(guest: DesiredGuest) -> str:
 
 
 def _has_probes_in_vms(desired: Desired) -> bool:
-    """Return whether a VM with an agent is the probe of a network, or may reach another service."""
+    """Return whether qlop can test the firewall rules of a service from a VM of another service.
+
+    That VM has an agent. It is the probe of a network, or the rules allow its service.
+    """
     networks = desired.cluster.networks
-    in_networks = {one.guest for one in networks.values() if not one.ssh_host}
-    return any(
-        guest.name in in_networks
-        or (
-            guest.service not in networks
-            and any(allowed.source == guest.service for allowed in service.access.allowed)
-        )
-        for service in desired.services.values()
-        if service.access is not None
-        for guest in desired.guests.values()
-        if guest.service != service.name and guest.kind is GuestKind.VM and _has_agent(guest)
-    )
+    probes = {network.guest for network in networks.values() if not network.ssh_host}
+    for service in desired.services.values():
+        if service.access is None:
+            continue
+        sources = {allowed.source for allowed in service.access.allowed}
+        # If a network and a service have the same name, the source means the network.
+        allowed_services = sources - networks.keys()
+        for guest in desired.guests.values():
+            if guest.service == service.name:
+                continue
+            if guest.kind is not GuestKind.VM or not _has_agent(guest):
+                continue
+            if guest.name in probes or guest.service in allowed_services:
+                return True
+    return False
 
 
-def _features_of_guest(guest: DesiredGuest, desired: Desired) -> Iterator[Feature]:
-    service = desired.services[guest.service]
+def _features_of_service(service: DesiredService) -> Iterator[Feature]:
+    if service.access is not None:
+        yield Feature.FIREWALL
+    if service.backup is not None:
+        yield Feature.BACKUP_JOBS
+    if service.survive is not None:
+        if service.survive.ha is not None:
+            yield Feature.HA
+        if service.survive.replication is not None:
+            yield Feature.REPLICATION
+
+
+def _features_of_guest(guest: DesiredGuest, service: DesiredService) -> Iterator[Feature]:
+    yield Feature.GUESTS
+    if user_data_of(guest.source):
+        yield Feature.IMAGES
+    if guest.pool is not None or guest.leaves_pool:
+        yield Feature.POOLS
+    if _cpu_model(guest):
+        yield Feature.CPU_MODELS
+
     if guest.kind is GuestKind.CONTAINER:
         is_created = not isinstance(guest.source, ExistingSource)
         if is_created and guest.options.get("unprivileged") == "0":
             yield Feature.SYSTEM_OPTIONS
-        return
+    else:
+        yield from _features_of_vm(guest, service)
+
+
+def _features_of_vm(guest: DesiredGuest, service: DesiredService) -> Iterator[Feature]:
     if node_device.mappings(guest.options):
         yield Feature.MAPPINGS
     if "startup" in guest.options:
         yield Feature.SYSTEM_OPTIONS
     if _has_agent(guest):
         yield Feature.FILE_SYSTEMS
-    is_remote = any(isinstance(check, NetworkCheck | QueryCheck) for check in service.checks)
-    if (is_remote and not static_address(guest)) or any(
-        isinstance(check, AgentCheck) for check in service.checks
-    ):
+    if any(isinstance(check, AgentCheck) for check in service.checks):
         yield Feature.AGENT
+    needs_address = any(isinstance(check, NetworkCheck | QueryCheck) for check in service.checks)
+    if needs_address and not static_address(guest):
+        yield Feature.AGENT  # Only the agent can tell the address.
+    if _runs_commands(guest, service):
+        yield Feature.AGENT_COMMANDS
+
+
+def _runs_commands(guest: DesiredGuest, service: DesiredService) -> bool:
+    """Return whether qlop runs commands in a VM through its agent."""
+    if service.provision or service.os_updates or service.files:
+        return True
     if service.load_test is not None and service.load_test.in_production:
-        yield Feature.AGENT_COMMANDS
-    has_command = any(isinstance(check, CommandCheck) for check in service.checks)
-    if service.provision or service.os_updates or has_command:
-        yield Feature.AGENT_COMMANDS
-    steps = {step.kind for rule in service.healing for step in rule.steps}
-    if service.files or (StepKind.RESTART_UNIT in steps and "agent" in guest.options):
-        yield Feature.AGENT_COMMANDS
+        return True
+    if any(isinstance(check, CommandCheck) for check in service.checks):
+        return True
+    if "agent" in guest.options:
+        for rule in service.healing:
+            if any(step.kind is StepKind.RESTART_UNIT for step in rule.steps):
+                return True
+    return False
 
 
 def required_grants(features: Iterable[Feature], desired: Desired | None) -> tuple[Grant, ...]:
     """Return the grants of ``features``, with the names of the site in their paths."""
-    return tuple(
-        replace(grant, path=path)
-        for grant in privileges.grants_of(features)
-        for path in _paths(grant.path, desired)
-    )
+    grants = []
+    for grant in privileges.grants_of(features):
+        for path in _paths(grant.path, desired):
+            grants.append(replace(grant, path=path))
+    return tuple(grants)
 
 
 def setup_grants(features: Iterable[Feature], desired: Desired | None) -> tuple[Grant, ...]:
@@ -157,24 +187,32 @@ def setup_grants(features: Iterable[Feature], desired: Desired | None) -> tuple[
 
 
 def _paths(path: str, desired: Desired | None) -> list[str]:
+    """Return the paths of this site for which a placeholder stands. Any other path stays as it is."""
     if path == RUNNER_PATH:
-        network = desired.cluster.test_network if desired is not None else None
-        return [f"/vms/{network.runner}"] if network is not None else []
+        if desired is None or desired.cluster.test_network is None:
+            return []
+        return [f"/vms/{desired.cluster.test_network.runner}"]
     if path == privileges.IMAGES_PATH:
-        return [f"/storage/{desired.cluster.image_storage if desired else DEFAULT_STORAGE}"]
+        storage = desired.cluster.image_storage if desired is not None else DEFAULT_STORAGE
+        return [f"/storage/{storage}"]
+
     guests = desired.guests.values() if desired is not None else ()
+    services = desired.services.values() if desired is not None else ()
+    paths = set()
     if path == privileges.CPU_MODEL_PATH:
-        return sorted({f"/mapping/cpu/{name}" for name in map(_cpu_model, guests) if name})
-    if path == MAPPING_PATH:
-        return sorted(
-            {one.path for guest in guests for one in node_device.mappings(guest.options)}
-        )
-    if path == STORAGE_PATH:
-        services = desired.services.values() if desired is not None else ()
-        return sorted(
-            {f"/storage/{service.backup.storage}" for service in services if service.backup}
-        )
-    return [path]
+        for guest in guests:
+            if model := _cpu_model(guest):
+                paths.add(f"/mapping/cpu/{model}")
+    elif path == MAPPING_PATH:
+        for guest in guests:
+            paths.update(device.path for device in node_device.mappings(guest.options))
+    elif path == STORAGE_PATH:
+        for service in services:
+            if service.backup is not None:
+                paths.add(f"/storage/{service.backup.storage}")
+    else:
+        paths.add(path)
+    return sorted(paths)
 
 
 def check(
@@ -200,33 +238,43 @@ def check_features(
         features -= {Feature.CPU_MODELS}
     if before_9 and Feature.REPLICATION in features:
         features |= {Feature.REPLICATION_BEFORE_9}
-    found: dict[Feature, list[Grant]] = {feature: [] for feature in Feature if feature in features}
+
+    # The results have the order of `Feature`.
+    missing_grants: dict[Feature, list[Grant]] = {
+        feature: [] for feature in Feature if feature in features
+    }
     for grant in required_grants(features, desired):
-        places = _narrower_paths(grant.path, desired)
-        missing = tuple(
-            privilege
-            for privilege in names_for(grant.privileges, before_9=before_9)
-            if privilege not in privileges.privileges_at(grant.path, listed)
-            and not (
-                places
-                and all(privilege in privileges.privileges_at(place, listed) for place in places)
-            )
-        )
+        narrower_paths = _narrower_paths(grant.path, desired)
+        missing = []
+        for privilege in names_for(grant.privileges, before_9=before_9):
+            if not _is_granted(privilege, grant.path, narrower_paths, listed):
+                missing.append(privilege)
         if missing:
-            found[grant.feature].append(replace(grant, privileges=missing))
+            missing_grants[grant.feature].append(replace(grant, privileges=tuple(missing)))
     return tuple(
-        PrivilegeCheck(feature=feature, missing=tuple(grants)) for feature, grants in found.items()
+        PrivilegeCheck(feature=feature, missing=tuple(grants))
+        for feature, grants in missing_grants.items()
+    )
+
+
+def _is_granted(
+    privilege: str, path: str, narrower_paths: frozenset[str], listed: Mapping[str, frozenset[str]]
+) -> bool:
+    """Return whether the token has a privilege on ``path``, or else on each of the narrower paths."""
+    if privilege in privileges.privileges_at(path, listed):
+        return True
+    if not narrower_paths:
+        return False
+    return all(
+        privilege in privileges.privileges_at(narrower, listed) for narrower in narrower_paths
     )
 
 
 def names_for(names: Iterable[str], *, before_9: bool) -> tuple[str, ...]:
     """Return privileges by their names in this version of PVE, each once."""
-    return tuple(
-        dict.fromkeys(
-            privileges.BEFORE_9.get(privilege, privilege) if before_9 else privilege
-            for privilege in names
-        )
-    )
+    if before_9:
+        names = [privileges.BEFORE_9.get(name, name) for name in names]
+    return tuple(dict.fromkeys(names))
 
 
 def _narrower_paths(path: str, desired: Desired | None) -> frozenset[str]:
@@ -235,10 +283,8 @@ def _narrower_paths(path: str, desired: Desired | None) -> frozenset[str]:
     if path == "/vms" and all(guest.pool is not None for guest in guests):
         return frozenset(f"/pool/{guest.pool}" for guest in guests)
     if path == "/storage":
-        return frozenset(
-            f"/storage/{disk.storage}"
-            for guest in guests
-            for disk in guest.disks
-            if disk.storage is not None
-        )
+        storages: set[str] = set()
+        for guest in guests:
+            storages.update(disk.storage for disk in guest.disks if disk.storage is not None)
+        return frozenset(f"/storage/{storage}" for storage in storages)
     return frozenset()

@@ -15,6 +15,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import REPETITION_GAP_MAX, Failure
+from qlop.model.ids import ActionId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change
 from qlop.model.verdict import STOPS_CARE
@@ -39,69 +40,103 @@ def plan_writes(
     """Return the writes to a stopped guest that has run, without those that its users must agree to."""
     writes = _agreed_writes(builder, want, guest, have)
     if builder.since_last_start(want.name, Verb.RESTORE) or builder.was_stopped(want.name):
-        writes.steps = (
-            plain_start.needed_writes(builder, want, guest, writes.steps) or writes.steps
-        )
+        # If PVE refuses another option, the guest must still get the network that its start needs.
+        if needed := plain_start.needed_writes(builder, want, guest, writes.steps):
+            writes.steps = needed
     return writes
 
 
 def _agreed_writes(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> AllowedWrites:
+    """Return the writes that may come before the start, and the holds of the delayed fields."""
     modes = waiting_changes.modes(want, guest)
     if not modes or needs_hardware_id(have):
         return allowed_changes.plan_writes(builder, want, guest, have)
-    running, in_use = replace(guest, power=Power.RUNNING), replace(want, power=Power.RUNNING)
-    delayed = {one.field for one, mode in modes.items() if mode is not ChangeMode.DO}
-    if is_whole := _takes_whole_manifest(builder, want, guest):
-        delayed &= waiting_changes.refused(builder, want, guest)
-    usual = AllowedWrites(want)
+
+    delayed = {change.field for change, mode in modes.items() if mode is not ChangeMode.DO}
+    takes_whole_manifest = _takes_whole_manifest(builder, want, guest)
+    if takes_whole_manifest:
+        delayed = delayed.intersection(waiting_changes.refused(builder, want, guest))
+
+    # A field that has its approval or its window by now is not delayed.
+    if_running = AllowedWrites(want)
     if delayed:
-        usual = allowed_changes.plan_writes(builder, in_use, running, have)
-        usual.add(reboot.plan_reboot(builder, in_use, running, have, usual))
-        if held := bad_revision.withdraw_requests(builder, want, running, usual):
-            usual.holds.insert(0, held)
-        delayed -= {change.field for step in usual.steps for change in step.changes}
-    risky = {one.field for one in modes if one.impact >= Impact.REBOOT and _exists(one, want)}
-    if risky - delayed and not is_whole and _starts_before_its_turn(builder, want, guest):
-        delayed |= risky
-        usual.holds += filter(None, [bad_revision.why_not_applied(builder, want)])
+        if_running = _writes_if_running(builder, want, guest, have)
+        for step in if_running.steps:
+            delayed -= {change.field for change in step.changes}
+
+    # A crash must not let even a permitted change skip its canary and its rollback.
+    risky = {change.field for change in modes if _is_risky(change, want)}
+    permitted_risky = risky - delayed
+    if permitted_risky and not takes_whole_manifest:
+        if _starts_before_its_turn(builder, want, guest):
+            delayed |= permitted_risky
+            if held := bad_revision.why_not_applied(builder, want):
+                if_running.holds.append(held)
+
     writes = allowed_changes.plan_writes(builder, want, guest, have, leaving_out=delayed)
     if delayed:
-        writes.holds = [*dict.fromkeys((*usual.holds, *writes.holds))]
-        writes.warnings = [*dict.fromkeys((*usual.warnings, *writes.warnings))]
+        # Both plans may have the same hold or warning.
+        writes.holds = list(dict.fromkeys(if_running.holds + writes.holds))
+        writes.warnings = list(dict.fromkeys(if_running.warnings + writes.warnings))
     return writes
 
 
-def _exists(change: Change, want: DesiredGuest) -> bool:
-    """Return False for a new disk. It may replace a lost one, without which the guest can't start."""
-    return bool(change.old) or all(disk.slot != change.field for disk in want.disks)
+def _writes_if_running(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> AllowedWrites:
+    """Plan the writes and the reboot as if the guest ran, so that people get the same requests."""
+    running = replace(guest, power=Power.RUNNING)
+    want_running = replace(want, power=Power.RUNNING)
+    writes = allowed_changes.plan_writes(builder, want_running, running, have)
+    writes.add(reboot.plan_reboot(builder, want_running, running, have, writes))
+    if held := bad_revision.withdraw_requests(builder, want, running, writes):
+        writes.holds.insert(0, held)
+    return writes
+
+
+def _is_risky(change: Change, want: DesiredGuest) -> bool:
+    """Return whether a change needs at least a reboot, and is no new disk."""
+    is_disk = any(disk.slot == change.field for disk in want.disks)
+    if is_disk and not change.old:
+        return False  # A new disk may replace a lost one, without which the guest can't start.
+    return change.impact >= Impact.REBOOT
 
 
 def _starts_before_its_turn(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> bool:
-    """Return whether even a permitted change waits for the start, to keep its canary and its rollback.
-
-    If the guest can't start as it is, or stops after each start, the change may be the repair.
-    """
+    """Return whether the guest starts unchanged, and gets a permitted change later in the rollout."""
     source = builder.source
     service = source.desired.services[want.service]
-    starts = source.history.repetitions.get(action_id(StartGuest(**on_guest(want.name, guest))))
-    if (
-        starts
-        and starts.count >= backoff.FREE_REPEATS
-        and source.now - starts.at <= REPETITION_GAP_MAX
-    ):
+    has_canary = len(service.guests) > 1
+    has_rollback = service.rollback.mode is RollbackMode.AUTO
+    if not has_canary and not has_rollback:
         return False
-    return (
-        (len(service.guests) > 1 or service.rollback.mode is RollbackMode.AUTO)
-        and want.power is Power.RUNNING
-        and want.change_policy.of_field(POWER) in {None, ChangeMode.DO}
-        and _failed_start(builder, want, guest) is None
-        and device_check.start_hold(want, guest, source.observed, builder.capacity) is None
-        and not address_conflicts.is_taken(builder, want, guest)
-    )
+
+    may_start = want.change_policy.of_field(POWER) in {None, ChangeMode.DO}
+    if want.power is not Power.RUNNING or not may_start:
+        return False
+
+    # If the guest can't run as it is, the change may be the repair.
+    if _stops_after_each_start(builder, want, guest):
+        return False
+    if _failed_start(builder, want, guest):
+        return False
+    if device_check.start_hold(want, guest, source.observed, builder.capacity):
+        return False
+    return not address_conflicts.is_taken(builder, want, guest)
+
+
+def _stops_after_each_start(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> bool:
+    """Return whether qlop has recently had to start the guest several times in a row."""
+    starts = builder.source.history.repetitions.get(_start_id(want, guest))
+    if starts is None or starts.count < backoff.FREE_REPEATS:
+        return False
+    return builder.source.now - starts.at <= REPETITION_GAP_MAX
 
 
 def _takes_whole_manifest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
@@ -114,8 +149,9 @@ def _takes_whole_manifest(builder: PlanBuilder, want: DesiredGuest, guest: Obser
         return True
     revision = builder.source.desired.services[want.service].fingerprint
     if failure := _failed_start(builder, want, guest):
-        is_certain = failure.error not in {"", "ambiguous", "transient"}  # not only a lost request
-        return is_certain and failure.revision != revision
+        if failure.error in {"", "ambiguous", "transient"}:
+            return False  # Perhaps only the request was lost, and the guest needs no repair.
+        return failure.revision != revision
     if builder.since_last_start(want.name, Verb.REPLACE):
         return False  # A swap, or a replacement that was cancelled.
     if builder.since_last_start(want.name, Verb.RESTORE):
@@ -125,32 +161,44 @@ def _takes_whole_manifest(builder: PlanBuilder, want: DesiredGuest, guest: Obser
 
 def _is_switched_on(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
     """Return whether a commit has just asked for the start of a guest that qlop had shut down."""
-    source, revised_at = builder.source, builder.revised_at(want, guest)
+    source = builder.source
+    revised_at = builder.revised_at(want, guest)
     if revised_at is None or not builder.was_stopped(want.name):
         return False
+
     stopped_at = builder.shut_down[want.name]
-    was_started = any(
-        task.vmid == guest.vmid
-        and task.verb in {"qmstart", "vzstart"}
-        and task.started_at > stopped_at + source.cluster_ahead
-        for task in source.observed.tasks
-    )
-    return not was_started and stopped_at < revised_at >= source.now - _JUST_COMMITTED
+    for task in source.observed.tasks:
+        is_start = task.vmid == guest.vmid and task.verb in {"qmstart", "vzstart"}
+        if is_start and task.started_at > stopped_at + source.cluster_ahead:
+            return False  # Somebody has started the guest since, so it may have users again.
+
+    is_after_shutdown = revised_at > stopped_at
+    is_recent = revised_at >= source.now - _JUST_COMMITTED
+    return is_after_shutdown and is_recent
 
 
 def _failed_start(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> Failure | None:
-    """Return the failure of the start. Without a next attempt, a person has started the guest since."""
-    source, policy = builder.source, builder.source.desired.cluster.policy
-    failure = source.history.failures.get(action_id(StartGuest(**on_guest(want.name, guest))))
-    is_recent = failure and source.now <= backoff.retry_at(failure, policy) + policy.backoff_max
-    return failure if is_recent else None
+    """Return the failure of the guest's start, None if there is no recent one."""
+    failure = builder.source.history.failures.get(_start_id(want, guest))
+    if failure is None:
+        return None
+    policy = builder.source.desired.cluster.policy
+    if builder.source.now > backoff.retry_at(failure, policy) + policy.backoff_max:
+        return None  # qlop has needed no next attempt, so a person has started the guest since.
+    return failure
+
+
+def _start_id(want: DesiredGuest, guest: ObservedGuest) -> ActionId:
+    return action_id(StartGuest(**on_guest(want.name, guest)))
 
 
 def start_as_they_are(builder: PlanBuilder) -> None:
-    """Add the start of each guest that has lost it with the changes before it."""
-    for name, (*changes, start) in sorted(builder.plain_starts.items()):
+    """Start each guest unchanged whose start was held together with the changes before it."""
+    for name, steps in sorted(builder.plain_starts.items()):
+        changes = steps[:-1]
+        start = steps[-1]
         want = builder.source.desired.guests[name]
         is_idle = idle_guest(builder, want, STOPS_CARE) is not None
         if changes and is_idle and not plain_start.waits_briefly(builder, name):

@@ -17,39 +17,75 @@ from qlop.model.verdict import Converged
 
 
 def _all_but(kind: type, *left_out: str) -> Callable[[object], tuple[object, ...]]:
-    """Return a function that gives the other fields of a dataclass."""
-    names = [one.name for one in fields(kind)]
-    assert {*left_out} <= {*names}, f"{kind.__name__} has no such field"
-    return attrgetter(*(name for name in names if name not in left_out))
+    """Return a function that gives the values of all fields of a dataclass, except ``left_out``."""
+    names = [field.name for field in fields(kind)]
+    assert set(left_out).issubset(names), f"{kind.__name__} has no such field"
+    kept = [name for name in names if name not in left_out]
+    return attrgetter(*kept)
 
 
 _work = _all_but(
     Plan,
-    *("reconsider_at", "load_tests"),  # See `is_unchanged`.
-    "seen",  # Recording it changes the history.
-    *("questions", "reread", "awaits_manifests"),  # What they read is part of the next input.
+    # `is_unchanged` checks these itself:
+    "reconsider_at",
+    "load_tests",
+    # Recording this changes the history:
+    "seen",
+    # What these read is part of the next input:
+    "questions",
+    "reread",
+    "awaits_manifests",
     # These only describe the input:
-    *("revision", "verdicts", "object_verdicts", "unmanaged", "unknown"),
-    *("awaiting_approval", "fuses", "access", "built_at", "stray_changes", "by_hand"),
-    *("left_behind", "old_disks", "left_off", "keeping", "timed_snapshots", "patching"),
+    "revision",
+    "verdicts",
+    "object_verdicts",
+    "unmanaged",
+    "unknown",
+    "awaiting_approval",
+    "fuses",
+    "access",
+    "built_at",
+    "stray_changes",
+    "by_hand",
+    "left_behind",
+    "old_disks",
+    "left_off",
+    "keeping",
+    "timed_snapshots",
+    "patching",
 )
 _input = _all_but(
     PlanInput,
-    *("desired", "history", "observed"),  # See `is_unchanged`.
-    *("now", "reads"),  # A plan that waits for a time or a later read has `reconsider_at`.
+    # `_is_same_input` compares these itself:
+    "desired",
+    "history",
+    "observed",
+    # A plan that waits for a time or a later read has `reconsider_at`:
+    "now",
+    "reads",
 )
 _observed = _all_but(
     Observed,
-    *("guests", "nodes", "storages", "objects"),  # See `_parts`.
     "tasks",  # The running ones count. An ended one only delays actions.
     "logged_at",  # Only relocations use it, and they are always planned.
     "edits",  # They only name the user of a change that the guests show.
     "taken_at",  # As `now`.
     "silent_s",  # A plan that depends on it is made again after 10 s.
-    "replication",  # See `_has_same_jobs`.
     "usage",  # A request to lower a limit stays while only the use varies.
-    *("read_at", "configs_at", "listed_backups"),  # The planner does not use them.
-    *("hidden_backups", "own_rights", "reused_vmids", "opened_backups"),  # The same.
+    # The functions below compare these themselves:
+    "guests",
+    "nodes",
+    "storages",
+    "objects",
+    "replication",
+    # The planner does not use these:
+    "read_at",
+    "configs_at",
+    "listed_backups",
+    "hidden_backups",
+    "own_rights",
+    "reused_vmids",
+    "opened_backups",
 )
 # Free memory and space matter for new guests and moves, and such a plan has `needs_room`. So the
 # note that a storage has no space for snapshots may appear some minutes late.
@@ -60,32 +96,48 @@ _objects = _all_but(ObservedObjects, "read_at")  # Only for lost answers, which 
 
 def is_unchanged(before: PlanInput, plan: Plan, now: PlanInput) -> bool:
     """Return whether ``plan``, made for ``before``, is also valid for ``now``."""
-    return (
-        not any(_work(plan))
-        and not before.orders.relocations  # They depend on the boot of a node, and on ended tasks.
-        and plan.load_tests.measurement is None
-        and (plan.reconsider_at is None or now.now < plan.reconsider_at)
-        and now.desired is before.desired
-        and now.history is before.history
-        and now.observed.guests is before.observed.guests
-        and now.reads.busy == before.reads.busy
-        and _input(now) == _input(before)
-        and _parts(now.observed) == _parts(before.observed)
-        and _has_same_jobs(before, plan, now)
-    )
+    if any(_work(plan)):
+        return False
+    if before.orders.relocations:
+        return False  # They depend on the boot of a node, and on ended tasks.
+    if plan.load_tests.measurement is not None:
+        return False
+    if plan.reconsider_at is not None and now.now >= plan.reconsider_at:
+        return False
+    return _is_same_input(before, now) and _has_same_jobs(before, plan, now)
+
+
+def _is_same_input(before: PlanInput, now: PlanInput) -> bool:
+    """Return whether two inputs agree in all that a plan depends on, except replication jobs."""
+    # The large parts must be the very same objects. Comparing their values would take too long.
+    if now.desired is not before.desired:
+        return False
+    if now.history is not before.history:
+        return False
+    if now.observed.guests is not before.observed.guests:
+        return False
+
+    if now.reads.busy != before.reads.busy:
+        return False
+    if _input(now) != _input(before):
+        return False
+    return _parts(now.observed) == _parts(before.observed)
 
 
 def _has_same_jobs(before: PlanInput, plan: Plan, now: PlanInput) -> bool:
-    """Compare the replication jobs. Only a hold or the snapshot of a trial waits for a newer copy."""
-    old, new = before.observed.replication, now.observed.replication
+    """Return whether the replication jobs are equal, apart from times that the plan does not need."""
+    old = before.observed.replication
+    new = now.observed.replication
     if old is new or old == new:
         return True
-    verdicts = (*plan.verdicts.values(), *plan.object_verdicts.values())
-    return (
-        not now.history.leftovers
-        and all(isinstance(one.verdict, Converged) for one in verdicts)
-        and without_times(old) == without_times(new)
-    )
+
+    # The snapshot of a trial, or a hold, may be waiting for a newer copy.
+    if now.history.leftovers:
+        return False
+    for subject in (*plan.verdicts.values(), *plan.object_verdicts.values()):
+        if not isinstance(subject.verdict, Converged):
+            return False
+    return without_times(old) == without_times(new)
 
 
 def _parts(observed: Observed) -> tuple[object, ...]:
@@ -93,7 +145,7 @@ def _parts(observed: Observed) -> tuple[object, ...]:
     return (
         _observed(observed),
         {task.upid for task in observed.tasks if not task.exit_status},
-        {*map(_node, observed.nodes.values())},
-        {*map(_storage, observed.storages.values())},
-        {kind: _objects(found) for kind, found in observed.objects.items()},
+        {_node(node) for node in observed.nodes.values()},
+        {_storage(storage) for storage in observed.storages.values()},
+        {kind: _objects(objects) for kind, objects in observed.objects.items()},
     )

@@ -132,11 +132,11 @@ CASES = {
         ),
     ),
     "adopt_guest: qlop adopt": Case("existing-guests-adopted"),
-    "adopt_guest: qlop claim": replace(
+    "adoption_obstacles: qlop claim": replace(
         web(*ADOPTS_THE_MISSING), first=("delete", "portal.yaml"), after_s=30
     ),
-    "adopt_guest: qlop not-ours": web(*ADOPTS_THE_MISSING),
-    "adopt_guest: qlop release": web(FIXED, (80, "order", "adopt portal 1h")),
+    "adoption_obstacles: qlop not-ours": web(*ADOPTS_THE_MISSING),
+    "adoption_obstacles: qlop release": web(FIXED, (80, "order", "adopt portal 1h")),
     "adoption/lost_mark: qlop claim": Case("adopted-guest-loses-its-mark"),
     "adoption/renaming: qlop not-ours": Case(
         "cluster-renamed", fill={"--cluster clinic": "10000 10001 10002"}
@@ -484,7 +484,7 @@ NOT_HOLDS = (
     "images/plan_images: pvesm free",
     "restore_tests/restore_proof: commands",
     "restore_tests/restore_proof: qlop restore",
-    "existing_guest: qm set",
+    "guest_note: qm set",
     "backups/scheduled_snapshots: qm delsnapshot",
     "changes/snapshots: qm delsnapshot",
     "drain/node_failures: ha-manager groupadd",

@@ -1,4 +1,7 @@
-"""Describe a finished plan: actions with their reasons, and a verdict for each subject."""
+"""Describe what goes into the planner (``PlanInput``), and what comes out (``Plan``).
+
+A plan has actions with their reasons, and a verdict for each subject.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -90,10 +93,16 @@ class PlanInput:
     @property
     def absence(self) -> Absence | None:
         """Return the time that the journal may have lost, unless a person has confirmed it."""
-        found = self.history.absence
-        if found is None or any(one.fuse == found.fingerprint for one in self.orders.acknowledged):
+        absence = self.history.absence
+        if absence is None:
             return None
-        return found if found.signs or found.unread or self.checks_journal else None
+        is_confirmed = any(order.fuse == absence.fingerprint for order in self.orders.acknowledged)
+        if is_confirmed:
+            return None
+        is_being_checked = bool(absence.unread) or self.checks_journal
+        if absence.signs or is_being_checked:
+            return absence
+        return None
 
     @property
     def why_unwritable(self) -> str:
@@ -105,9 +114,14 @@ class PlanInput:
     def command_to_keep(self, guest: Watched) -> Command:
         """Return the command that keeps the changes by hand of a guest."""
         obstacle = self.writing.obstacle_of(guest)
-        verb = "import" if self.why_unwritable or (obstacle and obstacle.stops_daemon) else "keep"
-        force = () if all(one.is_certain for one in guest.open) else ("--force",)
-        return command("qlop", verb, guest.name, *force)
+        stops_daemon = obstacle is not None and obstacle.stops_daemon
+        if self.why_unwritable or stops_daemon:
+            verb = "import"  # `qlop keep` needs a daemon that can write the manifest.
+        else:
+            verb = "keep"
+        if all(change.is_certain for change in guest.open):
+            return command("qlop", verb, guest.name)
+        return command("qlop", verb, guest.name, "--force")
 
     @property
     def cluster_now(self) -> datetime:
@@ -116,10 +130,11 @@ class PlanInput:
 
     def has_booted_since(self, node: NodeName, at: datetime) -> bool | None:
         """Return whether a node has booted after a time of the cluster, None if it does not report."""
-        found = self.observed.nodes.get(node)
-        if found is None or not found.online or found.uptime_s <= 0:
+        status = self.observed.nodes.get(node)
+        if status is None or not status.online or status.uptime_s <= 0:
             return None
-        return at < self.cluster_now - timedelta(seconds=found.uptime_s)
+        booted_at = self.cluster_now - timedelta(seconds=status.uptime_s)
+        return booted_at > at
 
     def is_future(self, at: datetime) -> bool:
         """Return whether a date is from a wrong clock. A long cycle can see a new backup."""
@@ -287,17 +302,26 @@ class PlannedObject:
         change = self.access
         if change is None or self.impact < Impact.DISCONNECT:
             return []
-        vmids = {one.place.vmid for one in change.guests}
-        if change.content:  # A group also applies to guests whose rules could not be read.
-            vmids |= change.found.guests.keys() | {
-                vmid
-                for vmid, guest in observed.guests.items()
-                if isinstance(guest.config, Known)
-                and (mark := guest.config.value.mark)
-                and mark.service == change.question.service
-            }
-        guests = (observed.guests[vmid] for vmid in sorted(vmids) if vmid in observed.guests)
+        vmids = {edit.place.vmid for edit in change.guests}
+        if change.content is not None:
+            # New rules in the security group apply to all guests of the service, also to those
+            # whose firewall could not be read.
+            vmids.update(change.found.guests)
+            vmids.update(_vmids_marked_as(change.question.service, observed))
+        guests = [observed.guests[vmid] for vmid in sorted(vmids) if vmid in observed.guests]
         return [guest for guest in guests if guest.power is not Power.STOPPED]
+
+
+def _vmids_marked_as(service: ServiceName, observed: Observed) -> list[VmId]:
+    """Return the readable guests whose owner mark names a service."""
+    vmids = []
+    for vmid, guest in observed.guests.items():
+        if not isinstance(guest.config, Known):
+            continue
+        mark = guest.config.value.mark
+        if mark is not None and mark.service == service:
+            vmids.append(vmid)
+    return vmids
 
 
 Planned = PlannedAction | PlannedObject
@@ -387,11 +411,9 @@ class Plan:
     @property
     def all_verdicts(self) -> tuple[SubjectVerdict, ...]:
         """Return the verdicts on objects and on guests, each sorted by name."""
-        return tuple(
-            verdict
-            for found in (self.object_verdicts, self.verdicts)
-            for _, verdict in sorted(found.items())
-        )
+        on_objects = [verdict for _, verdict in sorted(self.object_verdicts.items())]
+        on_guests = [verdict for _, verdict in sorted(self.verdicts.items())]
+        return tuple(on_objects + on_guests)
 
     @property
     def on_guests(self) -> tuple[PlannedAction, ...]:

@@ -57,21 +57,22 @@ class Ownership:
     @property
     def unreadable(self) -> list[ObservedGuest]:
         """Return ``unread`` without the new, changed and moving guests, which are being read."""
-        return [
-            one
-            for one in self.unread
-            if one.node in self.offline
-            or (one.config not in (CHANGED, NOT_READ) and one.vmid not in self.moving)
-        ]
+        unreadable = []
+        for guest in self.unread:
+            is_being_read = guest.config in (CHANGED, NOT_READ) or guest.vmid in self.moving
+            if guest.node in self.offline or not is_being_read:
+                unreadable.append(guest)
+        return unreadable
 
 
 def identify(
     cluster: ClusterName, observed: Observed, history: History, renames: Renames | None = None
 ) -> Ownership:
     """Return the ownership of every observed guest."""
-    managed: dict[ReplicaId, list[ObservedGuest]] = defaultdict(list)
     copies = _copies(cluster, observed, history, renames or Renames(()))
     temporary = {guest.vmid for guest in copies.values()}
+
+    managed: dict[ReplicaId, list[ObservedGuest]] = defaultdict(list)
     mismatched: dict[ReplicaId, ObservedGuest] = {}
     unread: list[ObservedGuest] = []
     unmanaged: list[ObservedGuest] = []
@@ -79,46 +80,66 @@ def identify(
         if not isinstance(guest.config, Known):
             unread.append(guest)
             continue
-        mark = guest.config.value.mark
+        config = guest.config.value
+        mark = config.mark
         if mark is not None and renames is not None:
             mark = renames.current(mark)
-        if not is_ours(mark, cluster, guest.vmid) or purpose_of(mark.service):
+
+        if not is_ours(mark, cluster, guest.vmid):
             unmanaged.append(guest)
-            continue
-        replica, hardware_id = (mark.service, mark.index), guest.config.value.hardware_id
-        if mark.hardware_id == hardware_id or _is_new_clone(mark, history):
-            managed[replica].append(guest)
+        elif purpose_of(mark.service) is not None:
+            # The guest has the mark of a temporary copy, but `_copies` has not accepted it.
+            unmanaged.append(guest)
+        elif mark.hardware_id == config.hardware_id or _is_new_clone(mark, history):
+            managed[mark.service, mark.index].append(guest)
         else:
-            mismatched.setdefault(replica, guest)
-    owned: dict[ReplicaId, ObservedGuest] = {}
-    lines: dict[ReplicaId, Generations] = {}
-    duplicates: dict[ReplicaId, tuple[VmId, ...]] = {}
-    known = _replaced_in_journal(history)
-    for replica in (*managed, *sorted(known.keys() - managed.keys())):
-        guests = managed.get(replica, [])
-        if replica not in known and len(guests) == 1 and _is_first(mark_of(guests[0])):
-            owned[replica] = guests[0]
-        elif (found := generations_of(guests, known.get(replica, ()), history)) is None:
-            duplicates[replica] = tuple(guest.vmid for guest in guests)
-        else:
-            lines[replica] = found
-            owned |= {replica: found.active} if found.active is not None else {}
-    return Ownership(
-        owned=owned,
-        generations=lines,
-        successors={key: one.successor for key, one in lines.items() if one.successor},
-        predecessors={key: one.predecessors for key, one in lines.items() if one.predecessors},
-        duplicates=duplicates,
+            # This may be another guest that has got the same VMID and a copy of the notes.
+            mismatched.setdefault((mark.service, mark.index), guest)
+
+    in_flight = [action.intended for action in history.inflight.values()]
+    return replace(
+        _assign_roles(managed, history),
         mismatched=mismatched,
         unread=tuple(unread),
         unmanaged=tuple(unmanaged),
         copies=copies,
         offline=frozenset(guest.node for guest in unread if not observed.is_online(guest.node)),
-        moving=frozenset(
-            one.intended.vmid
-            for one in history.inflight.values()
-            if one.intended.verb is Verb.MIGRATE
-        ),
+        moving=frozenset(action.vmid for action in in_flight if action.verb is Verb.MIGRATE),
+    )
+
+
+def _assign_roles(managed: Mapping[ReplicaId, list[ObservedGuest]], history: History) -> Ownership:
+    """Return which managed guests are in use, successors, predecessors or duplicates."""
+    in_journal = _replaced_in_journal(history)
+    only_in_journal = sorted(in_journal.keys() - managed.keys())
+
+    owned: dict[ReplicaId, ObservedGuest] = {}
+    lines: dict[ReplicaId, Generations] = {}
+    duplicates: dict[ReplicaId, tuple[VmId, ...]] = {}
+    for replica in (*managed, *only_in_journal):
+        guests = managed.get(replica, [])
+        looks_unreplaced = len(guests) == 1 and _is_first(mark_of(guests[0]))
+        # The journal may know a later guest that is missing now. The old one must not take its place.
+        if looks_unreplaced and replica not in in_journal:
+            owned[replica] = guests[0]
+            continue
+
+        line = generations_of(guests, in_journal.get(replica, ()), history)
+        if line is None:
+            duplicates[replica] = tuple(guest.vmid for guest in guests)
+            continue
+        lines[replica] = line
+        if line.active is not None:
+            owned[replica] = line.active
+
+    return Ownership(
+        owned=owned,
+        generations=lines,
+        successors={replica: line.successor for replica, line in lines.items() if line.successor},
+        predecessors={
+            replica: line.predecessors for replica, line in lines.items() if line.predecessors
+        },
+        duplicates=duplicates,
     )
 
 
@@ -130,25 +151,30 @@ def _copies(
     cluster: ClusterName, observed: Observed, history: History, renames: Renames
 ) -> dict[ReplicaId, ObservedGuest]:
     """Return the temporary copies of guests. Each has an owner mark and a hardware id of its own."""
-    found: dict[ReplicaId, ObservedGuest] = {}
+    copies: dict[ReplicaId, ObservedGuest] = {}
     for guest in _by_vmid(observed):
-        config = guest.config.value if isinstance(guest.config, Known) else None
-        if config is None or config.mark is None:
+        if not isinstance(guest.config, Known):
             continue
-        purpose = purpose_of(config.mark.service)
-        mark = renames.current(config.mark) if purpose is Purpose.TEMPLATE else config.mark
-        if purpose is None or not is_ours(mark, cluster, guest.vmid):
+        config = guest.config.value
+        mark = config.mark
+        if mark is None:
+            continue
+        purpose = purpose_of(mark.service)
+        if purpose is None:
+            continue
+        if purpose is Purpose.TEMPLATE:
+            mark = renames.current(mark)
+        if not is_ours(mark, cluster, guest.vmid):
             continue
         if has_false_copy_mark(guest, history):
             continue
-        is_new = (
-            purpose is Purpose.TEMPLATE
-            and config.options.get("template") != "1"
-            and history.is_new_clone(mark)
-        )
-        if mark.hardware_id == config.hardware_id or is_new:
-            found.setdefault(renames.copy(mark, history), guest)
-    return found
+
+        # Right after the clone, the VM of a template still has the hardware id that PVE gave it.
+        is_being_built = purpose is Purpose.TEMPLATE and config.options.get("template") != "1"
+        is_new_clone = is_being_built and history.is_new_clone(mark)
+        if mark.hardware_id == config.hardware_id or is_new_clone:
+            copies.setdefault(renames.copy(mark, history), guest)
+    return copies
 
 
 def has_false_copy_mark(guest: ObservedGuest, history: History) -> bool:
@@ -156,85 +182,111 @@ def has_false_copy_mark(guest: ObservedGuest, history: History) -> bool:
 
     qlop deletes temporary guests unasked, and everybody who may edit the notes can write that mark.
     """
-    config = guest.config.value if isinstance(guest.config, Known) else None
-    if config is None or config.mark is None or purpose_of(config.mark.service) is None:
+    if not isinstance(guest.config, Known):
         return False
+    config = guest.config.value
+    if config.mark is None or purpose_of(config.mark.service) is None:
+        return False
+
     known = history.last_known.get(guest.vmid)
     if known is None or known.hardware_id != config.hardware_id:
-        return False
+        return False  # The journal does not know this guest.
     if purpose_of(ServiceName(known.marked_as)) is not None:
-        return False
+        return False  # The journal knows it as a temporary guest.
     if known.hardware is None:
         return False  # Older versions did not record the marks of temporary guests.
-    return not any(
-        run.vmid == guest.vmid and not run.deleted_at for run in history.copies.values()
-    )
+    for copy in history.copies.values():
+        if copy.vmid == guest.vmid and not copy.deleted_at:
+            return False  # qlop has made this copy itself.
+    return True
 
 
 def _is_first(mark: OwnerMark) -> bool:
+    """Return whether an owner mark shows no replacement, neither a past one nor one that has begun."""
     return not (mark.generation or mark.line or mark.next_build)
 
 
 def _replaced_in_journal(history: History) -> Mapping[ReplicaId, list[KnownGuest]]:
-    """Return the guests in the journal that have a part in a line."""
-    found: dict[ReplicaId, list[KnownGuest]] = defaultdict(list)
-    for known in (*history.last_known.values(), *(one.guest for one in history.vanished.values())):
-        if known.replica is not None and (known.line or (known.generation and known.has_run)):
-            found[known.replica].append(known)
-    return found
+    """Return the guests in the journal, also vanished ones, that took part in a replacement."""
+    vanished = [gone.guest for gone in history.vanished.values()]
+    by_replica: dict[ReplicaId, list[KnownGuest]] = defaultdict(list)
+    for guest in (*history.last_known.values(), *vanished):
+        if guest.replica is None:
+            continue
+        has_run_as_successor = guest.generation != 0 and guest.has_run
+        if guest.line or has_run_as_successor:
+            by_replica[guest.replica].append(guest)
+    return by_replica
 
 
-def generations(found: Ownership, replica: ReplicaId, guest: ObservedGuest) -> Generations:
+def generations(ownership: Ownership, replica: ReplicaId, guest: ObservedGuest) -> Generations:
     """Return the line of a replica whose guest in use is ``guest``, also if it is the first."""
+    if replica in ownership.generations:
+        return ownership.generations[replica]
     first = Turn(generation=0, vmid=guest.vmid)
-    return found.generations.get(replica) or Generations(lineage=(first,), active=guest)
+    return Generations(lineage=(first,), active=guest)
 
 
-def previous(found: Ownership, replica: ReplicaId) -> ObservedGuest | None:
+def previous(ownership: Ownership, replica: ReplicaId) -> ObservedGuest | None:
     """Return the existing guest that was in use last, before the present one."""
-    line = found.generations.get(replica)
+    line = ownership.generations.get(replica)
     return line.previous if line is not None else None
 
 
-def replicas(found: Ownership) -> dict[VmId, ReplicaId]:
+def replicas(ownership: Ownership) -> dict[VmId, ReplicaId]:
     """Return the replica of each managed guest, including successors and predecessors."""
-    current = (*found.owned.items(), *found.successors.items())
-    former = ((replica, guest) for replica, old in found.predecessors.items() for guest in old)
-    return {guest.vmid: replica for replica, guest in (*former, *current)}
+    by_vmid = {}
+    for replica, predecessors in ownership.predecessors.items():
+        for guest in predecessors:
+            by_vmid[guest.vmid] = replica
+    for replica, guest in ownership.owned.items():
+        by_vmid[guest.vmid] = replica
+    for replica, guest in ownership.successors.items():
+        by_vmid[guest.vmid] = replica
+    return by_vmid
 
 
-def unread_hold(found: Ownership, consequence: str) -> Held | None:
+def unread_hold(ownership: Ownership, consequence: str) -> Held | None:
     """Return the hold of an action that is unsafe while a configuration is unreadable.
 
     ``consequence`` is the sentence that explains why. The result is None if all configurations
     were read.
     """
-    if not found.unread:
+    if not ownership.unread:
         return None
-    failed = found.unreadable
-    listed = first_names([str(guest.vmid) for guest in failed or found.unread], 5)
+    failed = ownership.unreadable
     if not failed:
         return Held(
             reason=Hold.CONFIG_UNREAD,
-            message=f"The configuration of {listed} has changed, and is being read again."
-            f" {consequence}",
+            message=f"The configuration of {_vmids_text(ownership.unread)} has changed, and is"
+            f" being read again. {consequence}",
             remedy="No action needed.",
         )
-    node = next((one for one in failed if one.node in found.offline), failed[0]).node
+
+    offline_nodes = [guest.node for guest in failed if guest.node in ownership.offline]
+    if offline_nodes:
+        remedy = offline_remedy(offline_nodes[0])
+    else:
+        node = failed[0].node
+        remedy = (
+            f"qlop tries again. If this lasts, check that {node} answers, and that the API token"
+            " has VM.Audit on these guests. A container with variables also needs VM.Config.Options."
+        )
     return Held(
         reason=Hold.CONFIG_UNREAD,
-        message=f"The configuration of {listed} could not be read. {consequence}",
-        remedy=offline_remedy(node)
-        if node in found.offline
-        else f"qlop tries again. If this lasts, check that {node} answers, and that the API token"
-        " has VM.Audit on these guests. A container with variables also needs VM.Config.Options.",
+        message=f"The configuration of {_vmids_text(failed)} could not be read. {consequence}",
+        remedy=remedy,
     )
 
 
-def unread_at(found: Ownership, vmid: VmId, consequence: str) -> Held | None:
+def _vmids_text(guests: Collection[ObservedGuest]) -> str:
+    return first_names([str(guest.vmid) for guest in guests], 5)
+
+
+def unread_at(ownership: Ownership, vmid: VmId, consequence: str) -> Held | None:
     """Return ``unread_hold`` for the guest with this VMID alone, None if it was read or is absent."""
-    unread = tuple(guest for guest in found.unread if guest.vmid == vmid)
-    return unread_hold(replace(found, unread=unread), consequence)
+    unread = tuple(guest for guest in ownership.unread if guest.vmid == vmid)
+    return unread_hold(replace(ownership, unread=unread), consequence)
 
 
 def needs_hardware_id(config: GuestConfig) -> bool:
@@ -245,20 +297,18 @@ def needs_hardware_id(config: GuestConfig) -> bool:
 def _is_new_clone(mark: OwnerMark, history: History) -> bool:
     """Return whether qlop cloned this guest and has not set its hardware id yet."""
     reserved = history.reservations.get((mark.service, mark.index))
-    return (
-        reserved is not None
-        and reserved.made
-        and not reserved.has_hardware_id
-        and reserved.vmid == mark.vmid
-        and reserved.hardware_id == mark.hardware_id
-    )
+    if reserved is None or not reserved.made:
+        return False
+    if reserved.has_hardware_id:
+        return False
+    return reserved.vmid == mark.vmid and reserved.hardware_id == mark.hardware_id
 
 
 def guests_by_service(ownership: Ownership) -> Mapping[ServiceName, tuple[ObservedGuest, ...]]:
     """Return the managed guests of each service, including removed and replaced ones."""
-    found: dict[ServiceName, list[ObservedGuest]] = {}
-    for replica, guest in ownership.owned.items():
-        found.setdefault(replica[0], []).append(guest)
-    for replica, guests in ownership.predecessors.items():
-        found.setdefault(replica[0], []).extend(guests)
-    return {service: tuple(guests) for service, guests in found.items()}
+    by_service: dict[ServiceName, list[ObservedGuest]] = defaultdict(list)
+    for (service, _), guest in ownership.owned.items():
+        by_service[service].append(guest)
+    for (service, _), predecessors in ownership.predecessors.items():
+        by_service[service].extend(predecessors)
+    return {service: tuple(guests) for service, guests in by_service.items()}

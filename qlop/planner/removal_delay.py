@@ -1,0 +1,58 @@
+"""Wait before a removal from the manifests has any effect on a guest."""
+
+from qlop.model.desired.site_policy import Prune
+from qlop.model.ids import ReplicaId
+from qlop.model.times.local_time import local_text
+from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.decisions import REPLAN_AFTER
+from qlop.rules.builder.plan_builder import PlanBuilder
+
+
+def removal_delay_hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:
+    """Return why a removed guest is not changed yet, None if its removal counts.
+
+    A file can be missing for a moment, and so can the removal policy in the Cluster document.
+    """
+    reads = builder.source.reads
+    policy = builder.source.desired.cluster.policy
+    if reads.is_settled(replica, policy.prune.settle):
+        return None
+    builder.awaits_manifests = True
+    soon = builder.source.now + REPLAN_AFTER
+    if reads.busy:
+        builder.replan_at(soon)
+        return Held(
+            reason=Hold.REMOVAL_UNCONFIRMED,
+            message=f"{_since(builder, replica)} {reads.busy}."
+            " The guest is left as it is until git has finished.",
+            remedy="Finish or abort the work of git. To keep the guest, put its manifest back.",
+        )
+
+    due = reads.counts_at(replica, policy.prune.settle)
+    if due <= builder.source.now:  # The manifests have to be read again to confirm it.
+        due = soon
+    builder.replan_at(due)
+    service, _ = replica
+    fate = "destroyed later" if policy.prune.mode_of(service) is Prune.DESTROY else "kept"
+    is_replaced = replica in builder.wanted
+    way_back = "" if is_replaced else " If the removal was a mistake, put its manifest back."
+    return Held(
+        reason=Hold.REMOVAL_UNCONFIRMED,
+        message=f"{_since(builder, replica)} qlop leaves the guest as it is until"
+        f" {local_text(due, policy.timezone)}, in case the manifests are still being edited.",
+        remedy="After that, policy.prune in the Cluster document applies: the guest is"
+        f" stopped, and {fate}.{way_back}",
+        until=due,
+    )
+
+
+def _since(builder: PlanBuilder, replica: ReplicaId) -> str:
+    """Return why the guest counts as removed, and since when this has been certain."""
+    reads = builder.source.reads
+    zone = builder.source.desired.cluster.policy.timezone
+    why = "replaced" if replica in builder.wanted else "removed from the manifests"
+    removed_at = reads.removed_at.get(replica)
+    if removed_at is not None and removed_at >= reads.steady_since:
+        return f"The guest was {why}. qlop noticed this at {local_text(removed_at, zone)}."
+    steady = local_text(reads.steady_since, zone)
+    return f"The guest was {why}. The waiting time began at {steady}."
