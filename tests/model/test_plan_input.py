@@ -1,4 +1,4 @@
-"""What the input of a plan says about a time without records."""
+"""What the input of a plan says about times without records, and about boots."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -36,3 +36,11 @@ def test_absence_is_open_until_it_is_checked_or_confirmed(
     source = replace(source, checks_journal=checks_journal)
 
     assert source.absence == (absence if is_open else None)
+
+
+@pytest.mark.parametrize(("uptime_s", "has_booted"), [(0, None), (59, True), (60, False)])
+def test_uptime_shows_a_boot_in_the_last_minute(uptime_s, has_booted):
+    node = replace(b.node(b.PVE1), uptime_s=uptime_s)
+    source = b.plan_input(b.desired(), b.observed(nodes=[node]))
+
+    assert source.has_booted_since(b.PVE1, b.NOW - timedelta(minutes=1)) is has_booted

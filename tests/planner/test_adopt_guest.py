@@ -489,3 +489,27 @@ def test_unmanaged_guest_is_listed_with_the_reason(guest: ObservedGuest, why: st
 
     (found,) = plan.unmanaged
     assert (found.vmid, found.node, found.why) == (guest.vmid, guest.node, why)
+
+
+@pytest.mark.parametrize(("only", "names"), [(None, ["web"]), (100, ["web"]), (101, [])])
+def test_previews_leave_out_managed_and_missing_guests(only, names):
+    desired = b.desired(
+        wanted(), b.desired_guest("shop", vmid=101), b.desired_guest("new", vmid=102)
+    )
+    shop = b.guest(101, name="shop", config=b.config(b.mark("shop", vmid=101)))
+    source = b.plan_input(desired, b.observed(unmanaged(), shop))
+
+    assert list(adopt_guest.adoption_previews(source, only)) == names
+
+
+@pytest.mark.parametrize(
+    ("vmid", "text"), [(100, "whose manifest has the same vmid"), (None, "is already managed")]
+)
+def test_guest_of_another_manifest_is_not_adopted(vmid, text):
+    desired = b.desired(wanted(), b.desired_guest("shop", vmid=vmid))
+    shop = b.guest(100, name="shop", config=b.config(SHOP_MARK))
+
+    plan = planning.plan_of(desired, b.observed(shop), orders=[ADOPT])
+
+    assert planning.verbs(plan, "web") == ()
+    assert text in planning.held(plan).message

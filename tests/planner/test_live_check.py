@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.desired.state import CloneSource
+from qlop.model.desired.state import CloneSource, ImageSource
 from qlop.model.observed.account import TokenRights
 from qlop.model.observed.node_offers import Site
 from qlop.planner import live_check
@@ -71,3 +71,17 @@ def test_guest_that_can_not_leave_its_pool_is_reported(pool, rights, is_reported
 
 def test_unread_part_of_the_site_is_named():
     assert messages(b.desired_guest(), site=Site(unread=("no pools",))) == ["no pools"]
+
+
+@pytest.mark.parametrize(
+    ("files", "problems"),
+    [
+        (["local:import/debian.qcow2"], []),
+        ([], ["web: node pve1 lacks the file local:import/debian.qcow2"]),
+    ],
+)
+def test_new_guest_needs_its_image(files, problems):
+    want = b.desired_guest(source=ImageSource(volume="local:import/debian.qcow2"))
+    site = Site(files={("local", b.PVE1): frozenset(files)})
+
+    assert messages(want, site=site) == problems

@@ -623,3 +623,20 @@ def test_retired_guest_does_not_start_with_its_node_until_it_returns(prune):
 
     assert (off.set["onboot"], on.set["onboot"]) == ("0", "1")
     assert parse_mark(on.set["description"]) == mark_of(OFF)
+
+
+@pytest.mark.parametrize(
+    ("others", "records", "verbs"),
+    [
+        pytest.param([], [], ("configure",), id="due"),
+        pytest.param([b.guest(500, config=Unknown("no answer"))], [], (), id="unread-guest"),
+        pytest.param([], [b.tombstone()], (), id="grace-period-has-begun"),
+    ],
+)
+def test_stopped_orphan_loses_onboot_only_when_that_is_harmless(others, records, verbs):
+    policy = Policy(prune=replace(Policy().prune, mode=Prune.DESTROY))
+    orphan = b.guest(power=Power.STOPPED, config=b.config(b.mark(), options={"onboot": "1"}))
+
+    plan = planning.plan_of(b.desired(policy=policy), b.observed(orphan, *others), records)
+
+    assert planning.verbs(plan) == verbs

@@ -199,3 +199,25 @@ def test_new_token_has_the_privileges_of_all_guests_on_the_runner_too() -> None:
 
     given = listed(*grants)
     assert given["/vms/800"] == given["/vms"] | {"VM.GuestAgent.Unrestricted"}
+
+
+@pytest.mark.parametrize(
+    ("options", "path"),
+    [
+        ({"cpu": {"cputype": "custom-old"}}, "/mapping/cpu/old"),
+        ({"usb0": {"mapping": "dongle"}}, "/mapping/usb/dongle"),
+    ],
+)
+def test_token_needs_only_the_mappings_that_guests_use(options, path):
+    desired = b.desired(b.desired_guest(options=options), b.desired_guest("plain"))
+    features = required_privileges.required_features(desired) - BASIC
+
+    grants = required_privileges.required_grants(features, desired)
+
+    assert [grant.path for grant in grants] == [path]
+
+
+def test_token_without_manifests_has_no_runner():
+    grants = required_privileges.required_grants([Feature.TEST_NETWORK], None)
+
+    assert [grant for grant in grants if grant.path.startswith("/vms/")] == []

@@ -169,3 +169,21 @@ def test_old_tasks_that_the_journal_lacks_are_noticed_when_they_are_read():
     assert is_unchanged(before, plan, before)
     assert planner.plan(now).seen.gap
     assert not is_unchanged(before, plan, now)
+
+
+def test_plan_is_made_again_when_git_begins_to_work():
+    now = replace(SOURCE, reads=replace(SOURCE.reads, busy="git is merging"))
+
+    assert not is_unchanged(SOURCE, PLAN, now)
+
+
+def test_plan_with_a_measurement_is_never_used_again():
+    plan = replace(PLAN, load_tests=replace(PLAN.load_tests, measurement=object()))
+
+    assert not is_unchanged(SOURCE, plan, SOURCE)
+
+
+def test_plan_during_a_relocation_is_never_used_again():
+    source = replace(SOURCE, orders=replace(SOURCE.orders, relocations={b.WEB_VMID: object()}))
+
+    assert not is_unchanged(source, PLAN, source)
