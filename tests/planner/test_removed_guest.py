@@ -13,7 +13,7 @@ from qlop.model.desired.site_policy import BackupNeed, Policy, Prune, Pruning
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import parse_mark
-from qlop.model.history.records import JournalRecord, TombstoneCleared
+from qlop.model.history.records import Failure, History, JournalRecord, TombstoneCleared
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
 from qlop.model.orders.orders import Order
@@ -640,3 +640,14 @@ def test_stopped_orphan_loses_onboot_only_when_that_is_harmless(others, records,
     plan = planning.plan_of(b.desired(policy=policy), b.observed(orphan, *others), records)
 
     assert planning.verbs(plan) == verbs
+
+
+def test_failed_write_of_onboot_does_not_delay_the_grace_period():
+    desired = b.desired(policy=Policy(prune=replace(Policy().prune, mode=Prune.DESTROY)))
+    orphan = b.guest(power=Power.STOPPED, config=b.config(b.mark(), options={"onboot": "1"}))
+    (write,) = planning.plan_of(desired, b.observed(orphan)).actions
+    failure = Failure(count=3, at=b.NOW, error="invalid", message="")
+
+    plan = planning.plan_of(desired, b.observed(orphan), History(failures={write.id: failure}))
+
+    assert planning.answer(plan) is Hold.TOMBSTONED
