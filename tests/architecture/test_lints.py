@@ -13,7 +13,7 @@ from qlop.model.verdict import Hold
 from tests.architecture.forgotten import assert_only
 from tests.architecture.syntax import modules, parsed
 
-CALL_IT = "call it in planner/existing_guest.py, planner/planner.py or safety/audit.py"
+CALL_IT = "call it in planner/changes_in_place.py, planner/planner.py or safety/audit.py"
 
 
 def names_in(*folders):
