@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from qlop.model.action.action import (
+    ConfigureGuest,
     MigrateGuest,
     RebootGuest,
     RollbackSnapshot,
@@ -11,6 +12,7 @@ from qlop.model.action.action import (
 )
 from qlop.model.cluster.cluster_object import ObservedObject, ObservedObjects, mark_text
 from qlop.model.guest.guest import MigrationMode, Power
+from qlop.model.guest.owner_mark import signed_description
 from qlop.model.observed.ha_objects import resource_of
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.plan.plan import Plan
@@ -71,3 +73,36 @@ MOVE = on_guest(
 def test_action_against_pve_ha_is_refused(source, planned, expected):
     plan = Plan(revision="r1", actions=(planned,), verdicts={})
     assert any(check_ha_guests(source, plan)) is expected
+
+
+def writing_line(line, power):
+    """Return a write of a lineage that requires this power."""
+    notes = signed_description("", b.mark(line=line))
+    write = on_guest(ConfigureGuest, set={"description": notes}, digest="d1")
+    return replace(write, precondition=replace(write.precondition, power=power))
+
+
+OFF_IN_HA = in_ha("stopped", Power.STOPPED)
+
+
+@table(
+    {
+        "another guest": (OFF_IN_HA, writing_line("0:10000,1:10001", Power.STOPPED), True),
+        "the same guest": (OFF_IN_HA, writing_line("0:10001,1:10000", Power.STOPPED), False),
+        "no lineage": (OFF_IN_HA, writing_line("", Power.STOPPED), False),
+        "power is not required": (OFF_IN_HA, writing_line("0:10000,1:10001", None), False),
+    }
+)
+def test_no_guest_takes_over_from_one_that_pve_ha_could_start(source, planned, expected):
+    plan = Plan(revision="r1", actions=(planned,), verdicts={})
+
+    assert any(check_ha_guests(source, plan)) is expected
+
+
+def test_only_the_first_action_on_a_guest_is_checked():
+    def refused(*actions):
+        plan = Plan(revision="r1", actions=actions, verdicts={})
+        return [finding.action for finding in check_ha_guests(in_ha("started"), plan)]
+
+    assert refused(ROLLBACK, REBOOT) == [ROLLBACK.id]
+    assert refused(REBOOT, ROLLBACK) == []

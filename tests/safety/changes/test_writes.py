@@ -2,9 +2,14 @@
 
 from dataclasses import replace
 
+import pytest
+
+from qlop.model.action.action import ConfigureGuest
 from qlop.model.guest.owner_mark import signed_description
+from qlop.safety.changes.writes import left_pending
 from tests import builders as b
 from tests.planner import planning
+from tests.safety.cases import planned_action, step
 
 WANT = b.desired_guest(options={"cores": "4"})
 GUEST = b.guest(
@@ -33,3 +38,33 @@ def test_record_that_changes_the_notes_is_refused():
 
     assert "qlop-was" in write.notes
     assert planning.refusals(approved, wrong) == ["notes"]
+
+
+def pending(key, running, stored):
+    """Return a configuration in which an option waits for a reboot."""
+    config = b.config(b.mark(), options={key: stored})
+    return replace(config, pending=frozenset({key}), running=b.config(options={key: running}))
+
+
+CORES = pending("cores", "2", "4")
+VGA = pending("vga", {"type": "std", "memory": "16"}, {"type": "qxl", "memory": "32"})
+
+
+@pytest.mark.parametrize(
+    ("have", "key", "value", "expected"),
+    [
+        pytest.param(CORES, "sockets", "2", True, id="option-is-not-pending-yet"),
+        pytest.param(CORES, "cores", "2", False, id="running-value"),
+        pytest.param(CORES, "cores", "4", False, id="pending-value"),
+        pytest.param(CORES, "cores", "8", True, id="third-value"),
+        pytest.param(replace(CORES, running=None), "cores", "8", False, id="running-is-unknown"),
+        pytest.param(pending("env", "A=1", "A=2"), "env", "A=3", False, id="variables"),
+        pytest.param(VGA, "vga", "type=std,memory=32", False, id="properties-of-both"),
+        pytest.param(VGA, "vga", "type=std,memory=64", True, id="third-value-of-a-property"),
+        pytest.param(VGA, "vga", "type=qxl", True, id="property-is-removed"),
+    ],
+)
+def test_only_a_new_value_is_left_pending(have, key, value, expected):
+    write = planned_action(step(ConfigureGuest, set={key: value})).action
+
+    assert left_pending(write, have, key) is expected

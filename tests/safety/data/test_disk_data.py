@@ -25,11 +25,13 @@ from tests.safety.cases import (
     known,
     marked,
     order,
+    reserved,
     step,
     vanished,
     vm,
     want,
 )
+from tests.safety.one_check import assert_findings
 
 DATA = DesiredDisk(slot="scsi1", size_bytes=1, storage=b.NAS, persistent=True)
 WANT = want(disks=(DATA,))
@@ -157,4 +159,50 @@ def test_volume_keeps_its_path_and_is_never_covered():
         taken_path=approved("disk-data", mp0=f"{first}/b"),
         covers=approved("disk-data", mp2="nas:1,mp=/a/"),
         covers_until_the_reboot=approved("disk-data", mp0=f"{first}/c", mp2="nas:1,mp=/a"),
+    )
+
+
+def with_backup_flag(stored, running=None):
+    """Return the guests of a case. With ``running``, the stored flag of the disk is pending."""
+    guest = vm(disks=[b.disk("scsi1", backup=stored)])
+    if running is None:
+        return [guest]
+    in_effect = b.config(disks=[b.disk("scsi1", backup=running)])
+    return [replace(guest, config=Known(replace(guest.config.value, running=in_effect)))]
+
+
+def test_only_a_disk_that_is_in_the_backups_can_leave_them():
+    leave = REFILL.but(
+        "disk-data", guests=with_backup_flag("1"), last={"set": {"scsi1": "nas:old,backup=0"}}
+    )
+    container = leave.but(
+        "disk-data", last={"kind": b.GuestKind.CONTAINER, "set": {"scsi1": "nas:old"}}
+    )
+    assert_findings(
+        check_disk_data,
+        vm=leave,
+        has_left_already=leave.but(guests=with_backup_flag("0")),
+        flag_is_pending=leave.but(guests=with_backup_flag("1", running="0")),
+        replaced_guest=leave.but(guests=[vm(disks=["scsi1"], line=f"0:{A},1:{B}")]),
+        container_loses_its_flag=container,
+        container_keeps_its_flag=container.but(last={"set": {"scsi1": "nas:old,backup=1"}}),
+        flag_of_container_is_pending=container.but(guests=with_backup_flag("1", running="0")),
+    )
+
+
+def test_new_clone_and_rollback_may_change_a_path():
+    disk = b.disk("mp0", mp="/a")
+    move = ADD.but(
+        "disk-data", guests=[vm(disks=[disk])], last={"set": {"mp0": f"{disk.volume},mp=/b"}}
+    )
+    fresh = [vm(disks=[disk], hardware_id="uuid:not-set-yet")]
+    assert_findings(
+        check_disk_data,
+        unasked=move,
+        new_clone=move.but(guests=fresh, history=reserved()),
+        finished_clone=move.but("disk-data", history=reserved()),
+        restored=move.but("disk-data", guests=fresh, history=reserved(by=b.Verb.RESTORE)),
+        rollback=move.but(last={"role": TrialRole.UNDO}),
+        bind_mount=move.but(guests=[vm(disks=[replace(disk, storage=None)])]),
+        no_path=move.but(last={"set": {"mp0": disk.volume}}),
     )

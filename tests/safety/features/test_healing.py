@@ -13,7 +13,7 @@ from qlop.model.features.healing import (
     StepKind,
     StepTaken,
 )
-from qlop.model.guest.health import CheckState, Condition, Health
+from qlop.model.guest.health import AgentCheck, CheckState, Condition, Health
 from qlop.model.orders.orders import Restart
 from tests import builders as b
 from tests.safety.one_action import (
@@ -71,6 +71,16 @@ def with_silent_agent(silent_s):
     return seen(site(), health=health, silent_s={b.WEB_VMID: silent_s})
 
 
+def with_failed_check(check=RULE.check, **flags):
+    state = CheckState(check=check, condition=ILL.condition, since=b.NOW, **flags)
+    return seen(site(), health={b.WEB_VMID: replace(ILL, checks=(state,))})
+
+
+def in_ha(state, failed):
+    source = declared(with_failed_check(failed), checks=(AgentCheck(),))
+    return with_guests(source, b.guest(ha_state=state))
+
+
 def with_order(**changes):
     return ordered(WEB, Restart, **{"service": b.WEB, "index": 1, "vmid": b.WEB_VMID} | changes)
 
@@ -93,6 +103,13 @@ CASES = {
         "healing",
     ),
     "in-ha": (with_guests(site(), b.guest(ha_state="started")), RESTART, "healing"),
+    "agent-has-failed-in-ha": (in_ha("started", "agent"), RESTART, ""),
+    "other-check-has-failed-in-ha": (in_ha("started", "other"), RESTART, "healing"),
+    "ha-is-working": (in_ha("migrate", "agent"), RESTART, "healing"),
+    "declined": (with_failed_check("other", is_declined=True), RESTART, "healing"),
+    "reply-is-awaited": (with_failed_check("other", is_awaited=True), RESTART, "healing"),
+    "in-doubt": (with_failed_check(is_in_doubt=True), RESTART, "healing"),
+    "other-check-is-in-doubt": (with_failed_check("other", is_in_doubt=True), RESTART, ""),
     "ignored-by-ha": (with_guests(site(), b.guest(ha_state="ignored")), RESTART, ""),
     "reset": (seen(site(), silent_s={b.WEB_VMID: 120}), RESET, ""),
     "reset-too-early": (seen(site(), silent_s={b.WEB_VMID: 119}), RESET, "healing"),

@@ -9,11 +9,13 @@ from qlop.model.action.action_id import action_id
 from qlop.model.cluster.cluster_object import ObservedObject, ObservedObjects, is_ours, mark_text
 from qlop.model.guest.guest import Power
 from qlop.model.observed.replication import ReplicationJob
+from qlop.model.orders.orders import Approve
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.reading import Known
 from qlop.model.subject import SURVIVE_KINDS, parse_subject
 from qlop.safety.features.survive import check_survive
 from tests import builders as b
+from tests.safety.cases import UNREAD, A, B, order, vm
 
 
 def own(name, **options):
@@ -33,7 +35,7 @@ STARTED, BOTH = own("ha/vm:10000", state="started"), rule("pve1,pve2")
 VM = b.guest(config=b.config(b.mark(), disks=[b.disk(volume=f"{b.LOCAL}:vm-10000-disk-0")]))
 
 
-def codes(kind, found, *others, synced=True, guest=VM, **options):
+def codes(kind, found, *others, synced=True, guest=VM, beside=(), orders=(), **options):
     """Return the findings of an action on ``found``, with a job to pve2 and the ``others``."""
     is_new = kind is AddObject
     there = [*others, *([] if is_new else [found])]
@@ -45,7 +47,9 @@ def codes(kind, found, *others, synced=True, guest=VM, **options):
         synced_at=b.NOW if synced else None,
     )
     observed = replace(
-        b.observed(guest, stores=[replace(one, plugin="zfspool") for one in b.storages()]),
+        b.observed(
+            guest, *beside, stores=[replace(one, plugin="zfspool") for one in b.storages()]
+        ),
         replication=Known({10000: (job,)}),
         objects={
             listed: ObservedObjects(
@@ -60,7 +64,7 @@ def codes(kind, found, *others, synced=True, guest=VM, **options):
         id=action_id(action), action=action, reason="", found=None if is_new else found
     )
     findings = check_survive(
-        b.plan_input(b.desired(b.desired_guest()), observed), planned, {b.CLUSTER}
+        b.plan_input(b.desired(b.desired_guest()), observed, orders=orders), planned, {b.CLUSTER}
     )
     return " ".join(one.code.removeprefix("audit-") for one in findings)
 
@@ -111,3 +115,64 @@ def test_group_stays_ours_when_pve_9_makes_a_rule_of_it():
         replace(group, subject=parse_subject("ha-rule/ha-group-qlop-10000")), {b.CLUSTER}
     )
     assert not is_ours(replace(group, subject=parse_subject("ha-rule/other")), {b.CLUSTER})
+
+
+def approval_of(kind, target, **options):
+    return [order(Approve, action=action_id(kind(about=target.subject, options=options)))]
+
+
+def test_approval_allows_an_adoption_but_no_removal_of_an_unmanaged_object():
+    foreign = replace(JOB, options={})
+    adoption = approval_of(EditObject, foreign, **JOB.options)
+
+    assert codes(EditObject, foreign, orders=adoption, **JOB.options) == ""
+    assert codes(RemoveObject, foreign, orders=approval_of(RemoveObject, foreign)) == "not-ours"
+    assert codes(RemoveObject, STARTED, orders=approval_of(RemoveObject, STARTED)) == ""
+
+
+def test_release_of_an_object_changes_only_its_comment():
+    assert codes(EditObject, STARTED, comment="", state="started") == ""
+    assert codes(EditObject, STARTED, comment="", state="stopped") == "unsigned"
+
+
+def test_guest_of_a_replacement_leaves_ha_without_an_approval():
+    assert codes(RemoveObject, STARTED, guest=vm(line=f"0:{A}")) == ""
+    assert codes(RemoveObject, STARTED, beside=[vm(B, line=f"0:{A}")]) == ""
+    assert codes(RemoveObject, STARTED, beside=[vm(B, line=f"0:{B}")]) == "unapproved"
+    assert codes(RemoveObject, STARTED, beside=[vm(B, index=2, line=f"0:{A}")]) == "unapproved"
+    assert codes(RemoveObject, STARTED, beside=[vm(B, owner=None)]) == "unapproved"
+    assert codes(RemoveObject, STARTED, guest=b.guest(config=UNREAD)) == "unapproved"
+
+
+def test_node_that_the_comment_names_may_stay_without_a_known_copy():
+    named = rule("pve1,pve2", comment=f"pve1,pve2,pve3 {BOTH.options['comment']}")
+
+    assert codes(EditObject, named, synced=False) == ""
+    assert codes(EditObject, BOTH, synced=False) == "no-data"
+    assert codes(EditObject, named, synced=False, nodes="pve1,pve3") == "no-data"
+
+
+def test_groups_and_negative_rules_limit_the_nodes_too():
+    def start(limit, **options):
+        return codes(EditObject, IGNORED, limit, state="started", **options)
+
+    group = own("ha-group/qlop-10000", nodes="pve1,pve2", restricted="1")
+
+    assert start(group, group="qlop-10000") == ""
+    assert start(group) == "no-data"
+    assert start(rule("pve3", affinity="negative")) == ""
+    assert start(rule("pve2", affinity="negative")) == "no-data"
+    assert start(rule("pve1,pve2", disable="1")) == "no-data"
+
+
+@pytest.mark.parametrize(
+    ("disk", "expected"),
+    [
+        pytest.param(b.disk(volume=f"{b.LOCAL}:disk", replicate="0"), "no-data", id="not-copied"),
+        pytest.param(b.disk(volume=f"{b.NAS}:disk", replicate="0"), "", id="shared"),
+        pytest.param(b.disk(volume=f"{b.LOCAL}:cloudinit", replicate="0"), "", id="cloud-init"),
+        pytest.param(replace(b.disk(volume="none", media="cdrom"), storage=None), "", id="no-cd"),
+    ],
+)
+def test_each_local_disk_needs_a_copy(disk, expected):
+    assert codes(AddObject, BOTH, guest=vm(disks=[disk])) == expected
