@@ -14,11 +14,9 @@ def check_own_guest(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the actions that would stop qlop's own guest, or disconnect it from the network."""
     for planned in plan.on_guests:
         guest = source.observed.guests.get(planned.action.vmid)
-        if (
-            guest is not None
-            and _interrupts(planned)
-            and source.machine.is_guest(guest, source.history.last_known)
-        ):
+        if guest is None or not _interrupts(planned):
+            continue
+        if source.machine.is_guest(guest, source.history.last_known):
             yield refused(
                 planned, "own-guest", f"interrupts guest {guest.vmid}, in which qlop runs"
             )
@@ -28,6 +26,7 @@ def _interrupts(planned: PlannedAction) -> bool:
     action = planned.action
     if isinstance(action, MigrateGuest):
         return action.mode is not MigrationMode.ONLINE
-    return traits_of(action).downtime in {Downtime.ALWAYS, Downtime.STOPPED} or any(
-        change.field.startswith("net") for change in planned.changes
-    )
+    if traits_of(action).downtime in {Downtime.ALWAYS, Downtime.STOPPED}:
+        return True
+    # Without its network, qlop could not reach PVE to undo the change.
+    return any(change.field.startswith("net") for change in planned.changes)

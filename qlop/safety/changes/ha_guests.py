@@ -10,7 +10,9 @@ from qlop.model.action import expect
 from qlop.model.cluster.cluster_object import is_ours
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import parse_mark
+from qlop.model.ids import NodeName
 from qlop.model.messages.finding import Finding
+from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.active_orders import in_force
 from qlop.model.orders.renames import cluster_names
@@ -23,7 +25,7 @@ _RESTING = frozenset({"started", "stopped", "disabled"})
 
 _THROUGH_HA = act.StartGuest | act.ShutdownGuest | act.MigrateGuest
 _RESTARTS = act.RebootGuest | act.RestartGuest | act.ResetGuest | act.RestartUnit | act.ResumeGuest
-_AGAINST_HA = act.RollbackSnapshot | act.ReassignDisk
+_NEEDS_STOPPED_GUEST = act.RollbackSnapshot | act.ReassignDisk | act.DestroyGuest
 
 
 def check_ha_guests(source: PlanInput, plan: Plan) -> Iterator[Finding]:
@@ -31,8 +33,9 @@ def check_ha_guests(source: PlanInput, plan: Plan) -> Iterator[Finding]:
 
     Only the first action on a guest is sent, so the later ones are checked in a later plan.
     """
-    first = {planned.action.subject: planned for planned in reversed(plan.on_guests)}
-    for planned in first.values():
+    # Read backwards, each action replaces the later ones of its guest.
+    first_actions = {planned.action.subject: planned for planned in reversed(plan.on_guests)}
+    for planned in first_actions.values():
         guest = source.observed.guests.get(planned.action.vmid)
         if guest is None or guest.ha_state in {"", "ignored"}:
             continue
@@ -51,30 +54,37 @@ def has_own_resource(source: PlanInput, guest: ObservedGuest) -> bool:
     listing = source.observed.objects.get(SubjectKind.HA_RESOURCE)
     if listing is None or not isinstance(listing.found, Known):
         return False
-    name = f"{'vm' if guest.kind is GuestKind.VM else 'ct'}:{guest.vmid}"
-    found = listing.found.value.get(Subject(SubjectKind.HA_RESOURCE, name).object_id)
+    prefix = "vm" if guest.kind is GuestKind.VM else "ct"
+    subject = Subject(SubjectKind.HA_RESOURCE, f"{prefix}:{guest.vmid}")
+    resource = listing.found.value.get(subject.object_id)
+    if resource is None:
+        return False
     renames = in_force(source.orders, source.now).renames
-    return found is not None and is_ours(
-        found, {*cluster_names(renames, source.desired.cluster.name)}
-    )
+    names = set(cluster_names(renames, source.desired.cluster.name))
+    return is_ours(resource, names)
 
 
 def _needs_ownership(planned: PlannedAction) -> bool:
     """Return whether an action changes the power of a guest for longer than a restart."""
     if isinstance(planned.action, act.StartGuest):
-        return not expect.COMPLETION.is_in(planned)
-    return isinstance(planned.action, act.ShutdownGuest | act.DestroyGuest | _AGAINST_HA)
+        completes_replacement = expect.COMPLETION.is_in(planned)
+        return not completes_replacement
+    return isinstance(planned.action, act.ShutdownGuest | _NEEDS_STOPPED_GUEST)
 
 
 def _objection(source: PlanInput, planned: PlannedAction, guest: ObservedGuest) -> str:
-    action, state = planned.action, guest.ha_state
-    if isinstance(action, _AGAINST_HA | act.DestroyGuest) or _ends_turn(planned, guest):
+    """Return why an action on a guest with an HA resource of qlop is unsafe, empty if it is safe."""
+    action = planned.action
+    if isinstance(action, _NEEDS_STOPPED_GUEST) or _ends_turn(planned, guest):
         return "relies on a stopped guest that PVE HA could start"
-    if not isinstance(action, _THROUGH_HA | _RESTARTS) or (
-        source.observed.ha_ignores_guests and not isinstance(action, act.MigrateGuest)
-    ):
+    if not isinstance(action, _THROUGH_HA | _RESTARTS):
         return ""
-    if state not in _RESTING or (state == "started" and guest.power is Power.STOPPED):
+    if source.observed.ha_ignores_guests and not isinstance(action, act.MigrateGuest):
+        return ""
+
+    state = guest.ha_state
+    is_about_to_start = state == "started" and guest.power is Power.STOPPED
+    if state not in _RESTING or is_about_to_start:
         return f"changes a guest on which PVE HA is working, or has failed (state: {state})"
     if isinstance(action, act.ShutdownGuest) and not action.force_stop:
         return "lets PVE HA stop a guest by force, which its manifest does not allow"
@@ -85,20 +95,34 @@ def _objection(source: PlanInput, planned: PlannedAction, guest: ObservedGuest) 
 
 def _ends_turn(planned: PlannedAction, guest: ObservedGuest) -> bool:
     """Return whether an action writes that another guest takes over from this stopped one."""
-    action, expected = planned.action, planned.precondition
-    if not isinstance(action, act.ConfigureGuest) or not expected:
+    if not isinstance(planned.action, act.ConfigureGuest):
         return False
-    mark = parse_mark(action.set.get("description", ""))
-    has_ended = mark is not None and any(turn.vmid != guest.vmid for turn in mark.line[-1:])
-    return has_ended and expected.power is Power.STOPPED
+    if planned.precondition is None or planned.precondition.power is not Power.STOPPED:
+        return False
+    new_mark = parse_mark(planned.action.set.get("description", ""))
+    if new_mark is None or not new_mark.line:
+        return False
+    return new_mark.line[-1].vmid != guest.vmid
 
 
 def _lacks_copy(source: PlanInput, guest: ObservedGuest, action: act.MigrateGuest) -> bool:
-    found = source.observed.replication
-    jobs = found.value.get(guest.vmid, ()) if isinstance(found, Known) else ()
-    return bool(jobs) and not any(
-        job.synced_at is not None
-        and job.is_enabled
-        and action.target == (job.source if job.target == guest.node else job.target)
-        for job in jobs
-    )
+    """Return whether a guest is known to be replicated, but not to the target of its migration."""
+    replication = source.observed.replication
+    if not isinstance(replication, Known):
+        return False
+    jobs = replication.value.get(guest.vmid, ())
+    if not jobs:
+        return False
+    for job in jobs:
+        has_copied = job.is_enabled and job.synced_at is not None
+        if has_copied and node_of_copy(job, guest) == action.target:
+            return False
+    return True
+
+
+def node_of_copy(job: ReplicationJob, guest: ObservedGuest) -> NodeName | None:
+    """Return the node to which a job copies the disks of a guest."""
+    # After a failover, the guest is on the target of its job, until PVE turns the job around.
+    if job.target == guest.node:
+        return job.source
+    return job.target

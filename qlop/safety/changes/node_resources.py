@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from qlop.model.action.action import ConfigureGuest, CreateGuest
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.messages.finding import Finding
-from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
+from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.units import MIB
 from qlop.safety.finding import refused
 from qlop.safety.managed_guests import known_config
@@ -21,44 +21,85 @@ def check_node_limits(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """
     for planned in plan.on_guests:
         action = planned.action
-        if isinstance(action, ConfigureGuest | CreateGuest):
-            written = action.set if isinstance(action, ConfigureGuest) else action.params
-            for missing in _missing(source, planned, written):
-                why = f"needs {missing}, which node {action.node} does not have"
-                yield refused(planned, "node-limits", why)
+        if isinstance(action, ConfigureGuest):
+            written = action.set
+        elif isinstance(action, CreateGuest):
+            written = action.params
+        else:
+            continue
+        bridges = _missing_bridges(source, action, written)
+        capacity = _missing_capacity(source, action, written)
+        for missing in bridges + capacity:
+            why = f"needs {missing}, which node {action.node} does not have"
+            yield refused(planned, "node-limits", why)
 
 
-def _missing(
-    source: PlanInput, planned: PlannedAction, written: Mapping[str, str]
-) -> Iterator[str]:
-    action, observed = planned.action, source.observed
-    config = known_config(observed.guests.get(action.vmid))
+def _missing_bridges(
+    source: PlanInput, action: ConfigureGuest | CreateGuest, written: Mapping[str, str]
+) -> list[str]:
+    """Return a text for each newly written bridge that the node is known to lack."""
+    site = source.observed.site
+    bridges_of_node = site.bridges.get(action.node) if site is not None else None
+    if bridges_of_node is None:
+        return []
+    config = known_config(source.observed.guests.get(action.vmid))
     nics = config.nics if config is not None else {}
-    bridges = observed.site.bridges.get(action.node) if observed.site is not None else None
+
+    missing = []
     for key, value in written.items():
-        bridge = _bridge(value) if key.startswith("net") else ""
-        is_new = key not in nics or nics[key].properties.get("bridge") != bridge
-        if bridge and is_new and bridges is not None and bridge not in bridges:
-            yield f"bridge {bridge}"
-    node, want = observed.nodes.get(action.node), source.desired.guests.get(action.subject)
-    if node is None or want is None:
-        return
-    old = config.options if config is not None else {}
-    deleted = action.delete if isinstance(action, ConfigureGuest) else ()
-    new = {**{key: old[key] for key in old if key not in deleted}, **written}
-    cores = _number(new, "cores") * _number(new, "sockets")
-    old_cores = _number(old, "cores") * _number(old, "sockets")
-    if action.kind is GuestKind.VM and 0 < node.cores < cores and cores > old_cores:
-        yield f"{cores} cores"
-    memory = _number(written, "memory")
-    usable = node.memory_bytes * max(1.0, source.desired.cluster.policy.memory_overcommit)
-    is_more = memory > _number(old, "memory") and 0 < usable < memory * MIB
-    if is_more and want.power is Power.RUNNING:
-        yield f"{memory} MiB of memory"
+        if not key.startswith("net"):
+            continue
+        bridge = _bridge(value)
+        if key in nics and nics[key].properties.get("bridge") == bridge:
+            continue
+        if bridge and bridge not in bridges_of_node:
+            missing.append(f"bridge {bridge}")
+    return missing
 
 
 def _bridge(nic: str) -> str:
-    return dict(part.partition("=")[::2] for part in nic.split(",")).get("bridge", "")
+    """Return the bridge in a value like ``virtio,bridge=vmbr0``, empty if it has none."""
+    properties = {}
+    for part in nic.split(","):
+        name, _, value = part.partition("=")
+        properties[name] = value
+    return properties.get("bridge", "")
+
+
+def _missing_capacity(
+    source: PlanInput, action: ConfigureGuest | CreateGuest, written: Mapping[str, str]
+) -> list[str]:
+    """Return texts for the cores and the memory that grow beyond the size of the whole node.
+
+    A size of 0 means that the node has not reported it.
+    """
+    node = source.observed.nodes.get(action.node)
+    want = source.desired.guests.get(action.subject)
+    if node is None or want is None:
+        return []
+    config = known_config(source.observed.guests.get(action.vmid))
+    before = config.options if config is not None else {}
+    deleted = action.delete if isinstance(action, ConfigureGuest) else ()
+    after = {key: value for key, value in before.items() if key not in deleted}
+    after.update(written)
+
+    missing = []
+    cores = _total_cores(after)
+    if action.kind is GuestKind.VM and cores > _total_cores(before):
+        if 0 < node.cores < cores:
+            missing.append(f"{cores} cores")
+
+    memory_mib = _number(written, "memory")
+    if want.power is Power.RUNNING and memory_mib > _number(before, "memory"):
+        overcommit = max(1.0, source.desired.cluster.policy.memory_overcommit)
+        usable_bytes = node.memory_bytes * overcommit
+        if 0 < usable_bytes < memory_mib * MIB:
+            missing.append(f"{memory_mib} MiB of memory")
+    return missing
+
+
+def _total_cores(options: Mapping[str, OptionValue]) -> int:
+    return _number(options, "cores") * _number(options, "sockets")
 
 
 def _number(options: Mapping[str, OptionValue], key: str) -> int:

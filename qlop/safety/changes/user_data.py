@@ -1,13 +1,13 @@
 """Check that no CD has a secret, and that no VM starts with the wrong drive for cloud-init."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from qlop.model.action.action import StartGuest
 from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.source_file import CD_NAME
 from qlop.model.messages.finding import Finding
-from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import refused
 from qlop.safety.managed_guests import known_config
 
@@ -17,23 +17,38 @@ _PASSWORD = re.compile(r"""passw(?:or)?d\\?["']?:|[sS]ecret:[\w.-]+@""")
 
 
 def check_user_data(source: PlanInput, plan: Plan) -> Iterator[Finding]:
-    """Yield the uploads and the starts that violate these rules."""
+    """Yield the uploads of a CD with a secret, and the starts with the wrong cloud-init drive."""
     for upload in plan.on_objects:
-        files = upload.image.cd_files if upload.image is not None else ()
-        if any(
-            _SECRET.search(text) or (name != "user-data" and _PASSWORD.search(text))
-            for name, text in files
-        ):
+        if upload.image is not None and _has_secret(upload.image.cd_files):
             yield refused(upload, "secret", "would put a secret on a CD that others can attach")
     for planned in plan.on_guests:
-        if not isinstance(planned.action, StartGuest) or planned.after:
-            continue
-        config = known_config(source.observed.guests.get(planned.action.vmid))
-        if config is None or config.mark is None:
-            continue
-        disks = config.disks.values()
-        has_cd = any(":iso/qlop-" in one.volume and one.volume.endswith(CD_NAME) for one in disks)
-        if has_cd and any(map(is_cloud_init_drive, disks)):
-            yield refused(planned, "premise", "starts a VM with PVE's drive beside qlop's CD")
-        elif config.mark.login == "after-user-data" and not has_cd:
-            yield refused(planned, "premise", "starts a new VM without its user data")
+        # A start that follows other actions is planned again, with the drives of that time.
+        if isinstance(planned.action, StartGuest) and not planned.after:
+            yield from _check_drives(source, planned)
+
+
+def _has_secret(files: Iterable[tuple[str, str]]) -> bool:
+    for name, text in files:
+        if _SECRET.search(text):
+            return True
+        if name != "user-data" and _PASSWORD.search(text):
+            return True
+    return False
+
+
+def _check_drives(source: PlanInput, start: PlannedAction) -> Iterator[Finding]:
+    """Yield a finding if a VM would start with two drives for cloud-init, or without its CD."""
+    config = known_config(source.observed.guests.get(start.action.vmid))
+    if config is None or config.mark is None:
+        return
+    disks = config.disks.values()
+    has_own_cd = any(_is_own_cd(disk.volume) for disk in disks)
+    if has_own_cd:
+        if any(is_cloud_init_drive(disk) for disk in disks):
+            yield refused(start, "premise", "starts a VM with PVE's drive beside qlop's CD")
+    elif config.mark.login == "after-user-data":
+        yield refused(start, "premise", "starts a new VM without its user data")
+
+
+def _is_own_cd(volume: str) -> bool:
+    return ":iso/qlop-" in volume and volume.endswith(CD_NAME)

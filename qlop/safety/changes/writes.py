@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from qlop.model.action.action import ConfigureGuest, RebootGuest, RestartGuest
+from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import is_met
 from qlop.model.guest.owner_mark import parse_mark, strip_mark
 from qlop.model.messages.finding import Finding
@@ -12,50 +13,77 @@ from qlop.model.plan.plan import NOTES, Plan, PlanInput, PlannedAction
 from qlop.safety.finding import refused
 from qlop.safety.managed_guests import known_config
 
+_PLAIN = ""
+"""The name for the value of an option that has no properties, such as ``cores``."""
+
 
 def check_notes(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the writes whose value record would change other parts of the notes."""
     for planned in plan.on_guests:
-        write, guest = planned.action, source.observed.guests.get(planned.action.vmid)
-        have = known_config(guest) if guest is not None else None
-        if planned.notes and isinstance(write, ConfigureGuest) and have is not None:
-            both = (planned.notes, write.set.get(NOTES, str(have.options.get(NOTES, ""))))
-            if len({(strip_mark(one), parse_mark(one)) for one in both}) > 1:
-                yield refused(planned, "notes", "would change more than the value record")
+        write = planned.action
+        if not planned.notes or not isinstance(write, ConfigureGuest):
+            continue
+        have = known_config(source.observed.guests.get(write.vmid))
+        if have is None:
+            continue
+        present_notes = str(have.options.get(NOTES, ""))
+        intended_notes = write.set.get(NOTES, present_notes)
+        # ``planned.notes`` is sent in their place. Both comparisons ignore the value record.
+        has_same_text = strip_mark(planned.notes) == strip_mark(intended_notes)
+        has_same_mark = parse_mark(planned.notes) == parse_mark(intended_notes)
+        if not has_same_text or not has_same_mark:
+            yield refused(planned, "notes", "would change more than the value record")
 
 
 def last_reboots(plan: Plan) -> dict[int, PlannedAction]:
     """Return the reboot or restart of each guest whose actions end with one, by VMID."""
-    last = {planned.action.vmid: planned for planned in plan.on_guests}
+    last_actions = {planned.action.vmid: planned for planned in plan.on_guests}
     return {
-        vmid: one
-        for vmid, one in last.items()
-        if isinstance(one.action, RebootGuest | RestartGuest)
+        vmid: planned
+        for vmid, planned in last_actions.items()
+        if isinstance(planned.action, RebootGuest | RestartGuest)
     }
 
 
 def left_pending(write: ConfigureGuest, have: GuestConfig, key: str) -> bool:
-    """Return whether a write gives an option a value that is neither in effect nor pending yet."""
+    """Return whether a write gives an option a value that is neither in effect nor pending yet.
+
+    ``key`` is an option that the write changes, and that needs a reboot.
+    """
     if key not in have.pending:
         return True
     if have.running is None or key == "env":  # The running value is not known exactly.
         return False
-    new, *known = (
-        _parts(one, key)
-        for one in (as_written(write.kind, have, write.set, write.delete), as_running(have), have)
-    )
-    return new != known[0] and not all(
-        any(
-            is_met(write.kind, key, {name: new.get(name, "")}, old)
-            if name
-            else is_met(write.kind, key, new.get("", ""), old.get(""))
-            for old in known
-        )
-        for name in {*new, *known[1]}
-    )
+    written = _properties(as_written(write.kind, have, write.set, write.delete), key)
+    running = _properties(as_running(have), key)
+    pending = _properties(have, key)
+    if written == running:
+        return False
+
+    for name in written.keys() | pending.keys():
+        value = written.get(name, "")
+        is_in_effect = _has_value(write.kind, key, running, name, value)
+        is_pending = _has_value(write.kind, key, pending, name, value)
+        if not is_in_effect and not is_pending:
+            return True
+    return False
 
 
-def _parts(have: GuestConfig, key: str) -> dict[str, str]:
+def _properties(have: GuestConfig, key: str) -> dict[str, str]:
+    """Return the properties of an option or device. A plain value has the name ``_PLAIN``."""
     device = have.disks.get(key) or have.nics.get(key)
-    value = device.properties if device is not None else have.options.get(key, {})
-    return {"": value} if isinstance(value, str) else dict(value)
+    if device is not None:
+        return dict(device.properties)
+    value = have.options.get(key, {})
+    if isinstance(value, str):
+        return {_PLAIN: value}
+    return dict(value)
+
+
+def _has_value(
+    kind: GuestKind, key: str, properties: dict[str, str], name: str, value: str
+) -> bool:
+    """Return whether the property ``name`` of the option ``key`` has a value, also by default."""
+    if name == _PLAIN:
+        return is_met(kind, key, value, properties.get(_PLAIN))
+    return is_met(kind, key, {name: value}, properties)

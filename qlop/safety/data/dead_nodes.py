@@ -11,25 +11,51 @@ from qlop.safety.finding import refused
 
 
 def check_relocations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
-    """Yield the actions that could run such a guest twice, or lose what only its old node has."""
-    for planned in plan.on_guests if source.orders.relocations else ():
-        action, found = planned.action, relocation_of(source, planned.action.vmid)
-        if found is None:
+    """Yield the actions that could run a guest of a dead node twice, or lose its disks there."""
+    if not source.orders.relocations:
+        return
+    for planned in plan.on_guests:
+        action = planned.action
+        relocation = relocation_of(source, action.vmid)
+        if relocation is None:
             continue
-        node, lacks_disks = found.order.node, bool(found.local_volumes) and not found.has_run
-        is_kept = found.is_moved or found.is_replaced
-        if isinstance(action, act.DestroyGuest) and lacks_disks and is_kept:
+        node = relocation.order.node
+        if isinstance(action, act.DestroyGuest) and not _may_destroy(relocation):
             yield refused(planned, "data-loss", f"destroys a guest with old disks on {node}")
-        if not found.is_moved:
+
+        if not relocation.is_moved:
             continue
-        if isinstance(action, act.MigrateGuest) and (lacks_disks or action.target == node):
-            yield refused(planned, "data-loss", f"moves a guest with old disks on {node}")
-        if isinstance(action, act.StartGuest) and not _may_start(found):
+        if isinstance(action, act.MigrateGuest):
+            if _is_data_left_on_old_node(relocation) or action.target == node:
+                yield refused(planned, "data-loss", f"moves a guest with old disks on {node}")
+        if isinstance(action, act.StartGuest) and not _may_start(relocation):
             yield refused(planned, "two-at-once", f"starts a guest that {node} still has")
 
 
-def _may_start(found: Relocation) -> bool:
-    if found.is_node_back:
-        return bool(found.has_node_booted) and (found.has_run or not found.local_volumes)
-    has_data = not found.local_volumes or found.order.means is Means.REPLICA
-    return found.has_run or (found.is_confirmed and has_data)
+def _may_destroy(relocation: Relocation) -> bool:
+    if relocation.is_moved or relocation.is_replaced:
+        return not _is_data_left_on_old_node(relocation)
+    return True
+
+
+def _is_data_left_on_old_node(relocation: Relocation) -> bool:
+    """Return whether the guest has local disks, and has not yet run on another node."""
+    return bool(relocation.local_volumes) and not relocation.has_run
+
+
+def _may_start(relocation: Relocation) -> bool:
+    """Return whether a guest whose configuration has left the dead node may start."""
+    if relocation.is_node_back:
+        # A node that was only cut off still runs the old process of the guest.
+        if not relocation.has_node_booted:
+            return False
+        return not _is_data_left_on_old_node(relocation)
+
+    if relocation.has_run:
+        return True
+    # An offline node may still run the guest, unless a person has confirmed that it is off.
+    if not relocation.is_confirmed:
+        return False
+    if relocation.local_volumes:
+        return relocation.order.means is Means.REPLICA
+    return True

@@ -1,164 +1,292 @@
 """Check that no disk with data becomes an empty one, or leaves the backups, without an order."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from qlop.model.action.action import ConfigureGuest, Creation, DeleteBackup
 from qlop.model.action.verb import Verb
+from qlop.model.archives.archives import Archive
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.owner_mark import parse_mark
+from qlop.model.guest.owner_mark import OwnerMark, parse_mark
 from qlop.model.guest.value_record import parse_record
+from qlop.model.ids import VmId
 from qlop.model.messages.finding import Finding
+from qlop.model.observed.state import GuestConfig
 from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.safety.consent.orders import is_approved
+from qlop.safety.data.replica_guests import vmid_in_use
 from qlop.safety.finding import refused
 from qlop.safety.identity.restores import is_ordered
 from qlop.safety.managed_guests import is_data, known_config
 
 NEW_VOLUME = re.compile(r"[^:,]+:[\d.]+(,|$)")
+"""A value like ``local-lvm:32``, for which PVE creates an empty volume."""
 
 
 def check_disk_data(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the actions that lose the data of a disk, or its last backup, unasked."""
     for planned in plan.on_guests:
-        want, action, why = source.desired.guests.get(planned.action.subject), planned.action, ""
+        action = planned.action
+        want = source.desired.guests.get(action.subject)
         if want is None:
             continue
+        why = ""
         if isinstance(action, ConfigureGuest):
-            why = (
-                _undo(source, action) if planned.undoes else _write(source, want, planned, action)
-            )
-            why = why or _paths(source, want, planned, action)
+            why = _loss_by_write(source, want, planned, action)
         elif isinstance(action, Creation) and not is_ordered(source, planned):
-            why = _creation(source, want)
+            why = _loss_by_creation(source, want)
         elif isinstance(action, DeleteBackup):
-            why = _deletion(source, action)
+            why = _loss_by_deletion(source, action)
         if why:
             yield refused(planned, "disk-data", why)
 
 
 def is_approved_loss(source: PlanInput, planned: PlannedAction) -> bool:
     """Return whether a person has approved a write whose losses are all about its own disks."""
-    want = source.desired.guests.get(planned.action.subject)
     if planned.impact is not Impact.DATA_LOSS or not isinstance(planned.action, ConfigureGuest):
         return False
-    lost = {change.field for change in planned.changes if change.impact is Impact.DATA_LOSS}
+    want = source.desired.guests.get(planned.action.subject)
+    lost_fields = {change.field for change in planned.changes if change.impact is Impact.DATA_LOSS}
+    if want is None or not lost_fields:
+        return False
+
+    approvable = {disk.slot for disk in want.disks}
+    approvable.add("boot")
     config = known_config(source.observed.guests.get(planned.action.vmid))
-    record = parse_record(config.mark.record) if config and config.mark else {}
-    # A disk whose entry was removed gets the values that it had before.
-    slots = {"boot", *(name.partition(".")[0] for name in record)}
-    is_declared = bool(want and lost and lost <= slots.union(disk.slot for disk in want.disks))
-    return is_declared and is_approved(source, in_force(source.orders, source.now), planned)
+    if config is not None and config.mark is not None:
+        # A disk whose entry was removed gets the values that it had before.
+        for name in parse_record(config.mark.record):
+            option, _, _ = name.partition(".")
+            approvable.add(option)
+
+    if not lost_fields.issubset(approvable):
+        return False
+    return is_approved(source, in_force(source.orders, source.now), planned)
 
 
-def _undo(source: PlanInput, action: ConfigureGuest) -> str:
-    """Return which disk a rollback would take from its guest. No approval includes that."""
+def _loss_by_write(
+    source: PlanInput, want: DesiredGuest, planned: PlannedAction, action: ConfigureGuest
+) -> str:
+    """Return how a write of the configuration would lose data, empty if it is allowed."""
     config = known_config(source.observed.guests.get(action.vmid))
-    for slot, disk in sorted(config.disks.items()) if config is not None else ():
-        volume = action.set.get(slot, disk.volume).partition(",")[0]
-        if not disk.is_cdrom and (slot in action.delete or volume != disk.volume):
+    if config is None:
+        return ""
+    if planned.undoes:
+        why = _loss_by_undo(action, config)
+    else:
+        why = _loss_by_disks(source, want, planned, action, config)
+    if why:
+        return why
+    return _loss_by_paths(source, want, planned, action, config)
+
+
+def _loss_by_undo(action: ConfigureGuest, config: GuestConfig) -> str:
+    """Return which disk a rollback would take from its guest. No approval includes that."""
+    for slot, disk in sorted(config.disks.items()):
+        if disk.is_cdrom:
+            continue
+        volume_after, _, _ = action.set.get(slot, disk.volume).partition(",")
+        if slot in action.delete or volume_after != disk.volume:
             return f"detaches {disk.volume} to undo a change"
     return ""
 
 
-def _write(
-    source: PlanInput, want: DesiredGuest, planned: PlannedAction, action: ConfigureGuest
+def _loss_by_disks(
+    source: PlanInput,
+    want: DesiredGuest,
+    planned: PlannedAction,
+    action: ConfigureGuest,
+    config: GuestConfig,
 ) -> str:
-    config = known_config(source.observed.guests.get(action.vmid))
-    known = source.history.last_known.get(action.vmid)
-    if config is None or config.mark is None:
+    """Return how a write would hide a missing disk, or end the backups of a disk, unasked."""
+    mark = config.mark
+    if mark is None:
         return ""
-    had = {
-        *config.mark.moved_disks,
-        *(config.running or config).disks,
-        *(known.disks.used if known else ()),
-    }
-    gone = {slot for slot in had - config.disks.keys() if is_data(want, slot)}
-    gone &= {disk.slot for disk in want.disks if disk.volume is None}
-    mark = parse_mark(action.set.get("description", ""))
-    turns = [[one.vmid for one in found.line[-1:]] for found in (config.mark, mark) if found]
-    was_replaced = turns[0] not in ([], [action.vmid]) and turns[-1] == [action.vmid]
-    if gone and was_replaced and want.replica in source.history.vanished:
-        is_claimed = action.vmid in in_force(source.orders, source.now).claims
-        return "" if is_claimed else f"returns to a guest that no longer has {min(gone)}"
+    missing = _missing_data_disks(source, want, action.vmid, config, mark)
+
+    # A replaced guest may have given its data to the successor that has now vanished.
+    if missing and _returns_to_use(action, mark) and want.replica in source.history.vanished:
+        if action.vmid in in_force(source.orders, source.now).claims:
+            return ""
+        return f"returns to a guest that no longer has {min(missing)}"
+
     for slot, value in sorted(action.set.items()):
-        parts, why = value.split(","), ""
-        if slot in gone and NEW_VOLUME.match(value):
+        if slot in missing and NEW_VOLUME.match(value):
             why = f"creates an empty {slot} in place of one that had data"
-        elif known and slot in (known.disks.saved or ()) and slot in config.disks:
-            # A pending `backup=1` has saved nothing yet, so it may be discarded.
-            disks = (config.disks[slot], (config.running or config).disks.get(slot))
-            olds = {disk.properties.get("backup") for disk in disks if disk is not None}
-            is_vm = action.kind is GuestKind.VM
-            leaves = "0" not in olds and "backup=0" in parts if is_vm else olds == {"1"}
-            is_in_use = turns[0] in ([], [action.vmid])
-            if leaves and "backup=1" not in parts and is_in_use and is_data(want, slot):
-                why = f"takes {slot} out of the backups"
-        if why and not is_approved(source, in_force(source.orders, source.now), planned):
+        elif _leaves_backups(source, action, config, slot) and is_data(want, slot):
+            why = f"takes {slot} out of the backups"
+        else:
+            continue
+        if not is_approved(source, in_force(source.orders, source.now), planned):
             return why
     return ""
 
 
-def _paths(
-    source: PlanInput, want: DesiredGuest, planned: PlannedAction, action: ConfigureGuest
+def _missing_data_disks(
+    source: PlanInput, want: DesiredGuest, vmid: VmId, config: GuestConfig, mark: OwnerMark
+) -> set[str]:
+    """Return the slots that had data, are vacant now, and would get a new volume by the manifest."""
+    former_slots = set(mark.moved_disks)
+    if config.running is not None:
+        former_slots.update(config.running.disks)
+    last_known = source.history.last_known.get(vmid)
+    if last_known is not None:
+        former_slots.update(last_known.disks.used)
+
+    missing = set()
+    for disk in want.disks:
+        if disk.volume is not None:
+            continue
+        is_gone = disk.slot in former_slots and disk.slot not in config.disks
+        if is_gone and is_data(want, disk.slot):
+            missing.add(disk.slot)
+    return missing
+
+
+def _returns_to_use(action: ConfigureGuest, mark: OwnerMark) -> bool:
+    """Return whether a write puts its guest into use, while its ``mark`` names another one."""
+    new_mark = parse_mark(action.set.get("description", ""))
+    return _is_other_guest_in_use(mark, action.vmid) and vmid_in_use(new_mark) == action.vmid
+
+
+def _is_other_guest_in_use(mark: OwnerMark | None, vmid: VmId) -> bool:
+    in_use = vmid_in_use(mark)
+    return in_use is not None and in_use != vmid
+
+
+def _leaves_backups(
+    source: PlanInput, action: ConfigureGuest, config: GuestConfig, slot: str
+) -> bool:
+    """Return whether a write takes a disk of the guest in use out of backups that have it now."""
+    last_known = source.history.last_known.get(action.vmid)
+    if last_known is None or last_known.disks.saved is None:
+        return False
+    if slot not in last_known.disks.saved or slot not in config.disks:
+        return False
+    if _is_other_guest_in_use(config.mark, action.vmid):
+        return False
+    written = action.set[slot].split(",")
+    if "backup=1" in written:
+        return False
+
+    # A pending `backup=1` has saved nothing yet, so it may be discarded.
+    stored_flag = config.disks[slot].properties.get("backup")
+    running_flag = config.attached[slot].properties.get("backup")
+    # Without the flag, PVE backs up a disk of a VM, but no mount point of a container.
+    if action.kind is GuestKind.VM:
+        is_saved = stored_flag != "0" and running_flag != "0"
+        return is_saved and "backup=0" in written
+    return stored_flag == "1" and running_flag == "1"
+
+
+def _loss_by_paths(
+    source: PlanInput,
+    want: DesiredGuest,
+    planned: PlannedAction,
+    action: ConfigureGuest,
+    config: GuestConfig,
 ) -> str:
     """Return how a write would cover a volume, or give it another path without an approval."""
-    config = known_config(source.observed.guests.get(action.vmid))
-    if config is None or config.mark is None:
+    if config.mark is None:
         return ""
-    stored, mounted = (
-        {slot: _path(disk.properties.get("mp", "")) for slot, disk in disks.items()}
-        for disks in (config.disks, {**config.disks, **(config.running or config).disks})
-    )
-    written = {
-        slot: _path(found[1])
-        for slot, value in sorted(action.set.items())
-        if slot.startswith("mp") and (found := re.search(r"(?:^|,)mp=([^,]+)", value))
-    }
-    made = source.history.reservations.get(want.replica)
-    is_new = made and made.by is Verb.CLONE and config.mark.hardware_id != config.hardware_id
+    stored = _mount_paths(config.disks)
+    mounted = _mount_paths(config.attached)
+    written = _written_paths(action)
+    after_next_start = stored | written
+
     for slot, path in written.items():
         if path in {mounted.get(slot), stored.get(slot)}:
             continue
+
         # PVE mounts a new volume at once. All other volumes move together, at the next start.
-        others = [*(stored | written).items(), *(() if slot in mounted else mounted.items())]
-        if covered := [other for other, taken in others if other != slot and taken == path]:
-            return f"puts {slot} at {path}, where {covered[0]} is"
-        moves = slot in config.disks and config.disks[slot].storage and not is_new
-        if moves and not planned.undoes and not is_approved_loss(source, planned):
+        taken = list(after_next_start.items())
+        if slot not in mounted:
+            taken.extend(mounted.items())
+        for other_slot, other_path in taken:
+            if other_slot != slot and other_path == path:
+                return f"puts {slot} at {path}, where {other_slot} is"
+
+        # After a move, programs find no data at the old path.
+        has_volume = slot in config.disks and bool(config.disks[slot].storage)
+        if not has_volume:
+            continue
+        if planned.undoes or _is_new_clone(source, want, config, config.mark):
+            continue
+        if not is_approved_loss(source, planned):
             return f"moves {slot} from {mounted[slot]} to {path}"
     return ""
 
 
-def _path(text: str) -> str:
+def _mount_paths(disks: Mapping[str, Disk]) -> dict[str, str]:
+    return {slot: _normal_path(disk.properties.get("mp", "")) for slot, disk in disks.items()}
+
+
+def _written_paths(action: ConfigureGuest) -> dict[str, str]:
+    """Return the path that a write gives to each mount point."""
+    paths = {}
+    for slot, value in sorted(action.set.items()):
+        if not slot.startswith("mp"):
+            continue
+        match = re.search(r"(?:^|,)mp=([^,]+)", value)
+        if match is not None:
+            paths[slot] = _normal_path(match[1])
+    return paths
+
+
+def _normal_path(text: str) -> str:
+    """Return a path in the form that can be compared: ``srv//data/`` is ``/srv/data``."""
     return re.sub(r"/+", "/", f"/{text}").rstrip("/")
 
 
-def _creation(source: PlanInput, want: DesiredGuest) -> str:
-    """Return why an order does not cover a new guest. ``creations`` checks that there is one."""
-    gone = source.history.vanished.get(want.replica)
+def _is_new_clone(
+    source: PlanInput, want: DesiredGuest, config: GuestConfig, mark: OwnerMark
+) -> bool:
+    """Return whether qlop has cloned a guest, and has not set its hardware id yet."""
+    reservation = source.history.reservations.get(want.replica)
+    if reservation is None or reservation.by is not Verb.CLONE:
+        return False
+    return mark.hardware_id != config.hardware_id
+
+
+def _loss_by_creation(source: PlanInput, want: DesiredGuest) -> str:
+    """Return which disk of a vanished guest would come back empty, although its order omits it.
+
+    ``check_creations`` checks that there is an order for this disappearance.
+    """
+    vanished = source.history.vanished.get(want.replica)
     order = in_force(source.orders, source.now).recreations.get(want.replica)
-    if gone is None or order is None or order.empty is None or order.missing_since != gone.since:
+    if vanished is None or order is None or order.missing_since != vanished.since:
         return ""
-    unnamed = [
-        one for one in gone.guest.disks.used if is_data(want, one) and one not in order.empty
-    ]
-    return f"creates an empty {unnamed[0]}, which the order does not name" if unnamed else ""
+    if order.empty is None:  # Orders of older versions name no disks.
+        return ""
+    for slot in vanished.guest.disks.used:
+        if is_data(want, slot) and slot not in order.empty:
+            return f"creates an empty {slot}, which the order does not name"
+    return ""
 
 
-def _deletion(source: PlanInput, action: DeleteBackup) -> str:
-    known, archives = source.history.last_known.get(action.vmid), source.observed.archives
-    if known is None or archives is None:
+def _loss_by_deletion(source: PlanInput, action: DeleteBackup) -> str:
+    """Return why a backup must stay, if it is from before a disk left the backups."""
+    last_known = source.history.last_known.get(action.vmid)
+    if last_known is None:
         return ""
-    is_at_risk = any(
-        backup.volume == action.volume and backup.taken_at <= at
-        for _, at in known.disks.cuts
-        for storage in archives.on_storage
-        if isinstance(listed := archives.of(action.vmid, None, storage), Known)
-        for backup in listed.value
-    )
-    return f"deletes {action.volume}, which may be the last one with a disk" if is_at_risk else ""
+    for _, left_at in last_known.disks.cuts:
+        for backup in _listed_backups(source, action.vmid):
+            if backup.volume == action.volume and backup.taken_at <= left_at:
+                return f"deletes {action.volume}, which may be the last one with a disk"
+    return ""
+
+
+def _listed_backups(source: PlanInput, vmid: VmId) -> Iterator[Archive]:
+    """Yield the backups of a VMID on all storages that could be read."""
+    archives = source.observed.archives
+    if archives is None:
+        return
+    for storage in archives.on_storage:
+        listing = archives.of(vmid, None, storage)
+        if isinstance(listing, Known):
+            yield from listing.value

@@ -4,9 +4,10 @@ from collections.abc import Iterator
 
 from qlop.model.action.traits import traits_of
 from qlop.model.action.verb import Verb, verb_of
+from qlop.model.history.absence import Absence
 from qlop.model.messages.finding import Finding
-from qlop.model.orders.active_orders import in_force, orders_of
-from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.orders.active_orders import Orders, in_force, orders_of
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.plan.relocation import is_agreed_replacement
 from qlop.safety.consent.orders import is_approved
 from qlop.safety.finding import refused
@@ -17,19 +18,33 @@ def check_old_state(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     absence = source.absence
     if absence is None:
         return
-    given = in_force(source.orders, source.now)
-    new = orders_of(order for order in given if order.at >= absence.orders_since)
+    # An older order may have been used or withdrawn in the time that the journal has lost.
+    orders = in_force(source.orders, source.now)
+    new_orders = orders_of(order for order in orders if order.at >= absence.orders_since)
+
     for planned in plan.on_guests:
-        trial = source.history.trials.get((planned.service, planned.index))
-        if planned.undoes and trial is not None and absence.trusts(trial.applied_at):
+        if not traits_of(planned.action).may_lose_data:
             continue
-        is_swap = (
-            verb_of(planned.action) is Verb.REPLACE
-            and (planned.service, planned.index) in new.restores
-        ) or (planned.action.vmid in new.relocations and is_agreed_replacement(source, planned))
-        if traits_of(planned.action).may_lose_data and not (
-            is_swap or is_approved(source, new, planned)
-        ):
-            yield refused(
-                planned, "data-loss", "relies on a journal that may have gone back in time"
-            )
+        if _undoes_new_change(source, planned, absence):
+            continue
+        if _is_ordered_replacement(source, planned, new_orders):
+            continue
+        if is_approved(source, new_orders, planned):
+            continue
+        yield refused(planned, "data-loss", "relies on a journal that may have gone back in time")
+
+
+def _undoes_new_change(source: PlanInput, planned: PlannedAction, absence: Absence) -> bool:
+    """Return whether an action rolls back a change from a time that the journal surely has."""
+    if not planned.undoes:
+        return False
+    trial = source.history.trials.get((planned.service, planned.index))
+    return trial is not None and absence.trusts(trial.applied_at)
+
+
+def _is_ordered_replacement(source: PlanInput, planned: PlannedAction, orders: Orders) -> bool:
+    """Return whether an action begins the replacement for a restore of a guest or of its node."""
+    replica = (planned.service, planned.index)
+    if verb_of(planned.action) is Verb.REPLACE and replica in orders.restores:
+        return True
+    return planned.action.vmid in orders.relocations and is_agreed_replacement(source, planned)

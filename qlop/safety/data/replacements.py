@@ -13,55 +13,57 @@ from qlop.model.action.action import (
     ConfigureGuest,
     Creation,
     MarkForReplacement,
-    ReassignDisk,
 )
-from qlop.model.desired.change_policy import REPLACE, ChangeMode, ReplacementOrder
+from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.source_name import has_version
-from qlop.model.desired.state import CloneSource
-from qlop.model.guest.guest import Power
+from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark, parse_mark, strip_mark
-from qlop.model.ids import ReplicaId, VmId
+from qlop.model.ids import VmId
 from qlop.model.messages.finding import Finding
-from qlop.model.plan import relocation
-from qlop.model.plan.plan import OtherGuest, Plan, PlanInput, PlannedAction
+from qlop.model.observed.state import GuestConfig
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
+from qlop.safety.data import takeover
 from qlop.safety.data.disk_data import NEW_VOLUME, is_approved_loss
+from qlop.safety.data.replica_guests import (
+    Managed,
+    guest_in_use,
+    other_guests,
+    replica_of,
+    vmid_in_use,
+)
 from qlop.safety.finding import refused
-from qlop.safety.identity.lineage import last_turn
 from qlop.safety.identity.restores import is_just_restored, is_ordered_swap
 from qlop.safety.managed_guests import ManagedGuest, managed_guests
-
-Managed = dict[VmId, ManagedGuest]
 
 
 def check_replacements(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield actions that would lose a disk, create a second guest, or replace a guest unasked."""
-    excluded = source.orders.not_ours
-    managed = {
-        vmid: one
-        for vmid, one in managed_guests(source).items()
-        if vmid not in excluded or one.mark.hardware_id == one.config.hardware_id
-    }
+    managed = _own_guests(source)
+    # Each action is checked as if the earlier actions of the plan were done.
     shut_down: set[VmId] = set()
     moved: set[tuple[VmId, str]] = set()
     created: dict[VmId, OwnerMark] = {}
     for planned in plan.on_guests:
         match planned.action:
             case (act.CreateGuest() | act.CloneGuest() | act.RestoreGuest()) as action:
-                yield from _check_creation(managed, planned, action, created)
+                new_mark = parse_mark(_written_options(action).get("description", ""))
+                yield from _check_creation(managed, planned, action, new_mark)
+                if new_mark is not None:
+                    created[action.vmid] = new_mark
             case act.MarkForReplacement() as action:
                 yield from _check_marking(source, managed, planned, action)
                 _apply_mark(managed, action)
             case act.ReassignDisk() as action:
-                yield from _check_disk_move(managed, planned, action, shut_down, created)
+                yield from takeover.check_disk_move(managed, planned, action, shut_down, created)
                 moved.add((action.vmid, action.slot))
             case act.StartGuest() | act.ResumeGuest():
-                yield from _check_start(source, managed, planned, shut_down, moved)
+                yield from takeover.check_start(source, managed, planned, shut_down, moved)
             case act.ConfigureGuest() as action:
                 yield from _check_new_disks(source, managed, planned, action)
-                yield from _check_successor(managed, planned)
+                yield from takeover.check_successor(managed, planned)
             case act.ResizeDisk() | act.AssignPool():
-                yield from _check_successor(managed, planned)
+                yield from takeover.check_successor(managed, planned)
             case act.ShutdownGuest() as action:
                 shut_down.add(action.vmid)
             case (
@@ -77,84 +79,74 @@ def check_replacements(source: PlanInput, plan: Plan) -> Iterator[Finding]:
                 assert_never(never)
 
 
-def _apply_mark(managed: Managed, action: MarkForReplacement) -> None:
-    """Give the guest its new mark, so that later actions of the plan are checked with it."""
-    mark = parse_mark(action.writes.get("description", ""))
-    if action.vmid in managed and mark is not None:
-        managed[action.vmid] = replace(managed[action.vmid], mark=mark)
-
-
 def is_predecessor(source: PlanInput, vmid: VmId) -> bool:
     """Return whether a guest was replaced, and its successor has all disks that should move."""
     managed = managed_guests(source)
-    if vmid not in managed:
+    old = managed.get(vmid)
+    if old is None or not old.mark.next_build:
         return False
-    old = managed[vmid]
-    in_use = _in_use([old, *_other_guests(managed, _replica(old), vmid)])
-    successors = [in_use] if in_use is not None and in_use is not old else []
-    wanted = {
-        disk.slot
-        for want in source.desired.guests.values()
-        if (want.service, want.index) == _replica(old)
-        for disk in want.disks
-    }
-    arrived = {slot for successor in successors for slot in successor.config.disks}
-    moving = set(old.mark.moved_disks)
-    return (
-        bool(old.mark.next_build and successors)
-        and moving & wanted <= arrived
-        and moving.isdisjoint(old.config.disks)
-    )
+    replica = replica_of(old.mark)
+    successor = guest_in_use([old, *other_guests(managed, replica, vmid)])
+    if successor is None or successor is old:
+        return False
+
+    wanted_slots: set[str] = set()
+    for want in source.desired.guests.values():
+        if want.replica == replica:
+            wanted_slots.update(disk.slot for disk in want.disks)
+
+    for slot in old.mark.moved_disks:
+        # A predecessor may be destroyed, and this disk would go with it.
+        if slot in old.config.disks:
+            return False
+        if slot in wanted_slots and slot not in successor.config.disks:
+            return False
+    return True
 
 
-def _in_use(guests: list[ManagedGuest]) -> ManagedGuest | None:
-    """Return the guest that the line names. Without a line it is the newest one."""
-    last = last_turn(guests)
-    if last is None:
-        return max(guests, key=lambda one: one.mark.generation)
-    return next((one for one in guests if one.guest.vmid == last.vmid), None)
+def _own_guests(source: PlanInput) -> Managed:
+    """Return the managed guests, except those with another hardware id that a person disowned."""
+    disowned = source.orders.not_ours
+    own = {}
+    for vmid, guest in managed_guests(source).items():
+        if vmid in disowned and guest.mark.hardware_id != guest.config.hardware_id:
+            continue
+        own[vmid] = guest
+    return own
 
 
-def _replica(managed: ManagedGuest) -> ReplicaId:
-    return managed.mark.service, managed.mark.index
-
-
-def _other_guests(managed: Managed, replica: ReplicaId, vmid: VmId) -> list[ManagedGuest]:
-    """Return the guests of a replica, except ``vmid``."""
-    return [
-        other
-        for other in managed.values()
-        if other.guest.vmid != vmid and _replica(other) == replica
-    ]
+def _written_options(action: Creation) -> Mapping[str, str]:
+    if isinstance(action, CloneGuest):
+        return {"description": action.description}
+    return action.params
 
 
 def _check_creation(
-    managed: Managed,
-    planned: PlannedAction,
-    action: Creation,
-    created: dict[VmId, OwnerMark],
+    managed: Managed, planned: PlannedAction, action: Creation, new_mark: OwnerMark | None
 ) -> Iterator[Finding]:
-    params = (
-        {"description": action.description} if isinstance(action, CloneGuest) else action.params
-    )
-    mark = parse_mark(params.get("description", ""))
-    if mark is not None:
-        created[action.vmid] = mark
-    others = _other_guests(managed, (planned.service, planned.index), action.vmid)
+    """Yield what is unsafe about a new guest for a replica that has guests already."""
+    others = other_guests(managed, (planned.service, planned.index), action.vmid)
     if not others:
         return
-    in_use = _in_use(others)
-    if in_use is None:
-        if mark is None or [turn.vmid for turn in mark.line[-1:]] != [action.vmid]:
+    takes_over_at_once = vmid_in_use(new_mark) == action.vmid
+    in_use = guest_in_use(others)
+    if in_use is None:  # The guest that the lineage names is missing.
+        if not takes_over_at_once:
             yield refused(planned, "doubled", "creates a guest that does not continue the line")
         return
+
     is_awaited = all(other.mark.next_build for other in others)
-    if mark is None or not is_awaited or mark.generation <= in_use.mark.generation:
+    is_newer = new_mark is not None and new_mark.generation > in_use.mark.generation
+    if not is_awaited or not is_newer:
         yield refused(planned, "doubled", f"creates a second guest beside {in_use.guest.vmid}")
-    is_beside = mark is None or [turn.vmid for turn in mark.line[-1:]] != [action.vmid]
-    taken = set(in_use.mark.moved_disks) & params.keys() if is_beside else set()
+
+    if takes_over_at_once:
+        return
     # A restore can't leave a disk out. Its older copy is detached before the move.
-    if taken and not isinstance(action, act.RestoreGuest):
+    if isinstance(action, act.RestoreGuest):
+        return
+    taken = [slot for slot in in_use.mark.moved_disks if slot in _written_options(action)]
+    if taken:
         yield refused(
             planned, "carried", f"creates {min(taken)}, which is moved from the old guest"
         )
@@ -163,187 +155,127 @@ def _check_creation(
 def _check_marking(
     source: PlanInput, managed: Managed, planned: PlannedAction, action: MarkForReplacement
 ) -> Iterator[Finding]:
+    """Yield what is unsafe about the mark on the old guest with which a replacement begins."""
     want = source.desired.guests.get(action.subject)
-    if action.vmid not in managed or want is None:
+    old = managed.get(action.vmid)
+    if old is None or want is None:
         yield refused(planned, "replaced", "replaces a guest although no manifest asks for it")
         return
-    config, old = managed[action.vmid].config, managed[action.vmid].mark
-    notes, written = config.options.get("description", ""), action.writes.get("description", "")
-    new = parse_mark(written)
-    is_same_owner = new is not None and _without_replacement(new) == _without_replacement(old)
-    keeps_notes = isinstance(notes, str) and strip_mark(written) == strip_mark(notes)
-    is_only_mark = action.writes.keys() <= {"description", "onboot"}
-    if not (is_same_owner and keeps_notes and is_only_mark):
+    if not _writes_only_mark(action, old):
         yield refused(planned, "replaced", "writes more than the mark of a replacement")
+
+    states_loss = planned.impact is Impact.DATA_LOSS
+    # For a restore, the order decides the source and the disks, not the manifest.
     if is_ordered_swap(source, planned):
-        moved = source.orders.relocations.get(action.vmid)
-        agreed = set(moved.kept or ()) if moved is not None else set()
-        if not agreed.issuperset(action.moved_disks) or planned.impact is not Impact.DATA_LOSS:
+        if not states_loss or not _moves_only_agreed_disks(source, action):
             yield refused(planned, "data-loss", "loses data, but its impact does not say so")
         return
-    follows = isinstance(want.source, CloneSource) and want.source.follows
-    asks = want.change_policy.of(REPLACE, planned.impact) is ChangeMode.ASK
-    if not old.build and not (follows and asks and planned.impact is Impact.DATA_LOSS):
+
+    if not old.mark.build and not _may_replace_unknown_source(want, planned):
         yield refused(planned, "replaced", "replaces a guest whose source is unknown")
-    persistent = {disk.slot for disk in want.disks if disk.persistent}
-    moving = persistent & config.disks.keys() if want.kind is action.kind else set()
-    if set(action.moved_disks) != moving:
+    must_move = _persistent_slots(want, action, old.config)
+    if set(action.moved_disks) != must_move:
         yield refused(planned, "carried", "does not move the persistent disks")
-    data = {
-        slot
-        for slot, disk in config.disks.items()
-        if disk.storage is not None and not disk.is_cdrom and slot != "efidisk0"
-    }
-    has_own_data = not moving and not has_version(action.build)  # See ``check_followers``.
-    loses_data = len(data - moving) > 1 or has_own_data or bool(config.unused)
-    if loses_data and planned.impact is not Impact.DATA_LOSS:
+    if _leaves_data_behind(action, old.config, must_move) and not states_loss:
         yield refused(planned, "data-loss", "loses data, but its impact does not say so")
 
 
+def _writes_only_mark(action: MarkForReplacement, old: ManagedGuest) -> bool:
+    """Return whether only ``onboot`` and the fields of a replacement in the owner mark change."""
+    if any(key not in {"description", "onboot"} for key in action.writes):
+        return False
+    old_notes = old.config.options.get("description", "")
+    new_notes = action.writes.get("description", "")
+    if not isinstance(old_notes, str) or strip_mark(new_notes) != strip_mark(old_notes):
+        return False
+    new_mark = parse_mark(new_notes)
+    if new_mark is None:
+        return False
+    return _without_replacement(new_mark) == _without_replacement(old.mark)
+
+
 def _without_replacement(mark: OwnerMark) -> OwnerMark:
+    # The first replacement also writes the first turn of the lineage.
     return replace(mark, next_build="", moved_disks=(), line=mark.line[1:])
+
+
+def _moves_only_agreed_disks(source: PlanInput, action: MarkForReplacement) -> bool:
+    """Return whether a restore moves no disks but those that the order for a dead node keeps."""
+    order = source.orders.relocations.get(action.vmid)
+    if order is None or order.kept is None:
+        return not action.moved_disks
+    return all(slot in order.kept for slot in action.moved_disks)
+
+
+def _may_replace_unknown_source(want: DesiredGuest, planned: PlannedAction) -> bool:
+    """Return whether a guest follows a template, and a person is asked about the loss of its data."""
+    if not isinstance(want.source, CloneSource) or not want.source.follows:
+        return False
+    if planned.impact is not Impact.DATA_LOSS:
+        return False
+    return want.change_policy.of(REPLACE, planned.impact) is ChangeMode.ASK
+
+
+def _persistent_slots(
+    want: DesiredGuest, action: MarkForReplacement, config: GuestConfig
+) -> set[str]:
+    """Return the slots of the old guest whose disks must move to its successor."""
+    if want.kind is not action.kind:  # No disk can move between a VM and a container.
+        return set()
+    persistent = {disk.slot for disk in want.disks if disk.persistent}
+    return persistent.intersection(config.disks)
+
+
+def _leaves_data_behind(action: MarkForReplacement, config: GuestConfig, moving: set[str]) -> bool:
+    """Return whether data stays with the old guest, if only the disks in ``moving`` leave it."""
+    # Without a persistent disk, the data is on the system disk. For a new version of a
+    # template, ``check_followers`` checks that the guest has none.
+    if not moving and not has_version(action.build):
+        return True
+    return keeps_more_than_system_disk(config, moving)
+
+
+def keeps_more_than_system_disk(config: GuestConfig, moving: set[str]) -> bool:
+    """Return whether a replaced guest keeps a detached volume, or more than one disk."""
+    if config.unused:
+        return True
+    staying = 0
+    for slot, disk in config.disks.items():
+        can_hold_data = disk.storage is not None and not disk.is_cdrom and slot != "efidisk0"
+        if can_hold_data and slot not in moving:
+            staying += 1
+    return staying > 1
+
+
+def _apply_mark(managed: Managed, action: MarkForReplacement) -> None:
+    """Give the guest its new mark, so that later actions of the plan are checked with it."""
+    mark = parse_mark(action.writes.get("description", ""))
+    if action.vmid in managed and mark is not None:
+        managed[action.vmid] = replace(managed[action.vmid], mark=mark)
 
 
 def _check_new_disks(
     source: PlanInput, managed: Managed, planned: PlannedAction, action: ConfigureGuest
 ) -> Iterator[Finding]:
-    """Check that no empty disk is created in place of a persistent one."""
-    if action.vmid not in managed:
+    """Yield a finding if a write fills a vacant slot that is meant for a disk of the predecessor."""
+    guest = managed.get(action.vmid)
+    if guest is None:
         return
-    own = managed[action.vmid]
-    is_in_use = [turn.vmid for turn in own.mark.line[-1:]] == [action.vmid]
-    if is_in_use and (is_approved_loss(source, planned) or is_just_restored(source, planned)):
-        return
-    # The guest in use may get an existing volume. In a successor, it would block the move.
-    empty = {slot for slot, one in action.set.items() if not is_in_use or NEW_VOLUME.match(one)}
-    for other in _other_guests(managed, _replica(own), action.vmid):
-        new = (empty & set(other.mark.moved_disks)) - own.config.disks.keys()
-        is_next = all(
-            turn.vmid in {action.vmid, other.guest.vmid} for turn in other.mark.line[-1:]
-        )
-        if other.mark.generation < own.mark.generation and is_next and new:
-            yield refused(planned, "carried", f"creates an empty {min(new)} in place of the data")
+    filled = [slot for slot in action.set if slot not in guest.config.disks]
+    if vmid_in_use(guest.mark) == action.vmid:
+        if is_approved_loss(source, planned) or is_just_restored(source, planned):
+            return
+        # The guest in use may get an existing volume. In a successor, it would block the move.
+        filled = [slot for slot in filled if NEW_VOLUME.match(action.set[slot])]
 
-
-def _check_successor(managed: Managed, planned: PlannedAction) -> Iterator[Finding]:
-    """Check that a successor is changed only while its predecessor is the active guest.
-
-    An active guest needs other values. A successor must also not start with its node, beside
-    the active guest.
-    """
-    action = planned.action
-    active = _active_predecessor(managed, action.vmid)
-    if active is None:
-        return
-    guest, other = active.guest, _required_guest(planned)
-    power = guest.power if guest.power is not Power.UNKNOWN else None
-    expected = (guest.vmid, active.mark, active.config.hardware_id, power)
-    if other is None or (other.vmid, other.mark, other.hardware_id, other.power) != expected:
-        yield refused(
-            planned, "premise", f"does not require that guest {guest.vmid} is the active one"
-        )
-    if isinstance(action, ConfigureGuest) and action.set.get("onboot") == "1":
-        yield refused(
-            planned, "two-at-once", f"would start with its node beside guest {guest.vmid}"
-        )
-
-
-def _required_guest(planned: PlannedAction) -> OtherGuest | None:
-    return planned.precondition.other_guest if planned.precondition is not None else None
-
-
-def _active_predecessor(managed: Managed, vmid: VmId) -> ManagedGuest | None:
-    """Return the active guest that ``vmid`` will replace, None if there is none."""
-    if vmid not in managed:
-        return None
-    successor = managed[vmid]
-    older = [
-        other
-        for other in _other_guests(managed, _replica(successor), vmid)
-        if other.mark.generation < successor.mark.generation
-        and other.mark.hardware_id == other.config.hardware_id
-    ]
-    if not older:
-        return None
-    last = last_turn([successor, *older])
-    if last is not None:
-        awaiting = (one for one in older if one.guest.vmid == last.vmid and one.mark.next_build)
-        is_running = successor.guest.power is Power.RUNNING
-        return None if is_running or successor.mark.next_build else next(awaiting, None)
-    previous = max(older, key=lambda other: other.mark.generation)
-    has_all_disks = set(previous.mark.moved_disks).isdisjoint(previous.config.disks)
-    has_taken_over = has_all_disks and (
-        previous.guest.power is Power.STOPPED or successor.guest.power is Power.RUNNING
-    )
-    return None if has_taken_over else previous
-
-
-def _check_disk_move(
-    managed: Managed,
-    planned: PlannedAction,
-    action: ReassignDisk,
-    shut_down: set[VmId],
-    created: Mapping[VmId, OwnerMark],
-) -> Iterator[Finding]:
-    if action.vmid not in managed:
-        return  # ``_check_ownership`` refuses this action.
-    old = managed[action.vmid]
-    mark = old.mark
-    if (
-        not mark.next_build
-        or action.slot not in mark.moved_disks
-        or action.slot not in old.config.disks
-    ):
-        yield refused(planned, "carried", "moves a disk that must not be moved")
-    if old.guest.power is not Power.STOPPED and action.vmid not in shut_down:
-        yield refused(planned, "running", "takes a disk from a guest that may be running")
-    if planned.precondition is None or planned.precondition.power is not Power.STOPPED:
-        yield refused(planned, "running", "does not require that the guest is stopped")
-    successor = created.get(action.successor)
-    if successor is None and action.successor in managed:
-        successor, config = managed[action.successor].mark, managed[action.successor].config
-        if action.slot in config.disks:
-            yield refused(planned, "carried", "moves a disk to a slot that is in use")
-        other = _required_guest(planned)
-        if other is None or (other.mark, other.hardware_id) != (successor, config.hardware_id):
-            yield refused(planned, "premise", "expects another successor than there is")
-    if (
-        successor is None
-        or (successor.service, successor.index) != _replica(old)
-        or successor.generation <= mark.generation
-        or successor.next_build
-    ):
-        yield refused(planned, "carried", "moves a disk to a guest that is not the successor")
-
-
-def _check_start(
-    source: PlanInput,
-    managed: Managed,
-    planned: PlannedAction,
-    shut_down: set[VmId],
-    moved: set[tuple[VmId, str]],
-) -> Iterator[Finding]:
-    own = managed.get(planned.action.vmid)
-    service = source.desired.services.get(planned.service)
-    start_first = service is not None and service.update.order is ReplacementOrder.START_FIRST
-    replica = (planned.service, planned.index)
-    for other in _other_guests(managed, replica, planned.action.vmid):
-        vmid, mark = other.guest.vmid, other.mark
-        is_successor = own is None or own.mark.generation > mark.generation
-        waiting = {slot for slot in mark.moved_disks if (vmid, slot) not in moved}
-        if is_successor and mark.next_build and waiting & other.config.disks.keys():
-            yield refused(planned, "carried", "starts a guest without its disks")
-        is_retired = (
-            own is not None
-            and [turn.vmid for turn in own.mark.line[-1:]] == [own.guest.vmid]
-            and bool(mark.next_build)
-        )
-        is_retired |= relocation.is_retired(source, other.guest)  # It is on a dead node.
-        stays_off = is_retired and other.config.options.get("onboot") != "1"
-        is_off = other.guest.power is Power.STOPPED or (
-            stays_off and other.guest.power is Power.UNKNOWN
-        )
-        if is_off or vmid in shut_down:
+    for old in other_guests(managed, replica_of(guest.mark), action.vmid):
+        if old.mark.generation >= guest.mark.generation:
             continue
-        if not (start_first and is_successor and mark.next_build and not mark.moved_disks):
-            yield refused(planned, "two-at-once", f"starts a guest beside {vmid}")
+        in_use = vmid_in_use(old.mark)
+        if in_use is not None and in_use not in {old.guest.vmid, action.vmid}:
+            continue  # Its disks went to a third guest.
+        taken = [slot for slot in filled if slot in old.mark.moved_disks]
+        if taken:
+            yield refused(
+                planned, "carried", f"creates an empty {min(taken)} in place of the data"
+            )
