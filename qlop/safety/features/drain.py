@@ -30,84 +30,87 @@ from qlop.safety.managed_guests import known_config, managed_guests
 
 def check_drains(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the actions that fill a drained node, overfill another one, or move a guest too early."""
-    orders = in_force(source.orders, source.now)
-    drained = {*source.desired.cluster.maintenance, *(order.node for order in orders.drains)}
-    arriving: Counter[NodeName] = Counter()
+    drained = {order.node for order in in_force(source.orders, source.now).drains}
+    drained.update(source.desired.cluster.maintenance)
+
+    arriving_bytes: Counter[NodeName] = Counter()
     for planned in plan.on_guests:
         action = planned.action
         if isinstance(action, Creation | MigrateGuest) and destination(action) in drained:
             yield refused(planned, "drained", "puts a guest on a drained node")
+
         guest = source.observed.guests.get(action.vmid)
         if not isinstance(action, MigrateGuest) or guest is None:
             continue
         if guest.power is not Power.STOPPED:
-            arriving[action.target] += guest.memory_bytes
-            if arriving[action.target] > _free_memory(source, action.target):
+            # Guests that fit one by one may not fit together.
+            arriving_bytes[action.target] += guest.memory_bytes
+            if arriving_bytes[action.target] > _free_memory(source, action.target):
                 yield refused(planned, "overfull", f"needs more memory than {action.target} has")
-        yield from _check_approval(source, planned, action)
-        if (
-            action.node in drained
-            and _runs_qlop(source, guest)
-            and _others_leave(source, plan, guest)
-        ):
+        if _is_active_in_ha(guest) and not has_own_resource(source, guest):
+            yield refused(planned, "ha-managed", "moves a guest whose node PVE HA chooses")
+        if action.mode is MigrationMode.RESTART and not _is_declared_or_approved(source, planned):
+            yield refused(
+                planned, "consent", "restarts a container without a manifest or an approval"
+            )
+        drains_own_guest = action.node in drained and _runs_qlop(source, guest)
+        if drains_own_guest and _others_leave(source, plan, guest.node):
             yield refused(planned, "own-guest", "moves the guest in which qlop runs before others")
+
     for switch in plan.on_objects:
         if switch.action.about.kind is SubjectKind.NODE:
             for why in _switch_errors(source, switch, drained):
                 yield refused(switch, "ha-mode", why)
 
 
-def _check_approval(
-    source: PlanInput, planned: PlannedAction, action: MigrateGuest
-) -> Iterator[Finding]:
-    guest, orders = source.observed.guests[action.vmid], in_force(source.orders, source.now)
-    if _is_active_in_ha(guest) and not has_own_resource(source, guest):
-        yield refused(planned, "ha-managed", "moves a guest whose node PVE HA chooses")
-    is_asked = action.mode is MigrationMode.RESTART and not any(
-        (want.service, want.index) == (planned.service, planned.index)
-        for want in source.desired.guests.values()
-    )
-    if is_asked and not is_approved(source, orders, planned):
-        yield refused(planned, "consent", "restarts a container without a manifest or an approval")
+def _is_declared_or_approved(source: PlanInput, planned: PlannedAction) -> bool:
+    replica = (planned.service, planned.index)
+    if any(want.replica == replica for want in source.desired.guests.values()):
+        return True  # ``check_orders`` applies the change policy of its manifest.
+    return is_approved(source, in_force(source.orders, source.now), planned)
 
 
 def moves_included_guest(source: PlanInput, planned: PlannedAction, config: GuestConfig) -> bool:
     """Return whether an action only moves an unmanaged guest that a person included in a drain."""
-    action, expected = planned.action, planned.precondition
-    return (
-        isinstance(action, MigrateGuest)
-        and expected is not None
-        and (expected.mark, expected.hardware_id) == (config.mark, config.hardware_id)
-        and _is_included(source, source.observed.guests[action.vmid], action.target)
-    )
+    action = planned.action
+    required = planned.precondition
+    if not isinstance(action, MigrateGuest) or required is None:
+        return False
+    if required.mark != config.mark or required.hardware_id != config.hardware_id:
+        return False
+    return _is_included(source, source.observed.guests[action.vmid], action.target)
 
 
 def _is_included(source: PlanInput, guest: ObservedGuest, target: NodeName | None) -> bool:
-    config, home = known_config(guest), source.history.drains.homes.get(guest.vmid)
+    """Return whether a person allows an unmanaged guest to return home, or to leave in a drain.
+
+    ``target`` is None if PVE HA chooses the node. The hardware id must match, because another
+    guest may have got the VMID since.
+    """
+    config = known_config(guest)
     if config is None:
         return False
-    if (
-        home is not None
-        and home.may_move
-        and (home.node, home.hardware_id) == (target, config.hardware_id)
-    ):
-        return True
-    return any(
-        (order.node, order.unmanaged.get(guest.vmid)) == (guest.node, config.hardware_id)
-        for order in in_force(source.orders, source.now).drains
-    )
+    home = source.history.drains.homes.get(guest.vmid)
+    if home is not None and home.may_move:
+        if home.node == target and home.hardware_id == config.hardware_id:
+            return True
+    for order in in_force(source.orders, source.now).drains:
+        if order.node == guest.node and order.unmanaged.get(guest.vmid) == config.hardware_id:
+            return True
+    return False
 
 
 def _free_memory(source: PlanInput, name: NodeName) -> float:
+    """Return how many bytes a node has for further guests, with the allowed overcommit."""
     node = source.observed.nodes.get(name)
     if node is None or not node.online or node.maintenance:
         return 0
-    used = sum(
-        guest.memory_bytes
-        for guest in source.observed.guests.values()
-        if guest.node == name and guest.power is Power.RUNNING and not guest.template
-    )
-    return max(0, node.memory_bytes * source.desired.cluster.policy.memory_overcommit - used)
+    used = 0
+    for guest in source.observed.guests.values():
+        if guest.node == name and guest.power is Power.RUNNING and not guest.template:
+            used += guest.memory_bytes
+    usable = node.memory_bytes * source.desired.cluster.policy.memory_overcommit
+    return max(0, usable - used)
 
 
 def _is_active_in_ha(guest: ObservedGuest) -> bool:
@@ -118,41 +121,58 @@ def _runs_qlop(source: PlanInput, guest: ObservedGuest) -> bool:
     return source.machine.is_guest(guest, source.history.last_known)
 
 
-def _others_leave(source: PlanInput, plan: Plan, own: ObservedGuest) -> bool:
-    vmids = {one.action.vmid for one in plan.on_guests if isinstance(one.action, MigrateGuest)}
-    vmids |= {
-        one.intended.vmid
-        for one in source.history.inflight.values()
-        if one.intended.verb is Verb.MIGRATE
-    }
-    guests = (source.observed.guests[vmid] for vmid in vmids & source.observed.guests.keys())
-    return any(guest.node == own.node and not _runs_qlop(source, guest) for guest in guests)
+def _others_leave(source: PlanInput, plan: Plan, node: NodeName) -> bool:
+    """Return whether another guest than qlop's has a planned or running migration from a node."""
+    migrating = []
+    for planned in plan.on_guests:
+        if isinstance(planned.action, MigrateGuest):
+            migrating.append(planned.action.vmid)
+    for running in source.history.inflight.values():
+        if running.intended.verb is Verb.MIGRATE:
+            migrating.append(running.intended.vmid)
+
+    for vmid in migrating:
+        guest = source.observed.guests.get(vmid)
+        if guest is not None and guest.node == node and not _runs_qlop(source, guest):
+            return True
+    return False
 
 
 def _switch_errors(
     source: PlanInput, planned: PlannedObject, drained: Collection[NodeName]
 ) -> Iterator[str]:
-    node, is_enabled = (
-        NodeName(planned.action.about.name),
-        planned.action.options.get(HA_MODE) == ENABLE,
-    )
-    orders, history, managed = (
-        in_force(source.orders, source.now),
-        source.history.drains,
-        managed_guests(source),
-    )
-    if is_enabled != (node in drained):
+    """Yield why the maintenance mode of PVE HA must not be enabled or ended on a node."""
+    node = NodeName(planned.action.about.name)
+    enables = planned.action.options.get(HA_MODE) == ENABLE
+    is_drained = node in drained
+    if enables != is_drained:
         yield "does not match the drain of the node"
-    if not is_enabled and planned.action.subject not in history.ha_modes:
+    if not enables and planned.action.subject not in source.history.drains.ha_modes:
         yield "ends a maintenance mode that qlop did not enable"
-    for vmid, guest in source.observed.guests.items():
-        returns = vmid in history.homes and history.homes[vmid].node == node != guest.node
-        if not _is_active_in_ha(guest) or not (guest.node == node if is_enabled else returns):
+
+    # PVE HA moves its guests away when the mode begins, and back when it ends.
+    guests = source.observed.guests.values()
+    if enables:
+        target = None
+        affected = [guest for guest in guests if guest.node == node]
+    else:
+        target = node
+        affected = [guest for guest in guests if _returns_to(source, guest, node)]
+
+    orders = in_force(source.orders, source.now)
+    managed = managed_guests(source)
+    for guest in affected:
+        if not _is_active_in_ha(guest):
             continue
-        if vmid not in managed and not _is_included(source, guest, None if is_enabled else node):
-            yield f"moves the unmanaged guest {vmid}"
-        is_restarted = guest.kind is GuestKind.CONTAINER and guest.power is not Power.STOPPED
-        if is_restarted and (
-            _runs_qlop(source, guest) or not is_approved(source, orders, planned)
-        ):
-            yield f"restarts container {vmid}, which is not allowed"
+        if guest.vmid not in managed and not _is_included(source, guest, target):
+            yield f"moves the unmanaged guest {guest.vmid}"
+        # PVE can move a running container only with a restart.
+        if guest.kind is GuestKind.CONTAINER and guest.power is not Power.STOPPED:
+            if _runs_qlop(source, guest) or not is_approved(source, orders, planned):
+                yield f"restarts container {guest.vmid}, which is not allowed"
+
+
+def _returns_to(source: PlanInput, guest: ObservedGuest, node: NodeName) -> bool:
+    """Return whether a guest has left this node in a drain, and is not back yet."""
+    home = source.history.drains.homes.get(guest.vmid)
+    return home is not None and home.node == node and guest.node != node

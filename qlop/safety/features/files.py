@@ -6,19 +6,24 @@ from itertools import product
 
 from qlop.model.action.action import WriteFile
 from qlop.model.addresses.peer_addresses import KEEPALIVED_FILE, with_present_peers
-from qlop.model.desired.state import DesiredService
+from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.features.balancer import Route
 from qlop.model.features.files import DesiredFile, is_ours
 from qlop.model.features.firewall import contains
 from qlop.model.guest.guest import FileLocation
 from qlop.model.guest.purpose import Purpose, original_service, purpose_of
 from qlop.model.messages.finding import Finding
-from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Absent, Known
 from qlop.safety.consent import cut_off
+from qlop.safety.features.balancer import routes_of
 from qlop.safety.finding import refused
 from qlop.safety.identity import renames
 from qlop.safety.managed_guests import managed_guests
+
+_Peer = tuple[DesiredGuest, ObservedGuest | None]
+"""A replica, and the guest whose address it has. None stands for the address in the manifest."""
 
 
 def check_files(source: PlanInput, plan: Plan) -> Iterator[Finding]:
@@ -27,57 +32,77 @@ def check_files(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         action = planned.action
         if not isinstance(action, WriteFile):
             continue
-        is_copy = purpose_of(planned.service) is Purpose.LOAD_TEST
-        service = source.desired.services.get(
-            original_service(planned.service) if is_copy else planned.service
-        )
-        routes = service.balancer.routes if service and service.balancer else ()
-        is_list = any(
-            route.allow_file == action.file.path
-            and _follows_firewall(source, route, action.file.content)
-            for route in routes
-        )
-        declared = replace(action.file, content="") if is_list else action.file
-        is_carrying = bool(renames.carried_routes(source, planned.service, action))
-        if service is None or not (is_carrying or _is_declared(source, service, declared)):
+        if not _is_wanted(source, planned, action):
             yield refused(planned, "unwanted", "writes a file that no manifest declares")
+
         location = FileLocation(vmid=action.vmid, node=action.node, path=action.file.path)
-        found = source.observed.guest_files.get(location)
-        if not isinstance(found, Known | Absent):
+        reading = source.observed.guest_files.get(location)
+        present_digest = reading.value.digest if isinstance(reading, Known) else ""
+        if not isinstance(reading, Known | Absent):
             yield refused(planned, "no-evidence", "writes a file that could not be read")
-        elif isinstance(found, Known) and not is_ours(found.value, action.file):
+        elif isinstance(reading, Known) and not is_ours(reading.value, action.file):
             yield refused(planned, "not-ours", "overwrites a file that qlop does not manage")
-        elif action.digest != (found.value.digest if isinstance(found, Known) else ""):
+        elif action.digest != present_digest:
             yield refused(planned, "premise", "expects another content of the file")
 
 
+def _is_wanted(source: PlanInput, planned: PlannedAction, action: WriteFile) -> bool:
+    """Return whether a manifest has the file, apart from the content that the planner fills in."""
+    name = planned.service
+    if purpose_of(name) is Purpose.LOAD_TEST:
+        name = original_service(name)
+    service = source.desired.services.get(name)
+    if service is None:
+        return False
+    # After a rename, the declared configuration of a balancer also gets the present servers.
+    if renames.carried_routes(source, planned.service, action):
+        return True
+
+    file = action.file
+    for route in routes_of(service):
+        if route.allow_file == file.path and _follows_firewall(source, route, file.content):
+            # A list of clients is declared empty, and gets its content from the firewall.
+            return _is_declared(source, service, replace(file, content=""))
+    return _is_declared(source, service, file)
+
+
 def _is_declared(source: PlanInput, service: DesiredService, file: DesiredFile) -> bool:
-    """Return whether a service has a file, with the wanted or the present addresses of its guests."""
+    """Return whether a service has a file. keepalived's may have the guests' present addresses."""
     if file in service.files:
         return True
-    wanted = [source.desired.guests[name] for name in service.guests]
-    marked = managed_guests(source).values()
-    choices = (  # During a replacement, a replica has two guests.
-        [(want, None)]
-        + [
-            (want, one.guest)
-            for one in marked
-            if (one.mark.service, one.mark.index) == want.replica
-        ]
-        for want in wanted
-    )
-    return file.path == KEEPALIVED_FILE and any(
-        file == with_present_peers(one, guests)
-        for guests in product(*choices)
-        for one in service.files
-    )
+    if file.path != KEEPALIVED_FILE:
+        return False
+    for peers in _possible_peers(source, service):
+        if any(file == with_present_peers(declared, peers) for declared in service.files):
+            return True
+    return False
+
+
+def _possible_peers(source: PlanInput, service: DesiredService) -> Iterator[tuple[_Peer, ...]]:
+    """Return every way to choose one of its guests, or none, for each replica of a service.
+
+    During a replacement, a replica has two guests.
+    """
+    managed = managed_guests(source).values()
+    choices_by_replica = []
+    for name in service.guests:
+        want = source.desired.guests[name]
+        choices: list[_Peer] = [(want, None)]
+        for candidate in managed:
+            if (candidate.mark.service, candidate.mark.index) == want.replica:
+                choices.append((want, candidate.guest))
+        choices_by_replica.append(choices)
+    return product(*choices_by_replica)
 
 
 def _follows_firewall(source: PlanInput, route: Route, content: str) -> bool:
     """Return whether a list of clients has only addresses that the service's firewall admits."""
-    found = cut_off.known_firewall(source, route.service)
-    if found is None or found.version is None:
+    firewall = cut_off.known_firewall(source, route.service)
+    if firewall is None or firewall.version is None:
         return False
-    admitted = tuple(address for one in cut_off.admitted(found) for address in one.addresses)
-    listed = cut_off.listed_clients(content)
-    return not found.version.is_enforced or all(contains(admitted, one) for one in listed)
+    if not firewall.version.is_enforced:
+        return True
+    admitted: tuple[str, ...] = ()
+    for allowed in cut_off.admitted(firewall):
+        admitted += allowed.addresses
+    return all(contains(admitted, client) for client in cut_off.listed_clients(content))

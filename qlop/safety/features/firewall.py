@@ -20,7 +20,7 @@ from qlop.model.ids import ClusterName, GuestName, ServiceName, VmId
 from qlop.model.messages.finding import Finding
 from qlop.model.orders.active_orders import in_force
 from qlop.model.orders.orders import Rename
-from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, PlannedObject
 from qlop.safety.consent import cut_off
 from qlop.safety.consent.orders import is_approved
 from qlop.safety.finding import refused
@@ -31,124 +31,182 @@ from qlop.safety.managed_guests import known_config
 def check_access(
     source: PlanInput, planned: PlannedObject, change: AccessChange, names: Collection[ClusterName]
 ) -> Iterator[Finding]:
-    """Yield the reasons why a change of firewall rules is not safe."""
-    name, orders = change.question.service, in_force(source.orders, source.now)
+    """Yield why a change of firewall rules is not safe. ``names`` are those of the cluster."""
+    service = change.question.service
     edited = {edit.place.vmid for edit in change.guests}
-    if cut_off.known_firewall(source, name) != change.found or edited - {*change.found.guests}:
+    is_as_read = cut_off.known_firewall(source, service) == change.found
+    if not is_as_read or not edited.issubset(change.found.guests):
         yield refused(planned, "no-evidence", "changes firewall rules that were not read")
         return
+
     if change.found.group is not None and not is_ours(change.found.group, names):
         yield refused(planned, "not-ours", "changes a security group that qlop does not manage")
-    owner = renames.service_now(source, name)
-    guests = {*_guests_of(source, name, names), *_guests_of(source, owner, names)}
-    for vmid in sorted(edited - guests):
+    # After a rename, the guests still have the rules of the old name.
+    present_name = renames.service_now(source, service)
+    members = _guests_of(source, {service, present_name}, names)
+    for vmid in sorted(edited - members):
         yield refused(
-            planned, "not-ours", f"changes guest {vmid}, which does not belong to {name}"
+            planned, "not-ours", f"changes guest {vmid}, which does not belong to {service}"
         )
-    is_removal, content = isinstance(planned.action, RemoveObject), change.content
-    if is_removal and _may_be_in_use(source, change, guests - edited):
+
+    is_removal = isinstance(planned.action, RemoveObject)
+    if is_removal and _may_be_in_use(source, change, others=members - edited):
         yield refused(planned, "not-empty", "removes a security group that a guest may still use")
-    drops = content is not None and any(rule["action"] != "ACCEPT" for rule in content.rules)
-    if content is not None and drops and not _admits_qlop(source, content):
+    if change.content is not None and _locks_qlop_out(source, change.content):
         yield refused(planned, "lockout", "would lock qlop out")
-    is_allowed = planned.impact is Impact.DISCONNECT and is_approved(source, orders, planned)
-    if is_removal and owner != name and source.desired.services[owner].access is not None:
-        if not renames.is_replaced(source, change, owner):
-            yield refused(planned, "unfiltered", "removes rules before the new name has them")
-    elif not is_allowed and (
-        is_removal or cut_off.rules_cut_off(renames.under_new_name(source, change))
-    ):
-        yield refused(planned, "consent", "lacks a required approval")
+    yield from _check_consent(source, planned, change, present_name)
     if renames.opens_guests(source, change):
         yield refused(planned, "unfiltered", "overrides enforced rules of the old name")
-    yield from _check_service(source, planned, change)
+    yield from _check_declared(source, planned, change)
+    yield from _check_suspensions(source, planned, change, present_name)
 
 
-def check_first_starts(source: PlanInput, plan: Plan) -> Iterator[Finding]:
-    """Yield the starts of new guests that may lack the enforced rules of their service."""
-    for planned in (one for one in plan.on_guests if isinstance(one.action, StartGuest)):
-        service = source.desired.services.get(planned.service)
-        mode = service.access.mode if service and service.access else None
-        if mode is not AccessMode.ENFORCE or not source.history.never_ran(planned.action.vmid):
+def _guests_of(
+    source: PlanInput, services: Collection[ServiceName], names: Collection[ClusterName]
+) -> set[VmId]:
+    """Return the managed guests of services, also if their marks still have a former name."""
+    orders = in_force(source.orders, source.now)
+    service_renames = [order for order in orders.renames if isinstance(order, Rename)]
+    reservations = source.history.reservations.values()
+    new_clones = {reserved.vmid for reserved in reservations if not reserved.has_hardware_id}
+
+    members = set()
+    for vmid, guest in source.observed.guests.items():
+        config = known_config(guest)
+        if config is None or config.mark is None:
             continue
-        found = cut_off.known_firewall(source, planned.service)
-        if found and found.version and not found.version.is_enforced:
+        mark = config.mark
+        if mark.cluster not in names or mark.vmid != vmid:
             continue
-        last = source.history.ended.get(planned.action.subject)
-        if (
-            found is None
-            and last
-            and _is_after_shutdown(source, last.intended, planned.action.vmid)
-        ):
-            continue  # The rule was seen before the old guest of the replacement was stopped.
-        own = found.guests.get(planned.action.vmid) if found else None
-        if not (own and own.is_on and group_rule(group_name(planned.service)) in own.rules[:1]):
-            yield refused(planned, "unfiltered", "starts a new guest before its firewall rule")
+        # A new clone has a hardware id from PVE, until qlop sets the one in its mark.
+        if mark.hardware_id != config.hardware_id and vmid not in new_clones:
+            continue
+        service = mark.service
+        for rename in service_renames:
+            if rename.old == service and rename.guests.get(vmid) == mark.hardware_id:
+                service = rename.new
+        if service in services:
+            members.add(vmid)
+    return members
 
 
-def _is_after_shutdown(source: PlanInput, last: Intended, new: VmId) -> bool:
-    """Return whether the last action was one of those between the shutdown and the start."""
-    config = known_config(source.observed.guests.get(last.vmid))
-    mark = config.mark if config is not None and last.verb is Verb.CONFIGURE else None
-    if mark is not None and mark.line:
-        return mark.boots or mark.line[-1].vmid == new
-    return last.verb in {Verb.SHUTDOWN, Verb.HAND_OVER}
+def _may_be_in_use(source: PlanInput, change: AccessChange, others: Collection[VmId]) -> bool:
+    """Return whether a guest is unreadable, or one of ``others`` may have a rule for the group."""
+    # Any unreadable guest of the cluster may belong to the service.
+    if any(known_config(guest) is None for guest in source.observed.guests.values()):
+        return True
+    group = group_name(change.question.service)
+    for vmid in others:
+        firewall = change.found.guests.get(vmid)
+        if firewall is None:
+            return True
+        if any(includes(rule, group) for rule in firewall.rules):
+            return True
+    return False
 
 
-def _check_service(
+def _locks_qlop_out(source: PlanInput, content: GroupContent) -> bool:
+    """Return whether a group refuses traffic, and does not first admit all from qlop's network."""
+    if all(rule["action"] == "ACCEPT" for rule in content.rules):
+        return False
+    own_network = source.desired.cluster.networks.get(OWN_NETWORK)
+    if own_network is None:
+        return True
+    first_rule = content.rules[0]
+    if first_rule["action"] != "ACCEPT" or "proto" in first_rule:
+        return True
+    ip_set = first_rule.get("source", "").removeprefix("+dc/")
+    return content.sets.get(ip_set) != own_network.addresses
+
+
+def _check_consent(
+    source: PlanInput, planned: PlannedObject, change: AccessChange, present_name: ServiceName
+) -> Iterator[Finding]:
+    """Yield a finding if a change removes rules, or cuts clients off, without an approval.
+
+    The rules of a former name need no approval if the present name declares rules. Instead, those
+    must filter the guests first.
+    """
+    is_removal = isinstance(planned.action, RemoveObject)
+    removes_former_name = is_removal and present_name != change.question.service
+    if removes_former_name and source.desired.services[present_name].access is not None:
+        if not renames.is_replaced(source, change, present_name):
+            yield refused(planned, "unfiltered", "removes rules before the new name has them")
+        return
+
+    orders = in_force(source.orders, source.now)
+    if planned.impact is Impact.DISCONNECT and is_approved(source, orders, planned):
+        return
+    if is_removal or cut_off.rules_cut_off(renames.under_new_name(source, change)):
+        yield refused(planned, "consent", "lacks a required approval")
+
+
+def _check_declared(
     source: PlanInput, planned: PlannedObject, change: AccessChange
 ) -> Iterator[Finding]:
-    name = change.question.service
-    service = source.desired.services.get(name)
+    service = source.desired.services.get(change.question.service)
     is_declared = service is not None and service.access is not None
+    writes_rules = change.content is not None or bool(change.guests)
     if isinstance(planned.action, RemoveObject):
         if is_declared:
             yield refused(planned, "wanted", "removes rules that a manifest declares")
-    elif (change.content or change.guests) and not is_declared:
+    elif writes_rules and not is_declared:
         yield refused(planned, "unwanted", "writes rules that no manifest declares")
-    name = renames.service_now(source, name)
-    service = source.desired.services.get(name)
-    guests = service.guests if service is not None else (GuestName(name),)
+
+
+def _check_suspensions(
+    source: PlanInput, planned: PlannedObject, change: AccessChange, present_name: ServiceName
+) -> Iterator[Finding]:
+    """Yield a finding for each suspension of the service, a guest of it, or an edited guest's node."""
+    service = source.desired.services.get(present_name)
+    guests = service.guests if service is not None else (GuestName(present_name),)
     nodes = {edit.place.node for edit in change.guests}
     for order in in_force(source.orders, source.now).suspensions:
-        if any(order.scope.covers(guest, name, nodes) for guest in guests):
+        if any(order.scope.covers(guest, present_name, nodes) for guest in guests):
             yield refused(
                 planned, "suspended", f"changes {order.scope.text()}, which is suspended"
             )
 
 
-def _guests_of(
-    source: PlanInput, service: ServiceName, names: Collection[ClusterName]
-) -> Iterator[VmId]:
-    """Yield the managed guests of a service, also if their marks still have its former name."""
-    orders = [
-        one for one in in_force(source.orders, source.now).renames if isinstance(one, Rename)
-    ]
-    clones = {one.vmid for one in source.history.reservations.values() if not one.has_hardware_id}
-    for vmid, guest in source.observed.guests.items():
-        config = known_config(guest)
-        if config is None or (mark := config.mark) is None or mark.cluster not in names:
+def check_first_starts(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield the starts of new guests that may lack the enforced rules of their service."""
+    for planned in plan.on_guests:
+        if not isinstance(planned.action, StartGuest):
             continue
-        is_same = mark.vmid == vmid and (mark.hardware_id == config.hardware_id or vmid in clones)
-        name = mark.service
-        for order in orders:
-            if (order.old, order.guests.get(vmid)) == (name, mark.hardware_id):
-                name = order.new
-        if is_same and name == service:
-            yield vmid
+        service = source.desired.services.get(planned.service)
+        if service is None or service.access is None:
+            continue
+        if service.access.mode is not AccessMode.ENFORCE:
+            continue
+        if source.history.never_ran(planned.action.vmid) and not _may_start(source, planned):
+            yield refused(planned, "unfiltered", "starts a new guest before its firewall rule")
 
 
-def _may_be_in_use(source: PlanInput, change: AccessChange, others: Collection[VmId]) -> bool:
-    """Return whether a guest is unreadable, or one of ``others`` may have a rule for the group."""
-    group, found = group_name(change.question.service), change.found.guests
-    return not all(map(known_config, source.observed.guests.values())) or any(
-        vmid not in found or any(includes(rule, group) for rule in found[vmid].rules)
-        for vmid in others
-    )
+def _may_start(source: PlanInput, start: PlannedAction) -> bool:
+    """Return whether a new guest has the rule for its group, or the group only reports so far."""
+    vmid = start.action.vmid
+    firewall = cut_off.known_firewall(source, start.service)
+    if firewall is None:
+        # In a replacement, the rule was seen before the old guest was stopped. A failed read
+        # must not leave the service without a running guest now.
+        last = source.history.ended.get(start.action.subject)
+        return last is not None and _is_after_shutdown(source, last.intended, vmid)
+    if firewall.version is not None and not firewall.version.is_enforced:
+        return True
+
+    guest_firewall = firewall.guests.get(vmid)
+    if guest_firewall is None or not guest_firewall.is_on or not guest_firewall.rules:
+        return False
+    # An earlier rule could accept what the group drops.
+    return guest_firewall.rules[0] == group_rule(group_name(start.service))
 
 
-def _admits_qlop(source: PlanInput, content: GroupContent) -> bool:
-    own, first = source.desired.cluster.networks.get(OWN_NETWORK), content.rules[0]
-    members = content.sets.get(first.get("source", "").removeprefix("+dc/"))
-    is_open = first["action"] == "ACCEPT" and "proto" not in first
-    return own is not None and is_open and members == own.addresses
+def _is_after_shutdown(source: PlanInput, last: Intended, successor: VmId) -> bool:
+    """Return whether the last action was a step of a replacement, from the shutdown to the start."""
+    if last.verb is not Verb.CONFIGURE:
+        return last.verb in {Verb.SHUTDOWN, Verb.HAND_OVER}
+    config = known_config(source.observed.guests.get(last.vmid))
+    if config is None or config.mark is None or not config.mark.line:
+        return False
+    # Two writes are such steps: the old guest gives up ``onboot``, and the successor gets its turn.
+    return config.mark.boots or config.mark.line[-1].vmid == successor

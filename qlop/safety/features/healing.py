@@ -16,11 +16,13 @@ from qlop.safety.changes.ha_guests import has_own_resource
 from qlop.safety.finding import refused
 
 STEPS_MAX = 3
+"""How often a guest may be healed in an hour."""
 SILENCE_S = 120
+"""A guest may still work until its disks and its network have been idle for so long."""
 
 
 def check_healing(source: PlanInput, plan: Plan) -> Iterator[Finding]:
-    """Yield the restarts that nobody allows, and all but the first that are not ordered."""
+    """Yield the restarts without an order that healing does not allow. It heals one guest at a time."""
     healed = 0
     for planned in plan.on_guests:
         if not isinstance(planned.action, RestartUnit | RestartGuest | ResetGuest):
@@ -36,66 +38,102 @@ def check_healing(source: PlanInput, plan: Plan) -> Iterator[Finding]:
 
 
 def _is_ordered(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether a restart or reset has an order that is unused and still applies."""
     action = planned.action
-    return any(
-        order.id == getattr(action, "order", None)
-        and order.vmid == action.vmid
-        and order.reset is isinstance(action, ResetGuest)
-        and order.id not in source.history.restarted
-        and not urgent_reset.why_lapsed(order, source)
-        for order in in_force(source.orders, source.now).restarts.values()
-    )
+    if not isinstance(action, RestartGuest | ResetGuest):
+        return False
+    is_reset = isinstance(action, ResetGuest)
+    for order in in_force(source.orders, source.now).restarts.values():
+        if order.id != action.order or order.vmid != action.vmid:
+            continue
+        # A reset loses unwritten data, so an order for a restart does not allow it.
+        if order.reset is not is_reset:
+            continue
+        if order.id in source.history.restarted:
+            continue
+        if not urgent_reset.why_lapsed(order, source):
+            return True
+    return False
 
 
 def _objection(source: PlanInput, planned: PlannedAction) -> str:
     """Return why a guest must not be healed in this way, empty if it may be."""
-    action, replica = planned.action, (planned.service, planned.index)
-    service = source.desired.services.get(planned.service)
-    rules = service.healing if service is not None else ()
-    step, check = expect.HEALING.get(planned), expect.CHECK.get(planned)
-    if not any(
-        rule.mode is HealingMode.ACT
-        and rule.check == check
-        and step in {one.text() for one in rule.steps}
-        for rule in rules
-    ):
+    vmid = planned.action.vmid
+    failed_check = expect.CHECK.get(planned)
+    if not _is_declared(source, planned, failed_check):
         return "heals a guest in a way that its manifest does not allow"
-    health, guest = (
-        source.observed.health.get(action.vmid),
-        source.observed.guests.get(action.vmid),
-    )
-    if (
-        health is None
-        or health.condition is not Condition.UNHEALTHY
-        or any(
-            one.is_declined or one.is_awaited or (one.is_in_doubt and one.check == check)
-            for one in health.checks
-        )
-    ):
+    health = source.observed.health.get(vmid)
+    if health is None or not _needs_healing(health, failed_check):
         return "heals a guest that is not known to be unhealthy"
+    guest = source.observed.guests.get(vmid)
     if guest is None or not _ha_allows(source, planned, guest, health):
         return "heals a guest that PVE HA controls"
-    if source.observed.silent_s.get(action.vmid, 0) < SILENCE_S:
-        if isinstance(action, ResetGuest):
+
+    may_be_working = source.observed.silent_s.get(vmid, 0) < SILENCE_S
+    if may_be_working:
+        if isinstance(planned.action, ResetGuest):
             return "resets a guest that may still be working"
-        if any(one.is_silent and one.check == check for one in health.checks):
+        if any(state.is_silent and state.check == failed_check for state in health.checks):
             return "restarts a guest of which only the agent may have stopped"
-    case = source.history.healing.get(replica)
-    steps = case.steps if case is not None else ()
-    recent = [
-        one for one in steps if not one.is_observed and one.at > source.now - timedelta(hours=1)
-    ]
-    return "heals a guest more than three times in an hour" if len(recent) >= STEPS_MAX else ""
+
+    if _steps_in_last_hour(source, planned) >= STEPS_MAX:
+        return "heals a guest more than three times in an hour"
+    return ""
+
+
+def _is_declared(source: PlanInput, planned: PlannedAction, failed_check: str | None) -> bool:
+    """Return whether the manifest lets qlop take the planned step when this check fails."""
+    service = source.desired.services.get(planned.service)
+    if service is None:
+        return False
+    planned_step = expect.HEALING.get(planned)
+    for rule in service.healing:
+        if rule.mode is not HealingMode.ACT or rule.check != failed_check:
+            continue
+        if any(step.text() == planned_step for step in rule.steps):
+            return True
+    return False
+
+
+def _needs_healing(health: Health, failed_check: str | None) -> bool:
+    """Return whether a guest is unhealthy, and none of its checks speaks against a restart."""
+    if health.condition is not Condition.UNHEALTHY:
+        return False
+    for state in health.checks:
+        # A server that declines a query works, and a restart could harm it. An awaited reply
+        # may say the same.
+        if state.is_declined or state.is_awaited:
+            return False
+        if state.check == failed_check and state.is_in_doubt:  # It may have recovered.
+            return False
+    return True
 
 
 def _ha_allows(
     source: PlanInput, planned: PlannedAction, guest: ObservedGuest, health: Health
 ) -> bool:
-    """Return whether HA is qlop's, or rests while a check without the network has failed."""
+    """Return whether a guest may be healed, as far as PVE HA is concerned.
+
+    With an HA resource of somebody else, PVE HA must be idle, and a check that does not depend on
+    the network must have failed.
+    """
     if guest.ha_state in {"", "ignored"} or has_own_resource(source, guest):
         return True
-    failed = {one.check for one in health.checks if one.condition is Condition.UNHEALTHY}
-    return guest.ha_state == "started" and any(
-        isinstance(check, ProgramCheck | AgentCheck) and check_text(check) in failed
-        for check in source.desired.services[planned.service].checks
-    )
+    if guest.ha_state != "started":
+        return False
+    failed = {state.check for state in health.checks if state.condition is Condition.UNHEALTHY}
+    for check in source.desired.services[planned.service].checks:
+        if isinstance(check, ProgramCheck | AgentCheck) and check_text(check) in failed:
+            return True
+    return False
+
+
+def _steps_in_last_hour(source: PlanInput, planned: PlannedAction) -> int:
+    """Return how often a replica was healed. A step in the mode ``observe`` was not carried out."""
+    case = source.history.healing.get((planned.service, planned.index))
+    if case is None:
+        return 0
+    hour_ago = source.now - timedelta(hours=1)
+    taken = [step for step in case.steps if not step.is_observed]
+    recent = [step for step in taken if step.at > hour_ago]
+    return len(recent)

@@ -29,26 +29,48 @@ def check_images(
 def _check(
     source: PlanInput, planned: PlannedObject, names: Collection[ClusterName]
 ) -> Iterator[Finding]:
-    options, listed = planned.action.options, source.observed.images
+    """Yield what is unsafe about an action that fetches or deletes a file."""
+    options = planned.action.options
     volume = planned_id(options[source_file.VOLUME])
-    files = listed.on_node.get(NodeName(options[source_file.NODE])) if listed is not None else None
     if not is_own(volume, names):
         yield broken("not-ours", f"{planned.id} changes {volume}, which qlop has not fetched")
+
+    node = NodeName(options[source_file.NODE])
+    images = source.observed.images
+    files = images.on_node.get(node) if images is not None else None
     if not isinstance(files, Known):
         yield refused(planned, "no-evidence", "changes a storage that could not be read")
-    elif isinstance(planned.action, AddObject):
+        return
+    if isinstance(planned.action, AddObject):
         if volume in files.value:
             yield refused(planned, "premise", "would overwrite a file")
-    elif not _has_failed(source, planned):
-        configs = map(known_config, source.observed.guests.values())
-        declared = {disk.volume for want in source.desired.guests.values() for disk in want.disks}
-        for running in source.history.inflight.values():
-            declared.update(expect.IMAGES.get(running.intended) or ())
-        if volume in source.desired.images | declared or any(
-            one is None or volume in one.volumes for one in configs
-        ):
-            yield refused(planned, "needed", "deletes a file that may be in use")
+        return
+
+    # A failed upload can leave a part of the file, which must go before the next attempt.
+    if _has_fetch_failed(source, planned):
+        return
+    if _may_be_in_use(source, volume):
+        yield refused(planned, "needed", "deletes a file that may be in use")
 
 
-def _has_failed(source: PlanInput, planned: PlannedObject) -> bool:
-    return any(does(one, Verb.ADD, planned.action.subject) for one in source.history.failures)
+def _has_fetch_failed(source: PlanInput, planned: PlannedObject) -> bool:
+    subject = planned.action.subject
+    return any(does(failed, Verb.ADD, subject) for failed in source.history.failures)
+
+
+def _may_be_in_use(source: PlanInput, volume: str) -> bool:
+    """Return whether a manifest, a running action or a guest has a file, or a guest is unreadable."""
+    if volume in source.desired.images:
+        return True
+    for want in source.desired.guests.values():
+        if any(disk.volume == volume for disk in want.disks):
+            return True
+    for running in source.history.inflight.values():
+        images = expect.IMAGES.get(running.intended)
+        if images is not None and volume in images:
+            return True
+    for guest in source.observed.guests.values():
+        config = known_config(guest)
+        if config is None or volume in config.volumes:
+            return True
+    return False

@@ -6,7 +6,7 @@ from qlop.model.action.action import AddObject, RemoveObject
 from qlop.model.archives.backup_job import ENABLED, VMIDS
 from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, is_ours
 from qlop.model.desired.site_policy import Prune
-from qlop.model.ids import ClusterName
+from qlop.model.ids import ClusterName, ObjectId
 from qlop.model.messages.finding import Finding
 from qlop.model.orders.active_orders import in_force
 from qlop.model.orders.orders import RenameCluster
@@ -22,34 +22,52 @@ from qlop.safety.finding import broken, refused
 
 def check_objects(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the actions on objects that are not managed, not declared, or not known."""
-    cluster = source.desired.cluster
+    # During a rename of the cluster, marks still have its old name.
     renames = in_force(source.orders, source.now).renames
-    names = {order.old for order in renames if isinstance(order, RenameCluster)} | {cluster.name}
-    declared = {want.subject.object_id for want in cluster.objects} | {
-        Subject(SubjectKind.BACKUP_JOB, name).object_id
-        for name, service in source.desired.services.items()
-        if service.backup is not None
-    }
-    others = {SubjectKind.NODE, SubjectKind.IMAGE}
+    names = {order.old for order in renames if isinstance(order, RenameCluster)}
+    names.add(source.desired.cluster.name)
+    declared = _declared_objects(source)
+
     yield from check_images(source, plan, names)
-    for planned in (one for one in plan.on_objects if one.action.about.kind not in others):
+    for planned in plan.on_objects:
+        kind = planned.action.about.kind
+        if kind in {SubjectKind.NODE, SubjectKind.IMAGE}:
+            continue  # ``check_drains`` and ``check_images`` check these.
         if planned.access is not None:
             yield from check_access(source, planned, planned.access, names)
             continue
-        subject = planned.action.subject
-        listing = source.observed.objects.get(planned.action.about.kind)
+
+        listing = source.observed.objects.get(kind)
         if listing is None or not isinstance(listing.found, Known):
             yield refused(planned, "no-evidence", "changes an object that could not be read")
             continue
-        have = listing.found.value.get(subject)
-        if have != planned.found or (have is None) is not isinstance(planned.action, AddObject):
+        have = listing.found.value.get(planned.action.subject)
+        if not _is_as_expected(planned, have):
             yield refused(planned, "premise", "expects another state of the object")
-        if planned.action.about.kind in SURVIVE_KINDS:
+
+        if kind in SURVIVE_KINDS:
             yield from check_survive(source, planned, names)
         else:
-            yield from _check_declared(
-                source, planned, have, names, is_declared=subject in declared
-            )
+            is_declared = planned.action.subject in declared
+            yield from _check_declared(source, planned, have, names, is_declared=is_declared)
+
+
+def _declared_objects(source: PlanInput) -> set[ObjectId]:
+    """Return the objects of the Cluster document, and the backup jobs of the services."""
+    declared = {want.subject.object_id for want in source.desired.cluster.objects}
+    for name, service in source.desired.services.items():
+        if service.backup is not None:
+            declared.add(Subject(SubjectKind.BACKUP_JOB, name).object_id)
+    return declared
+
+
+def _is_as_expected(planned: PlannedObject, have: ObservedObject | None) -> bool:
+    """Return whether an object is as the planner saw it, and is missing only if it is added."""
+    if have != planned.found:
+        return False
+    if isinstance(planned.action, AddObject):
+        return have is None
+    return have is not None
 
 
 def _check_declared(
@@ -90,10 +108,20 @@ def _keeps_mark(planned: PlannedObject, names: set[ClusterName]) -> bool:
 def _check_removal(
     source: PlanInput, planned: PlannedObject, names: set[ClusterName], *, is_declared: bool
 ) -> Iterator[Finding]:
-    policy, name = source.desired.cluster.policy.prune, planned.action.about.name
-    is_allowed = policy.mode is Prune.DESTROY and source.reads.is_steady(policy.settle)
-    if is_declared or not (is_allowed or has_successor(source, planned, names)):
+    if is_declared or not _may_remove_undeclared(source, planned, names):
         yield refused(planned, "prune", "removes an object that must be kept")
-    is_pool = planned.action.about.kind is SubjectKind.POOL
-    if is_pool and any(guest.pool == name for guest in source.observed.guests.values()):
-        yield refused(planned, "not-empty", "removes a pool with guests in it")
+    subject = planned.action.about
+    if subject.kind is SubjectKind.POOL:
+        if any(guest.pool == subject.name for guest in source.observed.guests.values()):
+            yield refused(planned, "not-empty", "removes a pool with guests in it")
+
+
+def _may_remove_undeclared(
+    source: PlanInput, planned: PlannedObject, names: set[ClusterName]
+) -> bool:
+    """Return whether the policy allows a removal, or other backup jobs have taken over."""
+    policy = source.desired.cluster.policy.prune
+    # Manifests that are being copied or checked out can lack an object for a moment.
+    if policy.mode is Prune.DESTROY and source.reads.is_steady(policy.settle):
+        return True
+    return has_successor(source, planned, names)

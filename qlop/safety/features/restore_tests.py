@@ -3,7 +3,7 @@
 This uses only the owner marks, the Cluster document, the observation and the journal.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
 from qlop.model.action.action import DeleteCopy, RebootGuest, RestoreGuest, StartGuest, StopCopy
 from qlop.model.features.load_tests import Measurement
@@ -21,22 +21,32 @@ from qlop.safety.managed_guests import is_on_template, known_config, managed_gue
 def check_copies(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield actions that would connect a copy to other guests, or delete something else."""
     network = source.desired.cluster.test_network
-    for planned in (one for one in plan.on_guests if not is_on_template(one)):
-        action, is_copy = planned.action, purpose_of(planned.service) is not None
-        changes_copy = is_copy and not isinstance(action, RestoreGuest)
-        if (changes_copy or isinstance(action, StopCopy | DeleteCopy)) and not _is_copy(
-            source, planned
-        ):
+    for planned in plan.on_guests:
+        if is_on_template(planned):
+            continue
+        action = planned.action
+        if _expects_existing_copy(planned) and not _is_copy(source, planned):
             yield broken(
                 "not-a-copy", f"{planned.id} changes guest {action.vmid}, which is not a copy"
             )
-        if not is_copy:
+
+        is_for_copy = purpose_of(planned.service) is not None
+        if not is_for_copy:
             continue
+        # A copy has the addresses and the passwords of its original.
         if isinstance(action, RestoreGuest) and not _restores_closed(action, network):
             yield refused(planned, "open-copy", "restores a copy outside of the test network")
         config = known_config(source.observed.guests.get(action.vmid))
         if isinstance(action, StartGuest | RebootGuest) and not _is_closed(config, network):
             yield refused(planned, "open-copy", "starts a copy that can reach other guests")
+
+
+def _expects_existing_copy(planned: PlannedAction) -> bool:
+    if isinstance(planned.action, StopCopy | DeleteCopy):
+        return True
+    if isinstance(planned.action, RestoreGuest):  # It creates the copy.
+        return False
+    return purpose_of(planned.service) is not None
 
 
 def check_load_test(source: PlanInput, plan: Plan) -> Iterator[Finding]:
@@ -52,20 +62,25 @@ def check_load_test(source: PlanInput, plan: Plan) -> Iterator[Finding]:
 
 def _may_load(source: PlanInput, measurement: Measurement) -> bool:
     """Return whether k6 runs on the closed network, or between managed guests in a window."""
-    service, managed = (
-        source.desired.services.get(measurement.record.service),
-        managed_guests(source),
-    )
-    network, runner = source.desired.cluster.test_network, measurement.runner[1]
-    if service is None or service.load_test is None or measurement.record.vmid not in managed:
+    service = source.desired.services.get(measurement.record.service)
+    if service is None or service.load_test is None:
         return False
+    managed = managed_guests(source)
+    if measurement.record.vmid not in managed:
+        return False
+    _, runner_vmid = measurement.runner
+
     if service.load_test.in_production:
         want = source.desired.guests.get(measurement.record.name)
-        windows, blackouts = want.windows if want else (), source.desired.cluster.policy.blackouts
-        is_open = maintenance_times.is_open(windows, blackouts, source.cluster_now)
-        return is_open and runner in managed
-    is_closed = _is_closed(known_config(source.observed.guests.get(runner)), network)
-    return is_closed and network is not None and runner == network.runner
+        windows = want.windows if want is not None else ()
+        blackouts = source.desired.cluster.policy.blackouts
+        is_window_open = maintenance_times.is_open(windows, blackouts, source.cluster_now)
+        return is_window_open and runner_vmid in managed
+
+    network = source.desired.cluster.test_network
+    if network is None or runner_vmid != network.runner:
+        return False
+    return _is_closed(known_config(source.observed.guests.get(runner_vmid)), network)
 
 
 def removes_remains(source: PlanInput, planned: PlannedAction) -> bool:
@@ -74,33 +89,47 @@ def removes_remains(source: PlanInput, planned: PlannedAction) -> bool:
     if not isinstance(action, DeleteCopy) or not action.is_remains:
         return False
     creation = source.history.interrupted_creations.get(action.vmid)
+    if creation is None or purpose_of(creation.service) is None:
+        return False
+    # Another guest may have got the VMID since the restore.
     config = known_config(source.observed.guests.get(action.vmid))
-    has_data = config is None or config.disks or config.unused or config.nics or config.mark
-    return not has_data and creation is not None and purpose_of(creation.service) is not None
+    if config is None or config.mark is not None:
+        return False
+    return not config.disks and not config.unused and not config.nics
 
 
 def _is_copy(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether the guest of an action is the copy that the action names, or its remains."""
     if removes_remains(source, planned):
         return True
-    found = managed_guests(source).get(planned.action.vmid)
+    guest = managed_guests(source).get(planned.action.vmid)
+    if guest is None or guest.mark.hardware_id != guest.config.hardware_id:
+        return False
+    mark = guest.mark
+    is_temporary = purpose_of(mark.service) is not None and mark.until is not None
+    if not is_temporary:
+        return False
+
+    # The service of a copy is PURPOSE/ORIGINAL. The original may have been renamed since.
     purpose, _, original = planned.service.partition("/")
-    names = (original, *former_names(source.orders.renames, original_service(planned.service)))
-    return (
-        found is not None
-        and purpose_of(found.mark.service) is not None
-        and found.mark.service in {f"{purpose}/{name}" for name in names}
-        and found.mark.index == planned.index
-        and found.mark.until is not None
-        and found.mark.hardware_id == found.config.hardware_id
-    )
+    services = {f"{purpose}/{original}"}
+    for former in former_names(source.orders.renames, original_service(planned.service)):
+        services.add(f"{purpose}/{former}")
+    return mark.service in services and mark.index == planned.index
 
 
 def _restores_closed(action: RestoreGuest, network: TestNetwork | None) -> bool:
-    if network is None or not network.vmids[0] <= action.vmid <= network.vmids[1]:
+    """Return whether a restore uses a VMID and the bridge of the test network, without ``onboot``."""
+    if network is None:
         return False
-    networks = [value for key, value in action.params.items() if key.startswith("net")]
-    is_quiet = action.params.get("onboot") == "0"
-    return is_quiet and all(_is_on(value, network.bridge) for value in networks)
+    first_vmid, last_vmid = network.vmids
+    if not first_vmid <= action.vmid <= last_vmid:
+        return False
+    # A boot of the node would start the copy before qlop has checked it.
+    if action.params.get("onboot") != "0":
+        return False
+    nics = [value for key, value in action.params.items() if key.startswith("net")]
+    return all(_is_on(nic, network.bridge) for nic in nics)
 
 
 def _is_on(value: str, bridge: str) -> bool:
@@ -108,12 +137,10 @@ def _is_on(value: str, bridge: str) -> bool:
 
 
 def _is_closed(config: GuestConfig | None, network: TestNetwork | None) -> bool:
+    """Return whether a guest is known to reach only the test network, and nothing of its node."""
     if config is None or network is None:
         return False
-    bridges = {nic.properties.get("bridge") for nic in config.nics.values()}
-    devices = ("hostpci", "usb", "virtiofs", "hookscript")
-    return bridges <= {network.bridge} and not _has_any(config.options, devices)
-
-
-def _has_any(options: Mapping[str, object], prefixes: tuple[str, ...]) -> bool:
-    return any(key.startswith(prefixes) for key in options)
+    if any(nic.properties.get("bridge") != network.bridge for nic in config.nics.values()):
+        return False
+    ways_to_node = ("hostpci", "usb", "virtiofs", "hookscript")
+    return not any(key.startswith(ways_to_node) for key in config.options)

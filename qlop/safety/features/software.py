@@ -20,40 +20,57 @@ def check_runs(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         action = planned.action
         if not isinstance(action, RunAction) or is_on_template(planned):
             continue
-        found = source.observed.guest_runs.get(action.vmid)
-        if not isinstance(found, Known):
+        runs = source.observed.guest_runs.get(action.vmid)
+        if not isinstance(runs, Known):
             yield refused(planned, "no-evidence", "starts a run although the last one is unknown")
             continue
-        last = found.value.get(action.run)
-        if not _is_declared(source, planned, action, last):
+        last_run = runs.value.get(action.run)
+        if not _is_declared(source, planned, action, last_run):
             yield refused(planned, "unwanted", "runs software that no manifest declares")
-        if isinstance(action, CheckSoftware):
+
+        if isinstance(action, CheckSoftware):  # It changes nothing, so it needs no consent.
             continue
         if planned.impact < Impact.DOWNTIME and action.vmid not in source.history.unprovisioned:
             yield refused(planned, "consent", "treats a guest that may have users as new")
-        is_repeated = (
-            last is not None
-            and (last.state, last.hardware_id) == (RunState.FAILED, planned.hardware_id)
-            and (isinstance(action, UpdatePackages) or last.basis == action.basis)
-        )
-        if is_repeated and not is_approved(source, in_force(source.orders, source.now), planned):
-            yield refused(planned, "consent", "repeats a failed run without an approval")
+        if _repeats_failure(planned, action, last_run):
+            if not is_approved(source, in_force(source.orders, source.now), planned):
+                yield refused(planned, "consent", "repeats a failed run without an approval")
 
 
 def _is_declared(
-    source: PlanInput, planned: PlannedAction, action: RunAction, last: GuestRun | None
+    source: PlanInput, planned: PlannedAction, action: RunAction, last_run: GuestRun | None
 ) -> bool:
+    """Return whether the manifest of a guest asks for this run."""
     service = source.desired.services.get(planned.service)
     if service is None or action.subject not in service.guests:
         return False
-    does = (action.run is RunKind.PROVISION, action.run is RunKind.UPDATE)
-    if does != (isinstance(action, ProvisionGuest), isinstance(action, UpdatePackages)):
+    if not _has_matching_kind(action):
         return False
     if action.run in {RunKind.UPDATE, RunKind.UPDATE_CHECK}:
         return service.os_updates is not None and action.provision is None
+
     if action.provision is None or action.provision != service.provision:
         return False
     if isinstance(action, CheckSoftware):
         return not action.provision.script  # A script has no mode in which it changes nothing.
-    digest = last.fallback if planned.undoes and last is not None else action.provision.digest
-    return action.basis == digest
+    if planned.undoes and last_run is not None:
+        return action.basis == last_run.fallback  # The version that last succeeded.
+    return action.basis == action.provision.digest
+
+
+def _has_matching_kind(action: RunAction) -> bool:
+    """Return whether the kind of a run fits its action, so that no change passes as a check."""
+    if isinstance(action, ProvisionGuest):
+        return action.run is RunKind.PROVISION
+    if isinstance(action, UpdatePackages):
+        return action.run is RunKind.UPDATE
+    return action.run not in {RunKind.PROVISION, RunKind.UPDATE}
+
+
+def _repeats_failure(planned: PlannedAction, action: RunAction, last_run: GuestRun | None) -> bool:
+    """Return whether any update, or the same version of the software, last failed in this guest."""
+    if last_run is None or last_run.state is not RunState.FAILED:
+        return False
+    if last_run.hardware_id != planned.hardware_id:  # The record is from another guest.
+        return False
+    return isinstance(action, UpdatePackages) or last_run.basis == action.basis

@@ -3,7 +3,7 @@
 PVE HA must never be allowed to start a guest on a node without its disks.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from qlop.model.action.action import AddObject, RemoveObject
 from qlop.model.action.action_id import action_id, approval_key
@@ -13,39 +13,69 @@ from qlop.model.guest.owner_mark import is_ours as is_managed
 from qlop.model.ids import ClusterName, NodeName
 from qlop.model.messages.finding import Finding
 from qlop.model.observed import ha_objects
+from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import PlanInput, PlannedObject
 from qlop.model.reading import Known
 from qlop.model.subject import Subject, SubjectKind
+from qlop.safety.changes.ha_guests import node_of_copy
 from qlop.safety.finding import broken, refused
+from qlop.safety.managed_guests import known_config
 
 
 def check_survive(
     source: PlanInput, planned: PlannedObject, names: set[ClusterName]
 ) -> Iterator[Finding]:
-    """Yield the findings of an action whose object is as the plan expects."""
-    action, have, observed = planned.action, planned.found, source.observed
-    approvals = in_force(source.orders, source.now).approvals
-    given = (approvals.get(key) for key in (approval_key(action), action_id(action)))
-    is_approved = any(one is not None and not one.is_refusal for one in given)
-    is_adopted = is_approved and not isinstance(action, RemoveObject)
-    if have is not None and not (is_adopted or is_ours(have, names)):
+    """Yield what is unsafe about a change of a replication job, an HA resource or an HA rule.
+
+    ``names`` are those of the cluster. The caller compares ``planned.found`` with the observation.
+    """
+    action = planned.action
+    have = planned.found
+    is_removal = isinstance(action, RemoveObject)
+    is_adoption = not is_removal and _has_approval(source, planned)
+    if have is not None and not is_ours(have, names) and not is_adoption:
         yield broken("not-ours", f"{planned.id} changes an object that qlop does not manage")
-    options = {**(have.options if have else {}), **action.options}
+
+    options_before = have.options if have is not None else {}
+    options = {**options_before, **action.options}
     if options.get("type") == ha_objects.RESOURCE_RULE:
-        return
-    guest = _guest_of(observed, action.about, options)
-    if isinstance(action, RemoveObject):
+        return  # A rule between guests names no nodes.
+    guest = _guest_of(source.observed, action.about, options)
+    if is_removal:
         if guest is not None:
-            yield from _check_removal(source, planned, guest, is_approved=is_approved)
+            yield from _check_removal(source, planned, guest)
     elif is_ours(ObservedObject(subject=action.about, options=options), names):
-        yield from _check_write(observed, planned, guest, options, names)
-    elif isinstance(action, AddObject) or any(
-        key != COMMENT and (have is None or have.options.get(key) != value)
-        for key, value in action.options.items()
-    ):
+        yield from _check_write(source.observed, planned, guest, options, names)
+    elif not _edits_only_comment(planned, options_before):  # That is how an object is released.
         yield refused(planned, "unsigned", "leaves the object without an owner mark")
+
+
+def _has_approval(source: PlanInput, planned: PlannedObject) -> bool:
+    approvals = in_force(source.orders, source.now).approvals
+    for key in (approval_key(planned.action), action_id(planned.action)):
+        if key in approvals and not approvals[key].is_refusal:
+            return True
+    return False
+
+
+def _guest_of(
+    observed: Observed, subject: Subject, options: Mapping[str, str]
+) -> ObservedGuest | None:
+    """Return the guest of an object. A rule lists it, and other objects have it in their name."""
+    reference = options.get("resources") or subject.name.removeprefix("qlop-")
+    vmid = ha_objects.vmid_of(reference)
+    return observed.guests.get(vmid) if vmid is not None else None
+
+
+def _edits_only_comment(planned: PlannedObject, options_before: Mapping[str, str]) -> bool:
+    if isinstance(planned.action, AddObject):
+        return False
+    for key, value in planned.action.options.items():
+        if key != COMMENT and options_before.get(key) != value:
+            return False
+    return True
 
 
 def _check_write(
@@ -55,104 +85,170 @@ def _check_write(
     options: Mapping[str, str],
     names: set[ClusterName],
 ) -> Iterator[Finding]:
-    config = guest.config.value if guest and isinstance(guest.config, Known) else None
-    if not (guest and config and any(is_managed(config.mark, one, guest.vmid) for one in names)):
+    """Yield what is unsafe about a managed object that has ``options`` after the action."""
+    if guest is None or not _is_own_guest(guest, names):
         yield broken("not-ours", f"{planned.id} protects a guest that qlop does not manage")
         return
-    kind, written = planned.action.about.kind, planned.action.options
+    kind = planned.action.about.kind
     if kind in {SubjectKind.HA_RULE, SubjectKind.HA_GROUP}:
-        # After a failover PVE has forgotten the last runs, so nodes that qlop has named may stay.
-        before = planned.found.options.get(COMMENT, "") if planned.found else ""
-        known = set(before.replace(",", " ").split())
-        with_jobs = _with_disks(observed, guest, is_synced=False)
-        safe = _with_disks(observed, guest) | {node for node in with_jobs if node in known}
-        if not _is_strict(options) or not ha_objects.nodes_in(options) <= safe:
+        safe_nodes = _safe_nodes_for_rule(observed, guest, planned.found)
+        # If the nodes of a rule are down, only a strict rule keeps PVE HA from using any other.
+        if not _is_strict(options) or not ha_objects.nodes_in(options).issubset(safe_nodes):
             yield refused(planned, "no-data", "lets PVE HA use a node without the guest's disks")
-    elif kind is SubjectKind.HA_RESOURCE and written.get("state", "") != ha_objects.IGNORED:
-        if "state" not in written and planned.found is not None:
-            return
-        if not _allowed(observed, guest, options) <= _with_disks(observed, guest, is_synced=False):
+    elif kind is SubjectKind.HA_RESOURCE and _gives_control_to_ha(planned):
+        safe_nodes = _nodes_with_disks(observed, guest, _jobs_of(observed, guest))
+        if not _allowed_nodes(observed, guest, options).issubset(safe_nodes):
             yield refused(planned, "no-data", "lets PVE HA use a node without the guest's disks")
-        if (options.get("state") == "stopped") is not (guest.power is Power.STOPPED):
+        requests_stop = options.get("state") == "stopped"
+        is_stopped = guest.power is Power.STOPPED
+        if requests_stop != is_stopped:
             yield refused(planned, "power", "lets PVE HA start or stop the guest")
 
 
+def _is_own_guest(guest: ObservedGuest, names: set[ClusterName]) -> bool:
+    config = known_config(guest)
+    if config is None:
+        return False
+    return any(is_managed(config.mark, cluster, guest.vmid) for cluster in names)
+
+
+def _safe_nodes_for_rule(
+    observed: Observed, guest: ObservedGuest, present_rule: ObservedObject | None
+) -> set[NodeName]:
+    """Return the nodes that a rule may list: those with a complete copy of the guest's disks."""
+    jobs = _jobs_of(observed, guest)
+    synced_jobs = [job for job in jobs if job.synced_at is not None]
+    safe_nodes = _nodes_with_disks(observed, guest, synced_jobs)
+    if present_rule is None:
+        return safe_nodes
+
+    # After a failover PVE has forgotten the last runs. So a node that qlop has named in the
+    # comment may stay, as long as it has a job.
+    named = present_rule.options.get(COMMENT, "").replace(",", " ").split()
+    for node in _nodes_with_disks(observed, guest, jobs):
+        if node in named:
+            safe_nodes.add(node)
+    return safe_nodes
+
+
+def _gives_control_to_ha(planned: PlannedObject) -> bool:
+    """Return whether an action sets a state of an HA resource in which PVE HA acts on the guest."""
+    state = planned.action.options.get("state")
+    if state is None:
+        return planned.found is None  # A new resource is ``started`` by default.
+    return state != ha_objects.IGNORED
+
+
 def _check_removal(
-    source: PlanInput, planned: PlannedObject, guest: ObservedGuest, *, is_approved: bool
+    source: PlanInput, planned: PlannedObject, guest: ObservedGuest
 ) -> Iterator[Finding]:
-    observed, about = source.observed, planned.action.about
-    name = ha_objects.resource_of(guest).object_id
-    resource = ha_objects.objects_of(observed, SubjectKind.HA_RESOURCE).get(name)
+    """Yield what is unsafe about the removal of an object, if its guest has an HA resource."""
+    observed = source.observed
+    resources = ha_objects.objects_of(observed, SubjectKind.HA_RESOURCE)
+    resource = resources.get(ha_objects.resource_of(guest).object_id)
     if resource is None:
         return
-    if about.kind is SubjectKind.HA_RESOURCE:
-        mark = guest.config.value.mark if isinstance(guest.config, Known) else None
-        has_others = mark is not None and any(
-            isinstance(other.config, Known)
-            and (theirs := other.config.value.mark) is not None
-            and theirs.index == mark.index
-            and other.vmid != guest.vmid
-            and guest.vmid in {turn.vmid for turn in theirs.line}
-            for other in observed.guests.values()
-        )
-        if not (is_approved or has_others or guest.power is Power.STOPPED or (mark and mark.line)):
+
+    removed = planned.action.about
+    if removed.kind is SubjectKind.HA_RESOURCE:
+        if guest.power is Power.STOPPED or _is_in_lineage(observed, guest):
+            return
+        if not _has_approval(source, planned):
             yield refused(planned, "unapproved", "takes a running guest out of PVE HA")
-    elif about.kind is not SubjectKind.REPLICATION:
-        yield refused(planned, "no-data", "removes the rule of a guest in PVE HA")
-    else:
-        left = _with_disks(observed, guest, is_synced=False, without=about.name)
-        if not _allowed(observed, guest, resource.options) <= left:
+    elif removed.kind is SubjectKind.REPLICATION:
+        other_jobs = [job for job in _jobs_of(observed, guest) if job.id != removed.name]
+        safe_nodes = _nodes_with_disks(observed, guest, other_jobs)
+        if not _allowed_nodes(observed, guest, resource.options).issubset(safe_nodes):
             yield refused(planned, "no-data", "removes a copy that PVE HA relies on")
+    else:
+        yield refused(planned, "no-data", "removes the rule of a guest in PVE HA")
 
 
-def _guest_of(
-    observed: Observed, subject: Subject, options: Mapping[str, str]
-) -> ObservedGuest | None:
-    vmid = ha_objects.vmid_of(options.get("resources") or subject.name.removeprefix("qlop-"))
-    return observed.guests.get(vmid) if vmid is not None else None
+def _is_in_lineage(observed: Observed, guest: ObservedGuest) -> bool:
+    """Return whether a guest is or was part of a replacement, by its own mark or by another one."""
+    config = known_config(guest)
+    if config is None or config.mark is None:
+        return False
+    if config.mark.line:
+        return True
+    for other in observed.guests.values():
+        other_config = known_config(other)
+        if other_config is None or other_config.mark is None:
+            continue
+        if other_config.mark.index != config.mark.index:
+            continue
+        if any(turn.vmid == guest.vmid for turn in other_config.mark.line):
+            return True
+    return False
 
 
 def _is_strict(options: Mapping[str, str]) -> bool:
-    is_on = options.get("disable", "0") == "0"
-    return is_on and "1" in {options.get("strict"), options.get("restricted")}
+    """Return whether a rule or group is enabled, and is a limit rather than a preference."""
+    if options.get("disable", "0") != "0":
+        return False
+    return options.get("strict") == "1" or options.get("restricted") == "1"
 
 
-def _allowed(
-    observed: Observed, guest: ObservedGuest, resource: Mapping[str, str]
+def _allowed_nodes(
+    observed: Observed, guest: ObservedGuest, resource_options: Mapping[str, str]
 ) -> set[NodeName]:
     """Return the nodes on which PVE HA may start a guest."""
     nodes = set(observed.nodes)
-    for kind in (SubjectKind.HA_RULE, SubjectKind.HA_GROUP):
-        for rule in ha_objects.objects_of(observed, kind).values():
-            options = rule.options
-            applies = ha_objects.sid_of(guest) in ha_objects.resources_in(options) or (
-                kind is SubjectKind.HA_GROUP and rule.subject.name == resource.get("group")
-            )
-            if applies and _is_strict(options) and "errors" not in options:
-                listed = ha_objects.nodes_in(options)
-                nodes = nodes - listed if options.get("affinity") == "negative" else nodes & listed
+    for rule in _rules_of(observed, guest, resource_options.get("group")):
+        # PVE HA ignores a rule that has errors.
+        if not _is_strict(rule.options) or "errors" in rule.options:
+            continue
+        listed = ha_objects.nodes_in(rule.options)
+        if rule.options.get("affinity") == "negative":
+            nodes = nodes.difference(listed)
+        else:
+            nodes = nodes.intersection(listed)
     return nodes
 
 
-def _with_disks(
-    observed: Observed, guest: ObservedGuest, *, is_synced: bool = True, without: str = ""
+def _rules_of(
+    observed: Observed, guest: ObservedGuest, group: str | None
+) -> Iterator[ObservedObject]:
+    """Yield the HA rules that list a guest, and the HA group with the name ``group``."""
+    for kind in (SubjectKind.HA_RULE, SubjectKind.HA_GROUP):
+        for rule in ha_objects.objects_of(observed, kind).values():
+            lists_guest = ha_objects.sid_of(guest) in ha_objects.resources_in(rule.options)
+            is_its_group = kind is SubjectKind.HA_GROUP and rule.subject.name == group
+            if lists_guest or is_its_group:
+                yield rule
+
+
+def _jobs_of(observed: Observed, guest: ObservedGuest) -> list[ReplicationJob]:
+    """Return the known replication jobs of a guest, except those that PVE is removing."""
+    if not isinstance(observed.replication, Known):
+        return []
+    jobs = observed.replication.value.get(guest.vmid, ())
+    return [job for job in jobs if not job.is_being_removed]
+
+
+def _nodes_with_disks(
+    observed: Observed, guest: ObservedGuest, jobs: Iterable[ReplicationJob]
 ) -> set[NodeName]:
-    """Return the nodes that have the disks of a guest, or with ``is_synced`` false a job for them."""
-    if not isinstance(guest.config, Known):
+    """Return the node of a guest, and those that have all its disks: shared, or through ``jobs``."""
+    config = known_config(guest)
+    if config is None:
         return {guest.node}
-    jobs = observed.replication.value if isinstance(observed.replication, Known) else {}
-    copies = {
-        job.source if job.target == guest.node else job.target
-        for job in jobs.get(guest.vmid, ())
-        if job.id != without and not job.is_being_removed and (job.synced_at or not is_synced)
-    }
+    nodes_with_copy = {node_of_copy(job, guest) for job in jobs}
+
     nodes = set(observed.nodes)
-    for disk in guest.config.value.disks.values():
-        storage = observed.storages.get((disk.storage, guest.node)) if disk.storage else None
+    for disk in config.disks.values():
+        if not disk.storage:
+            continue
+        storage = observed.storages.get((disk.storage, guest.node))
         if storage is None:
             continue
         nodes = {node for node in nodes if (storage.storage, node) in observed.storages}
-        if not storage.shared and "cloudinit" not in disk.volume:
-            is_copied = storage.plugin == "zfspool" and disk.properties.get("replicate") != "0"
-            nodes = {node for node in nodes if is_copied and node in copies}
-    return nodes | {guest.node}
+        # PVE creates a cloud-init drive again at the start, so that needs no copy.
+        if storage.shared or "cloudinit" in disk.volume:
+            continue
+        is_replicated = storage.plugin == "zfspool" and disk.properties.get("replicate") != "0"
+        if not is_replicated:
+            return {guest.node}
+        nodes = nodes.intersection(nodes_with_copy)
+    nodes.add(guest.node)
+    return nodes
