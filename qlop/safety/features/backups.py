@@ -1,4 +1,7 @@
-"""Check that backup jobs back up only managed guests, and delete no backups without consent."""
+"""Check that backup jobs back up only managed guests, and delete no backups without consent.
+
+For what qlop deletes itself, see ``safety.data.retentions`` and ``safety.data.deletions``.
+"""
 
 from collections.abc import Collection, Iterator, Mapping
 

@@ -1,4 +1,7 @@
-"""Check that no service gets an untested template, and that no needed template is deleted."""
+"""Check that no service gets an untested template, and that no needed template is deleted.
+
+``safety.data.followers`` checks the replacement of guests with a new version.
+"""
 
 from collections.abc import Iterator, Mapping
 

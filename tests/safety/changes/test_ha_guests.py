@@ -14,11 +14,14 @@ from qlop.model.cluster.cluster_object import ObservedObject, ObservedObjects, m
 from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.owner_mark import signed_description
 from qlop.model.observed.ha_objects import resource_of
+from qlop.model.observed.ha_services import HaServices
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Known
+from qlop.model.subject import SubjectKind
 from qlop.safety.changes.ha_guests import check_ha_guests
 from tests import builders as b
+from tests.safety.backups import listed
 from tests.safety.one_action import on_guest, seen, table
 
 
@@ -33,11 +36,18 @@ def in_ha(state, now=Power.RUNNING, *, is_own=True, requested="started", **decla
     return seen(source, objects={**source.observed.objects, subject.kind: listing})
 
 
-def replicated(target, synced_at):
+def replicated(target, synced_at, **more):
     job = ReplicationJob(
-        id="10000-0", vmid=b.WEB_VMID, target=target, schedule="*/1", synced_at=synced_at
+        id="10000-0", vmid=b.WEB_VMID, target=target, schedule="*/1", synced_at=synced_at, **more
     )
     return seen(in_ha("started"), replication=Known({b.WEB_VMID: (job,)}))
+
+
+def disarmed(source):
+    services = HaServices(
+        is_armed=False, has_manager=True, working=frozenset(), ignores_guests=True
+    )
+    return seen(source, ha_services=Known(services))
 
 
 START = on_guest(StartGuest)
@@ -61,12 +71,23 @@ MOVE = on_guest(
         "shutdown in unmanaged HA": (in_ha("started", is_own=False), FORCED, True),
         "shutdown without force": (in_ha("started"), GENTLE, True),
         "the same while ignored": (in_ha("ignored"), GENTLE, False),
+        "the same while disarmed": (disarmed(in_ha("started")), GENTLE, False),
+        "move while disarmed": (disarmed(in_ha("freeze")), MOVE, True),
         "reboot": (in_ha("started"), REBOOT, False),
         "reboot while fenced": (in_ha("fence"), REBOOT, True),
         "rollback": (in_ha("started"), ROLLBACK, True),
         "rollback while ignored": (in_ha("ignored"), ROLLBACK, False),
         "move to a copy": (replicated(b.PVE2, b.NOW), MOVE, False),
         "move before the first copy": (replicated(b.PVE2, None), MOVE, True),
+        "move after a failover": (replicated(b.PVE1, b.NOW, source=b.PVE2), MOVE, False),
+        "move with a disabled job": (replicated(b.PVE2, b.NOW, is_enabled=False), MOVE, True),
+        "move without jobs": (seen(in_ha("started"), replication=Known({})), MOVE, False),
+        "move while jobs were not read": (in_ha("started"), MOVE, False),
+        "resource is not listed": (
+            listed(in_ha("started"), kind=SubjectKind.HA_RESOURCE),
+            FORCED,
+            True,
+        ),
         "move to another node": (replicated(b.PVE3, b.NOW), MOVE, True),
     }
 )

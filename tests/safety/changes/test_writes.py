@@ -46,6 +46,9 @@ def pending(key, running, stored):
     return replace(config, pending=frozenset({key}), running=b.config(options={key: running}))
 
 
+NIC = replace(
+    b.config(nics=[b.nic(tag="2")]), pending=frozenset({"net0"}), running=b.config(nics=[b.nic()])
+)
 CORES = pending("cores", "2", "4")
 VGA = pending("vga", {"type": "std", "memory": "16"}, {"type": "qxl", "memory": "32"})
 
@@ -61,6 +64,8 @@ VGA = pending("vga", {"type": "std", "memory": "16"}, {"type": "qxl", "memory": 
         pytest.param(pending("env", "A=1", "A=2"), "env", "A=3", False, id="variables"),
         pytest.param(VGA, "vga", "type=std,memory=32", False, id="properties-of-both"),
         pytest.param(VGA, "vga", "type=std,memory=64", True, id="third-value-of-a-property"),
+        pytest.param(NIC, "net0", "virtio,bridge=vmbr0,tag=2", False, id="pending-vlan"),
+        pytest.param(NIC, "net0", "virtio,bridge=vmbr0,tag=3", True, id="other-vlan"),
         pytest.param(VGA, "vga", "type=qxl", True, id="property-is-removed"),
     ],
 )

@@ -11,18 +11,21 @@ from qlop.model.observed.last_known import KnownDisks
 from qlop.model.orders.orders import Approve, Claim, Recreate
 from qlop.model.plan.plan import Change
 from qlop.model.reading import Known
-from qlop.safety.data.disk_data import check_disk_data
+from qlop.safety.data.disk_data import check_disk_data, is_approved_loss
 from tests import builders as b
+from tests.safety.backups import BACKUP
 from tests.safety.cases import (
     EARLIER,
     OFF,
     SECOND,
+    UNREAD,
     VOLUME,
     A,
     B,
     Case,
     assert_refusals,
     known,
+    mark,
     marked,
     order,
     reserved,
@@ -205,4 +208,37 @@ def test_new_clone_and_rollback_may_change_a_path():
         rollback=move.but(last={"role": TrialRole.UNDO}),
         bind_mount=move.but(guests=[vm(disks=[replace(disk, storage=None)])]),
         no_path=move.but(last={"set": {"mp0": disk.volume}}),
+    )
+
+
+def test_only_a_new_volume_in_a_managed_guest_hides_a_missing_disk():
+    assert_findings(
+        check_disk_data,
+        managed=REFILL,
+        no_mark=REFILL.but(guests=[vm(owner=None)]),
+        manifest_names_the_volume=REFILL.but(wants=[want(disks=(replace(DATA, volume="nas:a"),))]),
+    )
+
+
+def test_approved_loss_is_about_a_disk_of_the_manifest_or_of_the_value_record():
+    def is_allowed(guest):
+        case = Case(steps=[step(ConfigureGuest, **LOSS)], guests=[guest], orders=[APPROVAL])
+        source, plan = case.built()
+        return is_approved_loss(source, plan.actions[0])
+
+    assert is_allowed(vm(owner=replace(mark(), record="scsi1.backup=0")))
+    assert not is_allowed(vm())
+    assert not is_allowed(vm(owner=None))
+
+
+def test_backup_on_an_unread_storage_is_not_deleted():
+    delete = Case(
+        steps=[step(DeleteBackup, holder=b.PVE1)],
+        history={"last_known": {A: known(disks=KnownDisks(cuts=(("scsi1", EARLIER),)))}},
+        service={"backup": BACKUP},
+        expected="backup",
+    )
+    unreadable = Archives(on_storage={b.NAS: UNREAD}, encrypting=Known(frozenset()))
+    assert_refusals(
+        not_read=delete, unreadable=delete.but("backup", observed={"archives": unreadable})
     )

@@ -7,6 +7,7 @@ import pytest
 from qlop.model.desired.change_policy import REPLACE, ChangeMode, ChangePolicy
 from qlop.model.desired.state import WhenMissing
 from qlop.model.guest.health import Condition
+from qlop.safety import audit
 from tests import builders as b
 from tests.planner import planning
 from tests.rules.replacement.followers import (
@@ -19,6 +20,7 @@ from tests.rules.replacement.followers import (
     version,
     want,
 )
+from tests.safety.one_action import declared, with_guests
 
 DATA = b.disk("scsi1", volume="local-lvm:vm-10001-disk-1")
 ASKS = replace(AT_ONCE, fields={REPLACE: ChangeMode.ASK})
@@ -57,3 +59,29 @@ def test_version_of_an_unhealthy_canary_is_refused():
     failed = source_of(wants, guests, web1=Condition.UNHEALTHY)
 
     assert planning.refusals(failed, plan(wants, guests)) == ["canary"]
+
+
+@pytest.mark.parametrize(
+    ("wants", "expected"),
+    [
+        pytest.param([want(kind=b.GuestKind.CONTAINER)], ["audit-not-following"], id="container"),
+        pytest.param([want(options={"bios": "seabios"})], [], id="same-firmware"),
+        pytest.param([want(2)], [], id="no-manifest-is-left-to-another-check"),
+    ],
+)
+def test_follower_keeps_its_hardware(wants, expected):
+    guests = [guest(), version()]
+    findings = audit.check_followers(source_of(wants, guests), plan([want()], guests))
+
+    assert [finding.code for finding in findings] == expected
+
+
+def test_only_a_running_guest_with_health_checks_is_a_canary():
+    wants = [want(1), want(2)]
+    guests = [guest(1, V2), guest(2), version()]
+    rollout = plan(wants, guests)
+    failed = source_of(wants, guests, web1=Condition.UNHEALTHY)
+    stopped = with_guests(failed, replace(guests[0], power=b.Power.STOPPED))
+
+    assert "canary" not in planning.refusals(stopped, rollout)
+    assert "canary" not in planning.refusals(declared(failed, checks=()), rollout)

@@ -113,6 +113,7 @@ SNAPSHOTS = {
     ),
     "not-read": (with_guests(WEB, b.guest(snapshots=Unknown("403"))), delete(3), "snapshot"),
     "kept": (scheduled(snapshot(3), snapshot(2)), delete(3), "snapshot"),
+    "not-kept": (scheduled(snapshot(3), snapshot(2), last=1), delete(3), ""),
     "makes-room-for-the-next": (scheduled(snapshot(3), snapshot(2), snapshot(1)), delete(3), ""),
     "manual-does-not-count": (
         scheduled(snapshot(3), snapshot(2), snapshot(1, ours=False)),

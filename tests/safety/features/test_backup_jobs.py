@@ -39,8 +39,26 @@ def second(**fields):
 ADD, JOIN = on_object(AddObject, JOB.subject, options=JOB.options), edit({"vmid": "10000,10001"})
 FEWER = edit({"prune-backups": "keep-last=2"}, impact=Impact.DATA_LOSS, shortens={b.WEB_VMID})
 FOREIGN = b.config(replace(b.mark(vmid=10001), cluster="other"))
+STOP = edit({"mode": "stop"})
+ON_PBS = job(storage="pbs")
+STOPPING = job(mode="stop")
+
+
+def asking(present):
+    """Return a site with a job, whose manifest wants an approval for downtime."""
+    return declared(replace(site(present), desired=b.desired(b.desired_guest())), backup=BACKUP)
+
 
 CHANGES = {
+    "downtime-is-allowed": (site(JOB), STOP, ""),
+    "downtime-is-not-approved": (asking(JOB), STOP, "consent"),
+    "downtime-is-approved": (approved(asking(JOB), STOP), STOP, ""),
+    "downtime-at-another-time": (
+        asking(STOPPING),
+        edit({"schedule": "3:00"}, STOPPING),
+        "consent",
+    ),
+    "downtime-as-before": (asking(STOPPING), edit({"enabled": "1"}, STOPPING), ""),
     "managed-guest": (with_guests(site(JOB), second()), JOIN, ""),
     "future-guest": (site(JOB), JOIN, ""),
     "unmanaged-guest": (with_guests(site(JOB), second(config=b.config())), JOIN, "not-ours"),
@@ -49,6 +67,7 @@ CHANGES = {
     "everything": (site(JOB), edit({"prune-backups": "keep-all=1"}), ""),
     "fewer": (site(JOB), FEWER, "unapproved"),
     "fewer-of-unknown": (seen(site(JOB), archives=None), FEWER, "unapproved"),
+    "fewer-on-an-unread-storage": (site(ON_PBS), replace(FEWER, found=ON_PBS), "unapproved"),
     "fewer-like-another-job": (site(JOB, job("other", "keep-last=2")), FEWER, "unapproved"),
     "approved": (approved(site(JOB), FEWER), FEWER, ""),
     "approved-as-harmless": (

@@ -121,6 +121,11 @@ CASES = {
     "steps-were-not-taken": (after(3, 2, 1, is_observed=True), RESTART, ""),
     "ordered": (with_order(), ORDERED, ""),
     "ordered-reset": (with_order(reset=True), ORDERED_RESET, ""),
+    "urgent-reset-of-other-hardware": (
+        with_order(reset=True, hardware_id="uuid:0"),
+        ORDERED_RESET,
+        "healing",
+    ),
     "reset-for-a-restart": (with_order(), ORDERED_RESET, "healing"),
     "other-order": (with_order(id="other"), ORDERED, "healing"),
     "order-for-another-guest": (with_order(vmid=DB.vmid), ORDERED, "healing"),

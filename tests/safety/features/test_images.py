@@ -8,14 +8,16 @@ from qlop.model.action import expect
 from qlop.model.action.action import AddObject, RemoveObject
 from qlop.model.action.action_id import action_id
 from qlop.model.action.verb import Verb
+from qlop.model.desired.state import DesiredDisk
 from qlop.model.features.images import ObservedImages
 from qlop.model.guest.source_file import Content, DesiredImage, subject_of
 from qlop.model.history.folds.fold import fold
+from qlop.model.history.records import Failure
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.reading import Known, Unknown
 from tests import builders as b
 from tests.journal.records import intended
-from tests.safety.one_action import WEB, codes, seen, with_guests
+from tests.safety.one_action import WEB, codes, recorded, seen, with_guests
 
 IMAGE = DesiredImage(content=Content.ISO, name="a.iso")
 OWN, OTHER = IMAGE.volume(b.CLUSTER, "local"), IMAGE.volume("other", "local")
@@ -42,7 +44,14 @@ DECLARED = replace(listing(OWN), desired=replace(WEB.desired, images=frozenset({
 INSERT = replace(intended(0, Verb.CONFIGURE), expects={expect.IMAGES.name: OWN})
 INSERTING = replace(listing(OWN), history=fold([INSERT]))
 
+STARTING = replace(listing(OWN), history=fold([intended(0, Verb.START)]))
+CD = DesiredDisk(slot="ide2", size_bytes=None, storage=None, volume=OWN)
+WANTED_CD = replace(listing(OWN), desired=b.desired(b.desired_guest(disks=(CD,))))
+FAILURE = Failure(count=1, at=b.NOW, error="", message="")
 CASES = {
+    "during-another-action": (STARTING, REMOVE, ""),
+    "cd-of-a-manifest": (WANTED_CD, REMOVE, "needed"),
+    "rest-of-a-failed-upload": (recorded(DECLARED, failures={ADD.id: FAILURE}), REMOVE, ""),
     "being-inserted": (INSERTING, REMOVE, "needed"),
     "add": (listing(), ADD, ""),
     "overwrite": (listing(OWN), ADD, "premise"),

@@ -15,7 +15,10 @@ from qlop.model.reading import Known
 from qlop.model.subject import SURVIVE_KINDS, parse_subject
 from qlop.safety.features.survive import check_survive
 from tests import builders as b
+from tests.safety import one_action
+from tests.safety.backups import listed
 from tests.safety.cases import UNREAD, A, B, order, vm
+from tests.safety.one_action import WEB, on_object, with_guests
 
 
 def own(name, **options):
@@ -52,11 +55,13 @@ def codes(kind, found, *others, synced=True, guest=VM, beside=(), orders=(), **o
         ),
         replication=Known({10000: (job,)}),
         objects={
-            listed: ObservedObjects(
+            listed_kind: ObservedObjects(
                 read_at=b.NOW,
-                found=Known({o.subject.object_id: o for o in there if o.subject.kind is listed}),
+                found=Known(
+                    {o.subject.object_id: o for o in there if o.subject.kind is listed_kind}
+                ),
             )
-            for listed in SURVIVE_KINDS
+            for listed_kind in SURVIVE_KINDS
         },
     )
     action = kind(about=found.subject, options=found.options if is_new else options)
@@ -176,3 +181,31 @@ def test_groups_and_negative_rules_limit_the_nodes_too():
 )
 def test_each_local_disk_needs_a_copy(disk, expected):
     assert codes(AddObject, BOTH, guest=vm(disks=[disk])) == expected
+
+
+def test_new_resource_without_a_state_needs_a_rule_too():
+    assert codes(AddObject, own("ha/vm:10000")) == "no-data"
+    assert codes(AddObject, own("ha/vm:10000"), BOTH) == ""
+    assert codes(EditObject, STARTED, max_restart="2") == ""
+
+
+def test_rule_between_guests_and_rule_of_a_missing_guest_may_be_removed():
+    assert codes(RemoveObject, rule("", type="resource-affinity"), STARTED) == ""
+    assert codes(RemoveObject, BOTH, STARTED, guest=vm(B)) == ""
+
+
+def test_unreadable_guest_gets_no_job_and_loses_none():
+    unreadable = b.guest(config=UNREAD)
+
+    assert codes(AddObject, JOB, guest=unreadable) == "not-ours"
+    assert codes(RemoveObject, JOB, STARTED, BOTH, guest=unreadable) == "no-data"
+
+
+def test_audit_refuses_a_second_node_while_the_jobs_are_unknown():
+    source = listed(with_guests(WEB, VM), kind=BOTH.subject.kind)
+
+    def added(new):
+        return one_action.codes(source, on_object(AddObject, new.subject, options=new.options))
+
+    assert added(BOTH) == "no-data"
+    assert added(rule("pve1")) == ""
