@@ -33,10 +33,12 @@ from qlop.safety.consent.budgets import check_budgets, check_rollbacks
 from qlop.safety.consent.orders import check_fuse, check_orders
 from qlop.safety.consent.timed_snapshots import check_timed_snapshots
 from qlop.safety.data.dead_nodes import check_relocations
+from qlop.safety.data.deletions import check_deleted_copies
 from qlop.safety.data.disk_data import check_disk_data, is_approved_loss
+from qlop.safety.data.followers import check_followers, with_followers_consent
 from qlop.safety.data.old_state import check_old_state
 from qlop.safety.data.replacements import check_replacements, is_predecessor
-from qlop.safety.features.backups import check_deleted_copies, check_retentions
+from qlop.safety.data.retentions import check_retentions
 from qlop.safety.features.balancer import check_balancers
 from qlop.safety.features.drain import check_drains, moves_included_guest
 from qlop.safety.features.files import check_files
@@ -45,11 +47,7 @@ from qlop.safety.features.healing import check_healing
 from qlop.safety.features.objects import check_objects
 from qlop.safety.features.restore_tests import check_copies, check_load_test, removes_remains
 from qlop.safety.features.software import check_runs
-from qlop.safety.features.templates import (
-    check_followers,
-    check_templates,
-    with_followers_consent,
-)
+from qlop.safety.features.templates import check_templates
 from qlop.safety.finding import broken, refused
 from qlop.safety.identity import renames
 from qlop.safety.identity.addresses import check_addresses
