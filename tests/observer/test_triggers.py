@@ -1,10 +1,14 @@
 """Which signs cause a configuration to be read, and how changes without a sign are found."""
 
 import asyncio
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
+from qlop.model.action import expect
+from qlop.model.action.verb import Verb
+from qlop.model.cluster.cluster_object import ENABLE, HA_MODE
 from qlop.model.guest.owner_mark import parse_mark, signed_description
 from qlop.model.ids import ClusterName, VmId
 from qlop.model.observed.state import ObservedSnapshot
@@ -13,6 +17,8 @@ from qlop.observer.observer import Observer
 from qlop.ports import ErrorKind, Json, PortError
 from qlop.pve.calls.read_calls import LOG_LINES
 from qlop.pve.reads.limits import ObserverLimits, WantedReads
+from tests import builders as b
+from tests.journal.records import object_intended
 from tests.observer.fake_cluster import (
     IDLE,
     LAB,
@@ -361,3 +367,38 @@ class TestSnapshots:
         cluster.write_log("update VM 100: -description")
 
         assert path(100, "snapshot") in await reread(cluster, reader, SNAPSHOTS)
+
+
+RIGHTS = "/access/permissions"
+CONFIGURATION = [path(101, "pending")]
+WITH_POWER = [*CONFIGURATION, path(101, "status/current")]
+
+
+@pytest.mark.parametrize(
+    ("intended", "reads"),
+    [
+        pytest.param(b.intended(Verb.START, vmid=101), WITH_POWER, id="start"),
+        pytest.param(b.intended(Verb.BACK_UP, vmid=101), WITH_POWER, id="backup"),
+        pytest.param(b.intended(Verb.CONFIGURE, vmid=101), CONFIGURATION, id="harmless-write"),
+        pytest.param(
+            b.intended(Verb.WRITE_FILE, vmid=101, expects=expect.PATHS.of(["/a"])), [], id="file"
+        ),
+        pytest.param(b.intended(Verb.SET_SERVERS, vmid=101), [], id="servers"),
+        pytest.param(object_intended(0), [RIGHTS], id="pool"),
+        pytest.param(
+            replace(
+                object_intended(0, name="node/pve1"),
+                options={HA_MODE: ENABLE, "guests": "101:web"},
+            ),
+            [RIGHTS, *CONFIGURATION],
+            id="moved-by-ha",
+        ),
+    ],
+)
+async def test_finished_action_causes_only_the_reads_that_it_needs(intended, reads):
+    cluster = Cluster()
+    reader, _ = await observed_once(cluster)
+
+    reader.note_end(intended)
+
+    assert sorted(await reread(cluster, reader)) == reads

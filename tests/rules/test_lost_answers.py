@@ -382,3 +382,23 @@ def test_lost_answer_about_a_pool_is_settled_by_reading_the_pools(
     lists = {SubjectKind.POOL: ObservedObjects(read_at=at, found=found)}
 
     assert settle_object(in_flight, replace(observed(), objects=lists), at) == expected
+
+
+def test_request_to_ha_is_followed_instead_of_the_task_that_carries_it_out():
+    request = task("hastart")
+    have = observed(replace(GUEST, power=Power.STOPPED), tasks=(task("qmstart"), request))
+
+    assert settle_at_observation(unanswered(Verb.START), have) == FollowTask(upid=request.upid)
+
+
+@pytest.mark.parametrize(("online", "expected"), [(True, NOT_ARRIVED), (False, None)])
+def test_missing_task_proves_nothing_while_its_node_is_offline(online, expected):
+    have = replace(observed(GUEST, after_s=60), nodes={b.PVE1: b.node(b.PVE1, online=online)})
+
+    assert settle_at_observation(unanswered(Verb.SNAPSHOT), have) == expected
+
+
+def test_unreadable_guest_does_not_prove_a_written_hardware_id():
+    have = observed(b.guest(config=Unknown("no answer")))
+
+    assert settle_at_observation(unanswered(Verb.CONFIGURE, HARDWARE_ID), have) is None
