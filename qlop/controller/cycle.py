@@ -173,82 +173,118 @@ class CycleRunner:
 
         Errors of the cluster are part of the result. Only a bug raises an exception.
         """
-        now, cycle = self.clock.now(), CycleId(self.ids.cycle_id())
+        now = self.clock.now()
+        cycle = CycleId(self.ids.cycle_id())
         self.waiting_marks = None
         if self.watching is not None:
             return self._publish(await self._watch(self.watching, now, cycle))
-        active = await self.manifests.refresh() if read_manifests else self.manifests.in_force()
+
+        if read_manifests:
+            active = await self.manifests.refresh()
+        else:
+            active = self.manifests.in_force()
         if active.desired is None:
             return self._publish(await self._without_manifests(active, now, cycle))
+
         executor = self.executor if act else None
         if executor is not None and self.is_leading():
             self._uptime.record(executor, self.history, now)
+        # The plan may miss the effect of an action that ends from here on, and so repeat it.
         finished_before = executor.finished_count if executor is not None else 0
-        last = self.last.plan if self.last is not None else None
-        questions = last.questions if last is not None else FIRST
-        source = await self._observe(active, active.desired, now, questions, executor)
+
+        source, plan = await self._observe_and_plan(active, active.desired, now, executor)
+        report = self._status(source, plan, cycle, active)
+        if executor is None:
+            return self._publish(CycleResult(status=report, plan=plan, source=source))
+
+        self._record(executor, active, source, plan, report)
+        result = await self._act(executor, source, plan, report, finished_before)
+        if self.trail is not None:
+            self.trail.note_cycle(source, active.commit, plan, result.started)
+        if self._has_checked_journal(source, plan, report):
+            self.checks_journal = False
+        return self._publish(result)
+
+    async def _observe_and_plan(
+        self, active: ActiveManifests, desired: Desired, now: datetime, executor: "Executor | None"
+    ) -> tuple[PlanInput, Plan]:
+        """Return the checked plan and its input. Observe again while the plan needs more data."""
+        questions = self._last_plan.questions if self._last_plan is not None else FIRST
+        source = await self._observe(active, desired, now, questions, executor)
         plan = self._plan(source)
         for _ in range(self.question_rounds):
-            if plan.questions.is_answered_by(questions) or not source.observed.nodes:
+            if plan.questions.is_answered_by(questions):
                 break
+            if not source.observed.nodes:
+                break  # The cluster can't be read, so another round would only delay the status.
             questions = plan.questions
-            source = await self._observe(active, active.desired, now, questions, executor)
+            source = await self._observe(active, desired, now, questions, executor)
             plan = self._plan(source)
-        found = proven(self._status(source, plan, cycle, active), now)
-        found = self.features.with_risks(found, source, plan)
-        unseen = self._unseen.overdue(source, found.subjects, found.seen.interrupted)
-        found = replace(found, unseen=unseen)
-        found = replace(found, waits=self._waits.waits(found))
-        result = CycleResult(status=found, plan=plan, source=source)
-        if executor is not None:
-            self._record(executor, active, source, plan, found)
-            executor.end_unwanted_downloads(active.desired)
-            if self._may_act(plan):
-                allowed = self.allow(plan)
-                noted = record_notes(executor, self.history, allowed)
-                limits = active.desired.cluster.policy.limits
-                waiting = waiting_for_node(source.history, source.observed)
-                started = executor.start(
-                    allowed, cycle=cycle, seen=finished_before, limits=limits, waiting=waiting
-                )
-                result = replace(result, started=started, noted=noted)
-                self.waiting_marks = WaitingMarks.of(allowed, started, finished_before)
-            await stop_overruled(executor, source, found)
-            self.features.follow(plan, found)
-            if self.trail is not None:
-                self.trail.note_cycle(source, active.commit, plan, result.started)
-            is_unread = plan.questions.past_of and source.observed.past_tasks is None
-            if not result.status.stalled and not (is_unread or self._is_absence_unchecked()):
-                self.checks_journal = False
-        return self._publish(result)
+        return source, plan
+
+    async def _act(
+        self,
+        executor: "Executor",
+        source: PlanInput,
+        plan: Plan,
+        report: Status,
+        finished_before: int,
+    ) -> CycleResult:
+        """Start the first actions of the plan, and stop the work that is no longer wanted."""
+        executor.end_unwanted_downloads(source.desired)
+        result = CycleResult(status=report, plan=plan, source=source)
+        if self._may_act(plan):
+            allowed = self.allow(plan)
+            noted = record_notes(executor, self.history, allowed)
+            started = executor.start(
+                allowed,
+                cycle=report.cycle,
+                seen=finished_before,
+                limits=source.desired.cluster.policy.limits,
+                waiting=waiting_for_node(source.history, source.observed),
+            )
+            self.waiting_marks = WaitingMarks.of(allowed, started, finished_before)
+            result = replace(result, started=started, noted=noted)
+        await stop_overruled(executor, source, report)
+        self.features.follow(plan, report)
+        return result
+
+    def _has_checked_journal(self, source: PlanInput, plan: Plan, report: Status) -> bool:
+        """Return whether this cycle had all the data that would show a gap in the journal."""
+        if report.stalled:
+            return False
+        if plan.questions.past_of and source.observed.past_tasks is None:
+            return False
+        return not self._is_absence_unchecked()
 
     async def _watch(self, statuses: WatchStatus, now: datetime, cycle: CycleId) -> CycleResult:
         """Return the result of a cycle without manifests and without a plan."""
         observed = await self.observer.observe(self._reads_of_watcher(statuses.questions))
-        clock = self.cluster_clock
-        source = site_without_manifests(observed, now, clock.ahead if clock else timedelta())
+        source = site_without_manifests(observed, now, self._cluster_ahead())
         source = replace(source, orders=self.order_watch.read(), caller=self.caller)
         if self.watched_hardware is not None:
             source = self.watched_hardware.follow(replace(source, machine=self.machine))
-        after_failure, statuses.questions = open_work(source)
-        found = statuses.build(source, cycle, self.last.status if self.last is not None else None)
-        found = replace(
-            found,
-            stalled=self._file_error() or found.stalled,
+        failback_findings, next_questions = open_work(source)
+        statuses.questions = next_questions
+
+        report = statuses.build(source, cycle, self._last_status)
+        report = replace(
+            report,
+            stalled=self._file_error() or report.stalled,
             findings=(
                 *cycle_warnings.of_pve_and_journal(self.observer.remark, source.history),
-                *(clock.findings() if clock else ()),
-                *after_failure,
+                *self._clock_findings(),
+                *failback_findings,
             ),
             facts=status.facts(source, None, self.interval),
         )
-        found = self.features.with_risks(proven(found, now), source)
-        found = replace(found, waits=self._waits.waits(found))
-        return CycleResult(status=found, plan=None, source=source)
+        report = self.features.with_risks(proven(report, now), source)
+        report = replace(report, waits=self._waits.waits(report))
+        return CycleResult(status=report, plan=None, source=source)
 
     def _reads_of_watcher(self, asked: Questions) -> WantedReads:
-        last = self.last.source if self.last is not None else None
-        moved = relocation.unproven(self.order_watch.known, last.history if last else History())
+        history = self._last_source.history if self._last_source is not None else History()
+        moved = relocation.unproven(self.order_watch.known, history)
         wanted = self.features.reads_of_watcher()
         return replace(wanted, questions=wanted.questions.joined(asked), power_of=frozenset(moved))
 
@@ -258,16 +294,18 @@ class CycleRunner:
         """Return the result of a cycle that needs manifests, and has no valid ones."""
         findings = (*active.findings, *self.source_findings())
         stalled = "there are no valid manifests"
-        if {NOT_FETCHED, COMMIT_WAITING} <= {one.code for one in findings}:
+        codes = {finding.code for finding in findings}
+        if NOT_FETCHED in codes and COMMIT_WAITING in codes:
+            # People would look for a fault of git, although the first commit only waits.
             stalled = NO_COMMIT_YET
-            findings = tuple(one for one in findings if one.code != NOT_FETCHED)
+            findings = tuple(finding for finding in findings if finding.code != NOT_FETCHED)
         blind = status.blind(
             at=now,
             cycle=cycle,
             leading=self.is_leading(),
             stalled=stalled,
             findings=findings,
-            before=self.last.status if self.last is not None else None,
+            before=self._last_status,
         )
         blind = await self._with_survey(self.features.added_to_blind(blind))
         return CycleResult(status=proven(blind, now), plan=None, source=None)
@@ -278,20 +316,25 @@ class CycleRunner:
         if wanted is None or not blind.has_no_manifests:
             return blind
         observed = await self.observer.observe(wanted)
-        ahead = self.cluster_clock.ahead if self.cluster_clock is not None else timedelta()
-        return self.features.with_survey(blind, observed, ahead)
+        return self.features.with_survey(blind, observed, self._cluster_ahead())
 
     def start_more_marks(self) -> bool:
         """Start the next ``waiting_marks``. Return False if a new plan is needed instead."""
-        marks, last, executor = self.waiting_marks, self.last, self.executor
-        if marks is None or last is None or last.source is None or executor is None:
+        marks = self.waiting_marks
+        executor = self.executor
+        if marks is None or executor is None:
             return False
-        plan, limits = marks.next_part(), last.source.desired.cluster.policy.limits
+        last = self.last
+        if last is None or last.source is None:
+            return False
+
+        plan = marks.next_part()
+        limits = last.source.desired.cluster.policy.limits
         started = executor.start(plan, cycle=last.status.cycle, seen=marks.seen, limits=limits)
         marks.note_started(started)
         if self.trail is not None:
             self.trail.note_cycle(last.source, last.status.commit, plan, started)
-        return not marks.subjects.isdisjoint(executor.inflight)
+        return any(subject in marks.subjects for subject in executor.inflight)
 
     def begin(self) -> None:
         """Record where the journal ends, before an action of the last run adds its result."""
@@ -309,20 +352,21 @@ class CycleRunner:
         active: ActiveManifests,
         source: PlanInput,
         plan: Plan,
-        found: Status,
+        report: Status,
     ) -> None:
         """Record which commit is in force, and what the cycle saw. A standby only follows."""
-        seen = (*self.features.records(source, plan, found), *self._offline.records(source))
-        if self.is_leading():
-            last = self.last.source if self.last is not None else None
-            commits = commit_progress.new_records(
-                history=self.history(),
-                commit=active.commit,
-                before=last.desired if last is not None else None,
-                now=source.desired,
-                status=found,
-            )
-            executor.note((*commits, *seen))
+        seen = (*self.features.records(source, plan, report), *self._offline.records(source))
+        if not self.is_leading():
+            return
+        last_desired = self._last_source.desired if self._last_source is not None else None
+        commits = commit_progress.new_records(
+            history=self.history(),
+            commit=active.commit,
+            before=last_desired,
+            now=source.desired,
+            status=report,
+        )
+        executor.note((*commits, *seen))
 
     async def _observe(
         self,
@@ -335,25 +379,49 @@ class CycleRunner:
         """Return all data for a plan, also for ``questions``. Settle lost answers with it."""
         self.observer.note_named(self.order_watch.newly_named())
         asked = questions.joined(self.also_read).joined(self.for_previews)
-        if executor is not None and (absence := self.history().absence) and not absence.signs:
-            asked = asked.joined(lost_time.questions(self.history(), self.caller))
+        if executor is not None:
+            absence = self.history().absence
+            if absence is not None and not absence.signs:
+                asked = asked.joined(lost_time.questions(self.history(), self.caller))
         wanted = replace(self._wanted_reads(desired, now), questions=asked)
         observed = await self.observer.observe(self.features.with_reads(wanted, desired, now))
-        if own := self.guest_tasks():
-            observed = replace(observed, tasks=(*observed.tasks, *own))
+        if own_tasks := self.guest_tasks():
+            observed = replace(observed, tasks=(*observed.tasks, *own_tasks))
+
         if executor is not None:
             await settle_dead_nodes(executor, observed, self.history())
             settle_lost(executor, observed, self.history(), self.clock.now(), self.observer.touch)
+
+        source = self._plan_input(active, desired, observed, now, is_acting=executor is not None)
+        if executor is not None and self.is_leading():
+            has_new_record = check_absence(executor, source, self.journal_in_lease())
+            if has_new_record:
+                # This very plan must know if the journal has gone back in time.
+                history = as_of_observation(self.history(), observed.taken_at)
+                source = replace(source, history=history)
+        return source
+
+    def _plan_input(
+        self,
+        active: ActiveManifests,
+        desired: Desired,
+        observed: Observed,
+        now: datetime,
+        *,
+        is_acting: bool,
+    ) -> PlanInput:
+        """Return an observation together with the orders, the history and the health of guests."""
         orders = self.order_watch.read()  # First, because a rename changes the history.
         observed = self._kept_addresses.added_to(observed, desired, self.history())
         if self.health_monitor is not None:
             health = self.health_monitor.health(desired, observed, orders.renames)
             observed = replace(observed, health=health)
         history = self.history()
-        if executor is None:
+        if not is_acting:
+            # No executor has recorded the end of actions on dead nodes. They would seem to run.
             history = stranded_actions.without_settled(history, observed)
-        ahead = self.cluster_clock.ahead if self.cluster_clock is not None else timedelta()
-        source = PlanInput(
+        ahead = self._cluster_ahead()
+        return PlanInput(
             desired=desired,
             observed=observed,
             history=as_of_observation(history, observed.taken_at),
@@ -366,19 +434,12 @@ class CycleRunner:
             verified_dumps=self.verified_dumps(),
             writing=self.writing(),
             placements=self.placements,
-            checks_journal=self.checks_journal and executor is not None,
+            checks_journal=self.checks_journal and is_acting,
             runs_load_tests=self.features.load_tests is not None,
             reads=active.reads,
             cluster_ahead=ahead,
             unusable_secrets=self.use_secrets(desired),
         )
-        if (
-            executor
-            and self.is_leading()
-            and check_absence(executor, source, self.journal_in_lease())
-        ):
-            return replace(source, history=as_of_observation(self.history(), observed.taken_at))
-        return source
 
     def _is_absence_unchecked(self) -> bool:
         """Return whether the journal was not compared with the lease and the cluster yet."""
@@ -387,55 +448,53 @@ class CycleRunner:
 
     def journal_end(self) -> datetime | None:
         """Return the end of the journal for the lease, None until the last end was compared with it."""
-        is_checked = self._uptime.has_begun and not self._is_absence_unchecked()
-        return self.history().written_at if is_checked else None
+        if not self._uptime.has_begun or self._is_absence_unchecked():
+            return None
+        return self.history().written_at
 
     def _wanted_reads(self, desired: Desired, now: datetime) -> WantedReads:
         """Return what the manifests, the history and the last plan need to know."""
         if self._wanted is None or self._wanted[0] is not desired:
             self._wanted = (desired, wanted_reads(desired))
-        history, wanted = self.history(), self._wanted[1]
-        last = self.last.plan if self.last is not None else None
+        _, wanted = self._wanted
+        history = self.history()
+        reread = self._last_plan.reread if self._last_plan is not None else frozenset()
         return replace(
             wanted,
             backups_of=backup_check.wanted(history.tombstones, desired.cluster.policy.prune, now),
             snapshots_of=wanted.snapshots_of | with_own_snapshots(history, self.order_watch.known),
-            reread=last.reread if last is not None else frozenset(),
+            reread=reread,
             power_of=frozenset(relocation.unproven(self.order_watch.known, history)),
             rereads_objects=bool(history.objects_in_flight),
-            silence_of=unhealthy_guests(self.last.source if self.last is not None else None),
+            silence_of=unhealthy_guests(self._last_source),
         )
 
     def _plan(self, source: PlanInput) -> Plan:
         """Return the checked plan. If nothing has changed, this is the plan of the last cycle."""
-        last = self.last
-        if (
-            last is not None
-            and last.plan is not None
-            and last.source is not None
-            and is_unchanged(last.source, last.plan, source)
-        ):
-            return last.plan
+        if self._last_source is not None and self._last_plan is not None:
+            if is_unchanged(self._last_source, self._last_plan, source):
+                return self._last_plan
         return checked(source, planner.plan(source))
 
     def _status(
         self, source: PlanInput, plan: Plan, cycle: CycleId, active: ActiveManifests
     ) -> Status:
         """Return the status of the plan, with what the parts of the daemon know."""
-        found = self._statuses.build(
+        progress = self.executor.progress if self.executor is not None else {}
+        report = self._statuses.build(
             source,
             plan,
             cycle,
             active,
-            last=self.last.status if self.last is not None else None,
-            is_same_plan=self.last is not None and plan is self.last.plan,
+            last=self._last_status,
+            is_same_plan=plan is self._last_plan,
             leading=self.is_leading(),
-            progress=self.executor.progress if self.executor is not None else {},
+            progress=progress,
         )
-        return replace(
-            self.features.added_to(found, source, plan),
+        report = replace(
+            self.features.added_to(report, source, plan),
             acting=self.executor is not None,
-            stalled=self._file_error() or found.stalled or self.lease_obstacle(),
+            stalled=self._file_error() or report.stalled or self.lease_obstacle(),
             findings=(
                 *active.findings,
                 *self.source_findings(),
@@ -445,11 +504,16 @@ class CycleRunner:
                 *self.features.failed_tests(source),
                 *cycle_warnings.unusable_secrets(source),
                 *self.features.interrupted_work(source),
-                *(self.cluster_clock.findings() if self.cluster_clock is not None else ()),
-                *found.findings,
+                *self._clock_findings(),
+                *report.findings,
             ),
             facts=status.facts(source, self.health_monitor, self.interval),
         )
+        report = proven(report, source.now)
+        report = self.features.with_risks(report, source, plan)
+        unseen = self._unseen.overdue(source, report.subjects, report.seen.interrupted)
+        report = replace(report, unseen=unseen)
+        return replace(report, waits=self._waits.waits(report))
 
     def _file_error(self) -> str:
         """Return why orders can't be read, or the journal can't be written. Empty if both work."""
@@ -459,13 +523,34 @@ class CycleRunner:
 
     def _may_act(self, plan: Plan) -> bool:
         has_work = bool(plan.actions or plan.journal_notes or plan.trial_results or plan.seen)
-        return has_work and not self.order_watch.error and self.is_leading()
+        if not has_work:
+            return False
+        if self.order_watch.error:
+            return False  # An unread order, such as a suspension, may forbid these actions.
+        return self.is_leading()
 
     def _publish(self, result: CycleResult) -> CycleResult:
-        before = self.last.status if self.last is not None else None
-        for event in status_events.events_between(before, result.status):
+        for event in status_events.events_between(self._last_status, result.status):
             self.on_event(event)
         if self.health_monitor is not None and result.plan is not None:
             self.health_monitor.recheck(result.plan.recheck)
         self.last = result
         return result
+
+    def _cluster_ahead(self) -> timedelta:
+        return self.cluster_clock.ahead if self.cluster_clock is not None else timedelta()
+
+    def _clock_findings(self) -> tuple[Finding, ...]:
+        return self.cluster_clock.findings() if self.cluster_clock is not None else ()
+
+    @property
+    def _last_status(self) -> Status | None:
+        return self.last.status if self.last is not None else None
+
+    @property
+    def _last_plan(self) -> Plan | None:
+        return self.last.plan if self.last is not None else None
+
+    @property
+    def _last_source(self) -> PlanInput | None:
+        return self.last.source if self.last is not None else None

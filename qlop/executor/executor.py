@@ -14,8 +14,9 @@ import structlog
 
 from qlop.executor import intent, ready_actions
 from qlop.executor.action_records import ActionRecords
-from qlop.executor.guard import QuorumCheck
-from qlop.executor.sender import Channels, RunningAction, Sender
+from qlop.executor.quorum import QuorumCheck
+from qlop.executor.running_action import RunningAction
+from qlop.executor.sender import Channels, Sender
 from qlop.executor.tasks import TaskWatch
 from qlop.journal.ledger import Ledger
 from qlop.model.action import expect
@@ -26,6 +27,7 @@ from qlop.model.history.records import (
     CommitRecord,
     Finished,
     GuestsSeen,
+    Inflight,
     Intended,
     JournalRecord,
     Outcome,
@@ -118,12 +120,12 @@ class Executor:
     @property
     def progress(self) -> dict[SubjectId, str]:
         """Return how far the running transfers of files are, and which tasks can't be read."""
-        meters = (
-            self._sender.channels.transfers.meters
-            if self._sender.channels.transfers is not None
-            else {}
-        )
-        texts = {subject: meter.text for subject, meter in meters.items() if meter.text}
+        texts: dict[SubjectId, str] = {}
+        transfers = self._sender.channels.transfers
+        if transfers is not None:
+            for subject, meter in transfers.meters.items():
+                if meter.text:
+                    texts[subject] = meter.text
         return texts | self._sender.watch.unread
 
     @property
@@ -138,10 +140,11 @@ class Executor:
         result is ``UNKNOWN``, and the next observations show what happened.
         """
         self._group = group
-        for left in self._ledger.history().all_in_flight:
-            if not left.ambiguous:
-                running = RunningAction(intended=left.intended, was_sent=True)
-                self._launch(running, partial(self._sender.resume, left))
+        for in_flight in self._ledger.history().all_in_flight:
+            if in_flight.ambiguous:
+                continue  # Its answer was lost before. Only ``settle`` can end it.
+            running = RunningAction(intended=in_flight.intended, was_sent=True)
+            self._launch(running, partial(self._sender.resume, in_flight))
 
     def start(
         self,
@@ -160,35 +163,47 @@ class Executor:
         """
         if self._is_stopped or not self._may_dispatch():
             return ()
-        history = self._ledger.history()
-        subjects = (planned.action.subject for planned in plan.actions)
-        changed = {subject for subject in subjects if self._last_end.get(subject, 0) > seen}
-        in_flight = {action.intended.subject for action in history.all_in_flight}
-        working = (one for name, one in history.inflight.items() if name not in waiting)
-        ready = ready_actions.choose(
-            plan,
-            busy=changed | in_flight | self._running.keys(),
-            used_queues=[queue for one in working for queue in one.intended.queues],
-            running=len(in_flight.difference(waiting)),
-            limits=limits,
-        )
         started: list[ActionId] = []
-        for planned in ready:
-            others = write_group.following(plan, planned)
-            intended = intent.with_writes(self._intended(planned, cycle), planned, others)
+        for planned in self._ready(plan, seen, limits, waiting):
+            following = write_group.following(plan, planned)
+            intended = intent.with_writes(self._intended(planned, cycle), planned, following)
             if not self._write(intended):
-                break
-            running = RunningAction(intended=intended, following=others)
+                break  # Without its record, the action could be sent twice after a crash.
+            running = RunningAction(intended=intended, following=following)
             self._launch(running, partial(self._sender.carry_out, running, planned))
-            started += (one.id for one in (planned, *others))
+            started.append(planned.id)
+            started.extend(write.id for write in following)
         return tuple(started)
+
+    def _ready(
+        self, plan: Plan, seen: int, limits: Limits, waiting: Collection[SubjectId]
+    ) -> tuple[Planned, ...]:
+        """Return the actions that may start beside those in flight. See ``start``."""
+        history = self._ledger.history()
+        in_flight = {action.intended.subject for action in history.all_in_flight}
+
+        busy = in_flight.union(self._running)
+        for planned in plan.actions:
+            subject = planned.action.subject
+            has_changed_since_plan = self._last_end.get(subject, 0) > seen
+            if has_changed_since_plan:
+                busy.add(subject)
+
+        used_queues: list[str] = []
+        for guest, action in history.inflight.items():
+            if guest not in waiting:
+                used_queues.extend(action.intended.queues)
+
+        working = in_flight.difference(waiting)
+        return ready_actions.choose(
+            plan, busy=busy, used_queues=used_queues, running=len(working), limits=limits
+        )
 
     def end_unwanted_downloads(self, desired: Desired) -> None:
         """End the running downloads that the manifests no longer name."""
-        if self._sender.channels.transfers is not None and self._may_dispatch():
-            self._sender.channels.transfers.keep_only(
-                desired, [one.intended for one in self._running.values()]
-            )
+        transfers = self._sender.channels.transfers
+        if transfers is not None and self._may_dispatch():
+            transfers.keep_only(desired, [action.intended for action in self._running.values()])
 
     def settle(
         self,
@@ -206,29 +221,44 @@ class Executor:
         and record nothing, if this attempt is not in flight, if its request is being sent at this
         moment, or if the journal can't be written.
         """
-        in_flight = self._ledger.history().all_in_flight
-        found = [running for running in in_flight if running.intended.action == action]
-        if not found or found[0].intended.attempt != attempt:
+        in_flight = self._in_flight(action)
+        if in_flight is None or in_flight.intended.attempt != attempt:
             return False
-        intended = found[0].intended
-        before = self._running.get(intended.subject)
-        if before is not None and not found[0].dispatched:
+        intended = in_flight.intended
+        if intended.subject in self._running and not in_flight.dispatched:
             return False
-        error = ErrorKind.TRANSIENT if outcome is Outcome.FAILED else None
-        error = ErrorKind.AMBIGUOUS if may_have_effect else error
-        finished = self._records.finished(intended, outcome, message, error)
-        if not self._write(finished if upid is None else self._records.dispatched(intended, upid)):
-            return False
-        if before is not None:
-            del self._running[intended.subject]
-            if before.task is not None:
-                before.task.cancel()
-        if upid is None:
-            self._report(intended, finished)
-        else:
+
+        if upid is not None:
+            if not self._write(self._records.dispatched(intended, upid)):
+                return False
+            self._stop_following(intended.subject)
             running = RunningAction(intended=intended, was_sent=True)
             self._launch(running, partial(self._sender.follow, intended, upid))
+            return True
+
+        error = None
+        if may_have_effect:
+            error = ErrorKind.AMBIGUOUS
+        elif outcome is Outcome.FAILED:
+            error = ErrorKind.TRANSIENT
+        finished = self._records.finished(intended, outcome, message, error)
+        if not self._write(finished):
+            return False
+        self._stop_following(intended.subject)
+        self._report(intended, finished)
         return True
+
+    def _in_flight(self, action: ActionId) -> Inflight[AnyIntended] | None:
+        for in_flight in self._ledger.history().all_in_flight:
+            if in_flight.intended.action == action:
+                return in_flight
+        return None
+
+    def _stop_following(self, subject: SubjectId) -> None:
+        """Cancel qlop's own wait for an action, which would record a second result."""
+        running = self._running.pop(subject, None)
+        if running is not None and running.task is not None:
+            running.task.cancel()
 
     async def stop_task(self, node: NodeName, upid: Upid) -> None:
         """Ask PVE to stop the task of an action in flight. The end of the task is its result."""
@@ -329,8 +359,8 @@ class Executor:
         is_ok = finished.outcome in {Outcome.SUCCEEDED, Outcome.SUPERSEDED}
         if is_ok and isinstance(intended, Intended) and expect.OWNER.is_in(intended):
             self.marks_written += 1
-        write = log.info if is_ok else log.error
-        write(
+        log_result = log.info if is_ok else log.error
+        log_result(
             "action finished",
             subject=intended.subject,
             verb=intended.verb.value,

@@ -1,12 +1,9 @@
-"""Check right before a change that the guest is as planned, and that its node has a quorum.
+"""Check right before a change that the guest is as planned.
 
 A plan is some seconds old when an action is sent. In this time a person may have locked,
 stopped, migrated or replaced the guest. PVE's ``digest`` protects configuration writes; this
 check protects all others. A configuration may be minutes old, because PVE logs only some edits.
 """
-
-import asyncio
-from datetime import datetime, timedelta
 
 from qlop.model.action import expect
 from qlop.model.action.action import (
@@ -22,7 +19,7 @@ from qlop.model.action.action import (
 from qlop.model.action.traits import applies_pending
 from qlop.model.archives.archives import Verification
 from qlop.model.guest.guest import Power
-from qlop.model.ids import NodeName, VmId
+from qlop.model.ids import VmId
 from qlop.model.observed.state import GuestConfig, ObservedBackup
 from qlop.model.plan.plan import (
     OtherGuest,
@@ -33,10 +30,9 @@ from qlop.model.plan.plan import (
     RestartedGuest,
 )
 from qlop.model.subject import SubjectKind
-from qlop.ports import Clock, ErrorKind, PortError, PveApi
+from qlop.ports import ErrorKind, PortError, PveApi
 from qlop.pve.calls import objects, read_calls
-from qlop.pve.parsers import parse, parse_config, parse_objects, parse_resources
-from qlop.pve.parsers.parse_resources import ClusterStatus
+from qlop.pve.parsers import parse, parse_config, parse_objects
 from qlop.pve.reads import encryption_keys, live_guest
 
 PRESSURE_MAX = 50
@@ -54,7 +50,8 @@ async def reason_not_to_send(api: PveApi, planned: Planned) -> str:
     """
     if isinstance(planned, PlannedObject):
         return await _object_change(api, planned)
-    action, precondition = planned.action, planned.precondition
+    action = planned.action
+    precondition = planned.precondition
     if isinstance(action, RestoreGuest) and action.over_remains:
         return await _change_of_remains(api, action)
     if isinstance(action, Creation) or relies_on_digest(planned):
@@ -82,30 +79,33 @@ def relies_on_digest(planned: Planned) -> bool:
     mark, the hardware id and the lock. Another check would cost one call for each of the
     hundreds of guests that may be adopted at once.
     """
-    action = planned.action
-    return (
-        isinstance(planned, PlannedAction)
-        and isinstance(action, ConfigureGuest)
-        and bool(action.digest)
-        and expect.OWNER.is_in(planned)
-    )
+    if not isinstance(planned, PlannedAction):
+        return False
+    if not isinstance(planned.action, ConfigureGuest):
+        return False
+    return bool(planned.action.digest) and expect.OWNER.is_in(planned)
 
 
 async def _object_change(api: PveApi, planned: PlannedObject) -> str:
     """Return how an object differs from the plan, empty if it does not."""
-    kind, subject = planned.action.about.kind, planned.action.subject
-    for one in planned.restarts:
-        config = await live_guest.config_of(api, one.kind, one.node, one.vmid)
-        if await _has_unread_pending(api, one, config, one.digest):
-            return f"the configuration of guest {one.vmid} has changed since it was last read"
+    # A restart would apply pending changes that no plan has seen.
+    for guest in planned.restarts:
+        config = await live_guest.config_of(api, guest.kind, guest.node, guest.vmid)
+        if await _has_unread_pending(api, guest, config, guest.digest):
+            return f"the configuration of guest {guest.vmid} has changed since it was last read"
+
+    kind = planned.action.about.kind
     if kind is SubjectKind.NODE:
         return ""  # PVE HA ignores a request for the mode that a node has already.
     if kind is SubjectKind.IMAGE:
         return ""  # The name of such a file follows from its content.
+
+    subject = planned.action.subject
     answer = await api.call(objects.listing(kind))
-    found = live_guest.value_of(parse_objects.parse_objects(kind, answer))
-    is_same = found.get(subject) == planned.found
-    return "" if is_same else f"{subject} has changed since it was last read"
+    present_objects = live_guest.value_of(parse_objects.parse_objects(kind, answer))
+    if present_objects.get(subject) != planned.found:
+        return f"{subject} has changed since it was last read"
+    return ""
 
 
 async def _change_of_remains(api: PveApi, action: RestoreGuest) -> str:
@@ -123,17 +123,23 @@ async def _guest_change(api: PveApi, action: GuestAction, precondition: Precondi
     config = await live_guest.config_of(api, action.kind, action.node, action.vmid)
     if change := _config_change(action, precondition, config):
         return change
-    is_final = isinstance(action, DestroyGuest | DeleteCopy)
-    power = Power.STOPPED if is_final else precondition.power
+
+    power = precondition.power
+    if isinstance(action, DestroyGuest | DeleteCopy):
+        power = Power.STOPPED  # Whatever the plan says: a guest that runs may be in use.
     if change := await _power_change(api, action, power):
         return f"the guest {change}"
-    if applies_pending(action) and await _has_unread_pending(
-        api, action, config, precondition.digest
-    ):
-        return "the configuration has changed since it was last read"
+
+    # A pending change that a person has just made would take effect without any check.
+    if applies_pending(action):
+        if await _has_unread_pending(api, action, config, precondition.digest):
+            return "the configuration has changed since it was last read"
+
     other = precondition.other_guest
-    if other is not None and (change := await _other_guest_change(api, other)):
-        return f"the other guest, {other.vmid}, {change}"
+    if other is not None:
+        if change := await _other_guest_change(api, other):
+            return f"the other guest, {other.vmid}, {change}"
+
     if precondition.backup is not None:
         return await _backup_change(api, precondition.backup, action.vmid)
     return ""
@@ -145,8 +151,8 @@ async def _has_unread_pending(
     """Return whether a guest may have other pending changes than it had with ``digest``."""
     if config.digest == digest:
         return False
-    found = await live_guest.with_pending(api, guest.kind, guest.node, guest.vmid, config)
-    return bool(found.pending)
+    config = await live_guest.with_pending(api, guest.kind, guest.node, guest.vmid, config)
+    return bool(config.pending)
 
 
 def _config_change(action: GuestAction, precondition: Precondition, config: GuestConfig) -> str:
@@ -169,18 +175,20 @@ async def _power_change(api: PveApi, guest: GuestAction | OtherGuest, power: Pow
     """Return how the power state differs from ``power``. None accepts every state."""
     if power is None:
         return ""
-    found = (await live_guest.status_of(api, guest.kind, guest.node, guest.vmid)).power
-    return "" if found is power else f"is {found.value}, not {power.value}"
+    status = await live_guest.status_of(api, guest.kind, guest.node, guest.vmid)
+    if status.power is not power:
+        return f"is {status.power.value}, not {power.value}"
+    return ""
 
 
 async def _overload(api: PveApi, guest: GuestAction) -> str:
     """Return why an unhealthy guest is only slow, empty if its node is not overloaded."""
-    found = await live_guest.status_of(api, guest.kind, guest.node, guest.vmid)
-    if found.pressure < PRESSURE_MAX:
+    status = await live_guest.status_of(api, guest.kind, guest.node, guest.vmid)
+    if status.pressure < PRESSURE_MAX:
         return ""
     return (
-        f"the guest waited for its node in {found.pressure} % of the last ten seconds. The node is"
-        " overloaded, and a restart would not help"
+        f"the guest waited for its node in {status.pressure} % of the last ten seconds. The node"
+        " is overloaded, and a restart would not help"
     )
 
 
@@ -198,9 +206,12 @@ async def _snapshot_change(api: PveApi, planned: PlannedAction) -> str:
     action = planned.action
     assert isinstance(action, DeleteSnapshot)
     answer = await api.call(read_calls.guest_snapshots(action.kind, action.node, action.vmid))
-    wanted = action.snapshot, expect.TAKEN_FOR.get(planned), expect.TAKEN_AT.get(planned)
+    order = expect.TAKEN_FOR.get(planned)
+    taken_at = expect.TAKEN_AT.get(planned)
     for snapshot in live_guest.value_of(parse_config.parse_snapshots(answer)):
-        if (snapshot.name, snapshot.order, snapshot.taken_at) == wanted:
+        if snapshot.name != action.snapshot:
+            continue
+        if snapshot.order == order and snapshot.taken_at == taken_at:
             return ""
     return f"snapshot {action.snapshot} is no longer the one that qlop has taken"
 
@@ -219,50 +230,9 @@ async def _backup_change(api: PveApi, backup: ObservedBackup, vmid: VmId) -> str
     """Return how the backup that a destruction needs has changed, empty if it has not."""
     answer = await api.call(read_calls.guest_backups(backup.node, backup.storage, vmid))
     verifies = backup.verification is not Verification.NOT_OFFERED
-    found = parse.parse_backups(answer, backup.node, backup.storage, verifies=verifies)
-    is_same = backup in live_guest.value_of(
-        await encryption_keys.checked(api, live_guest.value_of(found))
-    )
-    return "" if is_same else f"backup {backup.volume} no longer exists, or has changed"
-
-
-# Check right before a change that the node belongs to a part of the cluster with quorum.
-#
-# Without quorum PVE refuses most changes, but not all: a DELETE removes local disks before it
-# fails, and shutdown and reset work. No API call returns whether a node has quorum. But all
-# members of a Corosync partition agree on its members. So a node has quorum if a node with quorum
-# shows it as online.
-
-VALID_FOR = timedelta(seconds=1)
-"""Actions that start together share one answer. Corosync notices a failure after seconds."""
-
-
-class QuorumCheck:
-    """The status of the cluster from one node, never older than ``VALID_FOR``."""
-
-    def __init__(self, api: PveApi, clock: Clock) -> None:
-        self._api = api
-        self._clock = clock
-        self._lock = asyncio.Lock()
-        self._read: tuple[datetime, ClusterStatus] | None = None
-
-    async def objection(self, node: NodeName | None) -> str:
-        """Return why nothing may be changed on ``node`` now, empty if changes are allowed.
-
-        Without a node, the change is one of the cluster's configuration, which needs a quorum.
-
-        Raises:
-            PortError: if the cluster's status could not be read.
-        """
-        async with self._lock:
-            now = self._clock.now()
-            if self._read is None or now - self._read[0] > VALID_FOR:
-                answer = await self._api.call(read_calls.cluster_status())
-                status = live_guest.value_of(parse_resources.parse_cluster_status(answer))
-                self._read = now, status
-            status = self._read[1]
-        if not status.quorate:
-            return "The cluster has no quorum, so nothing is changed."
-        if node is not None and not status.online.get(node, False):
-            return f"Node {node} has no connection to the cluster, so nothing is changed there."
-        return ""
+    reading = parse.parse_backups(answer, backup.node, backup.storage, verifies=verifies)
+    listed = live_guest.value_of(reading)
+    with_checked_keys = live_guest.value_of(await encryption_keys.checked(api, listed))
+    if backup not in with_checked_keys:
+        return f"backup {backup.volume} no longer exists, or has changed"
+    return ""

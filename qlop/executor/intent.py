@@ -39,8 +39,10 @@ def intended_for(planned: Planned, *, cycle: CycleId, attempt: int, at: datetime
             options=dict(planned.action.options),
         )
     action = planned.action
-    is_write = isinstance(action, act.ConfigureGuest)
-    written = expect.WRITTEN.of(written_text(planned)) if is_write else {}
+    expects = dict(_expected_effect(action))
+    if isinstance(action, act.ConfigureGuest):
+        expects.update(expect.WRITTEN.of(written_text(planned)))
+    expects.update(planned.expects)
     return Intended(
         at=at,
         cycle=cycle,
@@ -58,7 +60,7 @@ def intended_for(planned: Planned, *, cycle: CycleId, attempt: int, at: datetime
         summary=summary,
         hardware_id=planned.hardware_id,
         source=action.source if isinstance(action, CloneGuest) else None,
-        expects={**_expected_effect(action), **written, **planned.expects},
+        expects=expects,
         queues=planned.queues,
         impact=planned.impact,
         fingerprint=planned.fingerprint,

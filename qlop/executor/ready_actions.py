@@ -33,7 +33,9 @@ def choose(
         if running + len(chosen) >= limits.cluster:
             break
         subject = planned.action.subject
-        if subject in busy or subject in chosen or open_ids.intersection(planned.after):
+        if subject in busy or subject in chosen:
+            continue
+        if any(earlier in open_ids for earlier in planned.after):
             continue
         if any(counts[queue] >= size_of(queue, limits) for queue in planned.queues):
             continue

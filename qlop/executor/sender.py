@@ -1,22 +1,21 @@
 """Send one action, and follow it to its result."""
 
-import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import (
     AbstractAsyncContextManager,
     asynccontextmanager,
-    contextmanager,
-    nullcontext,
 )
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from pathlib import Path
+from typing import assert_never
 
 import structlog
 
-from qlop.executor import confirm_effect, guard
+from qlop.executor import config_writes, confirm_effect, guard
 from qlop.executor.action_records import ActionRecords
-from qlop.executor.guard import QuorumCheck
+from qlop.executor.quorum import QuorumCheck
+from qlop.executor.running_action import RunningAction
 from qlop.executor.tasks import TaskWatch
 from qlop.features.balancer.run.haproxy import set_servers
 from qlop.features.drain.run import ha_mode
@@ -28,7 +27,6 @@ from qlop.features.images.run.transfers import Transfers
 from qlop.features.software.run.guest_runs import GuestRunner
 from qlop.features.software.run.run_records import RunReader
 from qlop.features.templates.run.in_guest import clean_identity
-from qlop.model.action import expect
 from qlop.model.action.action import (
     Action,
     CleanIdentity,
@@ -44,8 +42,6 @@ from qlop.model.action.traits import TRAITS, Channel, Effect, traits_of
 from qlop.model.cluster.cluster_object import HA_MODE
 from qlop.model.features.firewall import AccessChange
 from qlop.model.guest import source_file, variables
-from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.impact import Impact
 from qlop.model.history.records import (
     AnyIntended,
     Finished,
@@ -55,8 +51,8 @@ from qlop.model.history.records import (
     ObjectIntended,
     Outcome,
 )
-from qlop.model.ids import GuestName, Upid
-from qlop.model.plan.plan import Planned, PlannedAction, PlannedObject
+from qlop.model.ids import GuestName, NodeName, Upid
+from qlop.model.plan.plan import Planned, PlannedObject
 from qlop.model.plan.sent_action import as_sent
 from qlop.model.status.event import EventKind
 from qlop.model.subject import SubjectKind
@@ -86,28 +82,6 @@ log = structlog.get_logger()
 
 _InGuest = RestartUnit | WriteFile | SetServers | CleanIdentity
 GuestShells = Callable[[GuestName], AbstractAsyncContextManager[GuestShell]]
-
-
-@dataclass(slots=True, eq=False)
-class RunningAction:
-    """An action that a task of the executor carries out."""
-
-    intended: AnyIntended
-    following: tuple[PlannedAction, ...] = ()
-    """The files that are written after the first one, in the same step."""
-    was_sent: bool = False
-    """The request may have reached PVE."""
-    is_sending: bool = False
-    task: asyncio.Task[None] | None = None
-
-    @contextmanager
-    def sending(self, *, is_long: bool = False) -> Iterator[None]:
-        """Mark the time in which the request is sent. A stopping daemon waits for a short one."""
-        self.was_sent, self.is_sending = True, not is_long
-        try:
-            yield
-        finally:
-            self.is_sending = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -160,7 +134,8 @@ class Sender:
     @cached_property
     def runner(self) -> GuestRunner:
         """Return what starts and follows the runs in guests."""
-        reader, outputs = RunReader(self.api, self.channels.logins), self.channels.run_outputs
+        reader = RunReader(self.api, self.channels.logins)
+        outputs = self.channels.run_outputs
         return GuestRunner(reader=reader, clock=self.clock, secrets=self.secrets, outputs=outputs)
 
     async def carry_out(self, running: RunningAction, planned: Planned) -> Finished:
@@ -168,9 +143,8 @@ class Sender:
         self.emit(running.intended, EventKind.ACTION_STARTED, started_text(running.intended))
         if isinstance(planned, PlannedObject) and planned.action.about.kind is SubjectKind.IMAGE:
             assert self.channels.transfers is not None, "actions on files need mirrors"
-            async with self.channels.transfers.prepared(
-                planned, self._progress(running.intended)
-            ) as call:
+            report_progress = self._progress(running.intended)
+            async with self.channels.transfers.prepared(planned, report_progress) as call:
                 return await self._check_and_send(running, planned, call)
         return await self._check_and_send(running, as_sent(planned))
 
@@ -178,59 +152,73 @@ class Sender:
         """Return the result of an action that must not be sent now, None if it may be sent."""
         node = intended.node if isinstance(intended, Intended) else None
         try:
-            objection = await self.confirm_lease() if self.confirm_lease is not None else ""
-            if isinstance(planned, PlannedObject) and planned.access is not None:
-                objection = objection or await trial.reason_not_to_send(self.api, planned.access)
-            else:
-                objection = objection or await guard.reason_not_to_send(self.api, planned)
-            objection = objection or await self.quorum.objection(node)
+            objection = await self._objection(planned, node)
         except PortError as error:
             place = node or "the cluster"
             message = f"the current state could not be read from {place}: {error}"
             return self.records.not_sent(intended, message, error.kind)
         if objection:
             return self.records.not_sent(intended, objection, ErrorKind.CONFLICT)
+        # These come last, because both may have changed while the checks waited for PVE.
         if self.is_stopping():
             return self.records.not_sent(intended, "qlop is stopping")
         if not self.may_dispatch():
             return self.records.not_sent(intended, "this qlop no longer holds the lease")
         return None
 
+    async def _objection(self, planned: Planned, node: NodeName | None) -> str:
+        """Return why the lease, the subject or the quorum forbids an action, empty if none does."""
+        if self.confirm_lease is not None:
+            if objection := await self.confirm_lease():
+                return objection
+
+        if isinstance(planned, PlannedObject) and planned.access is not None:
+            objection = await trial.reason_not_to_send(self.api, planned.access)
+        else:
+            objection = await guard.reason_not_to_send(self.api, planned)
+        if objection:
+            return objection
+
+        return await self.quorum.objection(node)
+
     async def _check_and_send(
         self, running: RunningAction, planned: Planned, call: PveCall | None = None
     ) -> Finished:
-        if isinstance(write := planned.action, ConfigureGuest) and variables.OPTION in write.set:
+        """Complete an action with present values, check it, and send it through its channel.
+
+        ``call`` is a request that is prepared already. Without it, the action gives the request.
+        """
+        action: Action | ObjectAction = planned.action
+        if isinstance(action, ConfigureGuest) and variables.OPTION in action.set:
             try:
-                raw, digest = await live_guest.variables_of(self.api, write.node, write.vmid)
+                present, digest = await live_guest.variables_of(self.api, action.node, action.vmid)
             except PortError as error:
                 message = f"the variables could not be read: {error}"
                 return self.records.not_sent(running.intended, message, error.kind)
-            call = self._call_with_variables(replace(write, digest=write.digest or digest), raw)
-        action: Action | ObjectAction = planned.action
-        if isinstance(action, ConfigureGuest) and _concerns_boot_record(planned, action):
-            try:
-                action = await live_guest.with_boot_record(self.api, action)
-            except PortError as error:
-                message = f"the addresses could not be read: {error}"
-                return self.records.not_sent(running.intended, message, error.kind)
+            # Without a digest, the write would undo a change of the variables since this read.
+            write = replace(action, digest=action.digest or digest)
+            call = config_writes.call_with_variables(write, present, self.secrets)
+
+        if isinstance(action, ConfigureGuest):
+            if config_writes.concerns_boot_record(planned, action):
+                try:
+                    action = await live_guest.with_boot_record(self.api, action)
+                except PortError as error:
+                    message = f"the addresses could not be read: {error}"
+                    return self.records.not_sent(running.intended, message, error.kind)
+
         if refused := await self._refusal(running.intended, planned):
             return refused
+
         if traits_of(planned.action).channel is Channel.GUEST:
             return await self._send_to_guest(running, planned.action)
         if isinstance(planned.action, EditObject) and HA_MODE in planned.action.options:
             return await self._switch_ha_mode(running, planned.action)
         if isinstance(planned, PlannedObject) and planned.access is not None:
             return await self._change_access(running, planned.action, planned.access)
-        call = call or self.secrets.with_values(action_calls.call_for(action))
+        if call is None:
+            call = self.secrets.with_values(action_calls.call_for(action))
         return await self._call_api(running, planned, call)
-
-    def _call_with_variables(self, write: ConfigureGuest, raw: str) -> PveCall:
-        """Return the call with all variables of a container, because PVE takes only the whole list."""
-        options, key = dict(write.set), variables.OPTION
-        if value := variables.merged(raw, options.pop(key), self.secrets.reveal):
-            options[key] = value
-        delete = write.delete if value else (*write.delete, key)
-        return action_calls.call_for(replace(write, set=options, delete=delete))
 
     async def resume(self, left: Inflight[AnyIntended]) -> Finished:
         """Return the result of an action that was running when qlop ended. Nothing is sent."""
@@ -246,19 +234,30 @@ class Sender:
 
     async def follow(self, intended: AnyIntended, upid: Upid) -> Finished:
         """Wait until the task has ended and its effect is visible, and return the result."""
-        is_file = isinstance(intended, ObjectIntended) and source_file.VOLUME in intended.options
-        files, report = self.channels.transfers if is_file else None, self._progress(intended)
-        async with files.following(intended.subject, upid, report) if files else nullcontext():
-            end = await self.watch.end_of(upid, intended.subject)
+        transfers = self.channels.transfers
+        if isinstance(intended, ObjectIntended) and source_file.VOLUME in intended.options:
+            if transfers is not None:
+                return await self._follow_transfer(transfers, intended, upid)
+
+        end = await self.watch.end_of(upid, intended.subject)
         if end.error is not None:
             return self.records.failed(intended, end.error, end.message)
-        if files is not None and isinstance(intended, ObjectIntended):
-            await files.confirm(intended)
         if isinstance(intended, Intended):
             missing = await confirm_effect.wait_for_effect(self.api, self.clock, intended, upid)
             if missing is not None:
                 message = f"the task succeeded, but {missing.message}"
                 return self.records.failed(intended, missing.error, message, without_effect=True)
+        return self.records.finished(intended, Outcome.SUCCEEDED, end.message)
+
+    async def _follow_transfer(
+        self, transfers: Transfers, intended: ObjectIntended, upid: Upid
+    ) -> Finished:
+        """Follow the task of a file on a storage, report its progress, and confirm its effect."""
+        async with transfers.following(intended.subject, upid, self._progress(intended)):
+            end = await self.watch.end_of(upid, intended.subject)
+        if end.error is not None:
+            return self.records.failed(intended, end.error, end.message)
+        await transfers.confirm(intended)
         return self.records.finished(intended, Outcome.SUCCEEDED, end.message)
 
     def _progress(self, intended: AnyIntended) -> Callable[[str], None]:
@@ -347,17 +346,7 @@ class Sender:
         intended = running.intended
         with running.sending():
             try:
-                if isinstance(action, WriteFile):
-                    await write_file(
-                        GuestAgent(self.api, self.clock, action), action, self.secrets
-                    )
-                elif isinstance(action, SetServers):
-                    await set_servers(GuestAgent(self.api, self.clock, action), action)
-                elif isinstance(action, CleanIdentity):
-                    await clean_identity(GuestAgent(self.api, self.clock, action))
-                else:
-                    async with self._commands_in(action) as runner:
-                        await restart_unit(runner, self.clock, action)
+                await self._change_in_guest(action)
             except PortError as error:
                 if error.is_unsent and not _uses_ssh(action):
                     return self.records.not_sent(intended, str(error), error.kind)
@@ -366,6 +355,20 @@ class Sender:
         await self.write(self.records.dispatched(intended, None))
         return self.records.finished(intended, Outcome.SUCCEEDED, message)
 
+    async def _change_in_guest(self, action: _InGuest) -> None:
+        match action:
+            case WriteFile():
+                await write_file(GuestAgent(self.api, self.clock, action), action, self.secrets)
+            case SetServers():
+                await set_servers(GuestAgent(self.api, self.clock, action), action)
+            case CleanIdentity():
+                await clean_identity(GuestAgent(self.api, self.clock, action))
+            case RestartUnit():
+                async with self._commands_in(action) as runner:
+                    await restart_unit(runner, self.clock, action)
+            case _ as never:
+                assert_never(never)
+
     async def _write_following(self, running: RunningAction) -> str:
         """Write the other files of a step. Return why some were left out, empty if none was.
 
@@ -373,16 +376,17 @@ class Sender:
         answer, concerns this file and not those that were written.
         """
         for done, planned in enumerate(running.following, start=1):
-            write, part = planned.action, f"only {counted(done, 'file')}"
+            written = f"only {counted(done, 'file')}"
+            write = planned.action
             assert isinstance(write, WriteFile), "only writes of files are joined"
             if refused := await self._refusal(running.intended, planned):
-                return f"{part}: {refused.message}"
+                return f"{written}: {refused.message}"
             try:
                 await write_file(GuestAgent(self.api, self.clock, write), write, self.secrets)
             except PortError as error:
                 if error.is_unsent:
-                    return f"{part}: {error}"
-                end = self.records.finished(running.intended, Outcome.SUCCEEDED, part)
+                    return f"{written}: {error}"
+                end = self.records.finished(running.intended, Outcome.SUCCEEDED, written)
                 await self.continue_as(running, end, planned)
                 raise
         return ""
@@ -401,13 +405,3 @@ class Sender:
 
 def _uses_ssh(action: _InGuest) -> bool:
     return isinstance(action, RestartUnit) and action.over_ssh
-
-
-def _concerns_boot_record(planned: Planned, write: ConfigureGuest) -> bool:
-    """Return whether a write may change the addresses of a running VM, or the notes with the old ones."""
-    if write.kind is not GuestKind.VM or not isinstance(planned, PlannedAction):
-        return False
-    if any(key.startswith(("net", "ipconfig")) for key in (*write.set, *write.delete)):
-        return planned.impact is not Impact.NONE
-    is_new = expect.OWNER.is_in(planned) or expect.HARDWARE_ID.is_in(planned)
-    return "description" in write.set and not is_new

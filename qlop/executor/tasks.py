@@ -60,6 +60,7 @@ class TaskWatch:
         self._clock = clock
         self._watched = 0
         self._took_s: dict[str, deque[float]] = defaultdict(lambda: deque([0.0], USUAL_OF))
+        """How long the last tasks of each type took. Until the 0 drops out, no poll is skipped."""
         self.unread: dict[SubjectId, str] = {}
         """Why the task of a subject can't be read, while that lasts."""
 
@@ -80,22 +81,31 @@ class TaskWatch:
             self._watched -= 1
 
     def _note(self, subject: SubjectId | None, error: str) -> None:
-        if subject is not None and error:
+        if subject is None:
+            return
+        if error:
             self.unread[subject] = error
-        elif subject is not None:
+        else:
             self.unread.pop(subject, None)
 
     async def _end_of(
         self, node: NodeName, upid: Upid, subject: SubjectId | None, took_s: deque[float]
     ) -> TaskEnd:
-        waited_s = polled_s = unanswered_s = 0.0
+        """Poll a task until it has ended. Add its duration to ``took_s``, those of its type."""
+        waited_s = 0.0
+        last_poll_s = 0.0
+        unanswered_s = 0.0
         while True:
             pause_s = self._pause_s(waited_s, unanswered_s)
             await self._clock.sleep(timedelta(seconds=pause_s))
             waited_s += pause_s
-            if waited_s < min(USUAL_SHARE * min(took_s), polled_s + POLL_MAX_S - pause_s):
+
+            is_before_usual_end = waited_s < USUAL_SHARE * min(took_s)
+            has_time_for_another_pause = waited_s < last_poll_s + POLL_MAX_S - pause_s
+            if is_before_usual_end and has_time_for_another_pause:
                 continue
-            polled_s = waited_s
+
+            last_poll_s = waited_s
             try:
                 answer = await self._api.call(read_calls.task_status(node, upid))
                 exit_status = live_guest.value_of(parse_exit_status(answer))
@@ -110,6 +120,7 @@ class TaskWatch:
                 self._note(subject, f"the state of its task on {node} can't be read: {error}")
                 unanswered_s += pause_s
                 continue
+
             if unanswered_s:
                 log.info("task can be read again", upid=upid, node=node)
                 self._note(subject, "")
@@ -119,6 +130,7 @@ class TaskWatch:
                 return await self._result(node, upid, without_variables(exit_status))
 
     def _pause_s(self, waited_s: float, unanswered_s: float) -> float:
+        """Return the next pause. It grows with the silence of the node, or else with the task's age."""
         if unanswered_s:
             return min(max(POLL_FIRST_S, unanswered_s), FAILURE_PAUSE_MAX_S)
         share_s = min(max(POLL_FIRST_S, waited_s * POLL_SHARE), POLL_MAX_S)
@@ -131,15 +143,13 @@ class TaskWatch:
         lines = await self._log_of(node, upid)
         if is_success(exit_status):
             warnings = [line for line in lines if line.lower().startswith("warn")]
-            return TaskEnd(error=None, message=_shortened([exit_status, *warnings[-LOG_TAIL:]]))
-        lines = [line for line in lines if not _NOISE.match(line)]
-        errors = [line for line in lines if _ERROR.search(line) and exit_status not in line]
-        errors.sort(key=lambda line: line.startswith(_OF_CLIENT))  # Only the end is kept.
+            return TaskEnd(error=None, message=_result_text(exit_status, warnings))
+
+        causes = _causes_in(lines, exit_status)
         kind = port_error(_CALL, status=500, reason=exit_status).kind
         if exit_status == UNEXPECTED_STATUS:
             exit_status = "the task was interrupted, for example by a restart of its node"
-        message = _shortened([exit_status, *(errors or lines)[-LOG_TAIL:]])
-        return TaskEnd(error=kind, message=message)
+        return TaskEnd(error=kind, message=_result_text(exit_status, causes))
 
     async def _log_of(self, node: NodeName, upid: Upid) -> list[str]:
         """Return the lines of the task's log for people, empty if it can't be read."""
@@ -148,8 +158,10 @@ class TaskWatch:
         except PortError:
             return []
         reading = parse_task_log(answer)
-        lines = reading.value if isinstance(reading, Known) else ()
-        return [without_variables(line.strip()) for line in lines[-LOG_LINES:] if line.strip()]
+        if not isinstance(reading, Known):
+            return []
+        lines = [line.strip() for line in reading.value[-LOG_LINES:]]
+        return [without_variables(line) for line in lines if line]
 
 
 _ERROR = re.compile(
@@ -176,15 +188,40 @@ _CALL = PveCall(method=Method.POST, route="/task")
 """An exit status has the same text as the error of a call, so it is classified as one."""
 
 
-def _shortened(lines: list[str]) -> str:
-    """Return the first line, and the end of the others in brackets.
+def _causes_in(log_lines: list[str], exit_status: str) -> list[str]:
+    """Return the errors in a log that add something to the exit status, the best ones last.
 
-    Of the command of a guest's process, which has thousands of characters, only the program remains.
+    If the log has no such error, return all its lines except the noise.
     """
-    head, *tail = (_LONG_COMMAND.sub(r"\1 …'", without_queries(text)) for text in lines)
-    if not tail:
+    lines = [line for line in log_lines if not _NOISE.match(line)]
+    errors: list[str] = []
+    client_errors: list[str] = []
+    for line in lines:
+        if not _ERROR.search(line) or exit_status in line:
+            continue
+        if line.startswith(_OF_CLIENT):
+            client_errors.append(line)
+        else:
+            errors.append(line)
+    if not errors and not client_errors:
+        return lines
+    return errors + client_errors
+
+
+def _result_text(exit_status: str, log_lines: list[str]) -> str:
+    """Return the exit status, with the end of ``log_lines`` in brackets."""
+    head = _shortened(exit_status)
+    if not log_lines:
         return head
-    text = " | ".join(tail)
-    if len(text) > LOG_TAIL_CHARS:
-        text = "…" + text[-LOG_TAIL_CHARS:]
-    return f"{head} (log: {text})"
+    tail = " | ".join(_shortened(line) for line in log_lines[-LOG_TAIL:])
+    if len(tail) > LOG_TAIL_CHARS:
+        tail = "…" + tail[-LOG_TAIL_CHARS:]
+    return f"{head} (log: {tail})"
+
+
+def _shortened(line: str) -> str:
+    """Return a line without the queries of URLs, and with only the program of a long command.
+
+    The command of a guest's process has thousands of characters.
+    """
+    return _LONG_COMMAND.sub(r"\1 …'", without_queries(line))

@@ -8,7 +8,7 @@ hand. So ``refresh_forever`` slowly reads all configurations again, independentl
 """
 
 import asyncio
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import NoReturn
@@ -41,7 +41,7 @@ from qlop.pve import versions
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse, parse_resources, parse_usage
 from qlop.pve.parsers.parse_resources import ClusterStatus
-from qlop.pve.parsers.payload import FormatError, objects_of
+from qlop.pve.parsers.payload import FormatError, Row, objects_of
 from qlop.pve.reads import api_reads, assemble
 from qlop.pve.reads.api_reads import Listings
 from qlop.pve.reads.archives import BackupReader
@@ -108,10 +108,14 @@ class Observer:
         Of many guests, only the configurations are read. Their nodes would be asked for the power
         in every cycle, and these calls would take all the time.
         """
-        if self._reader.memory.guests:
-            is_few = len(vmids) <= self._options.status_reads
-            for vmid in vmids:
-                (self.touch if is_few else self._reader.memory.mark_due)(vmid)
+        if not self._reader.memory.guests:
+            return
+        is_few = len(vmids) <= self._options.status_reads
+        for vmid in vmids:
+            if is_few:
+                self.touch(vmid)
+            else:
+                self._reader.memory.mark_due(vmid)
 
     def note_end(self, intended: AnyIntended) -> None:
         """Read the subject of a finished action again in the next observation.
@@ -147,43 +151,31 @@ class Observer:
         listings = await api_reads.listings(self._api, self._shell)
         gaps: list[str] = []
         rows = _rows(listings, gaps)
-        others = self._reader.memory.take(rows) if rows is not None else None
-        overview = self._old_uptimes.removed_from(
-            assemble.overview(others, _status(listings)), now
-        )
-        gaps += [*overview.gaps, *self._reader.memory.gaps, *self._reader.memory.invalid.values()]
-        if rows is not None:
-            self._reader.take_offline(frozenset(overview.nodes) - overview.online)
-            self._take_events(listings, gaps)
-            overview = await self._unreported.added_to(overview, now)
-            overview = await self._ha_modes.added_to(overview, now, wanted, rows, others or ())
-            gaps += await self._reader.read_due(now, wanted)
-            backups_of = wanted.backups_of | wanted.questions.missing
-            await self._backups.read_due(now, backups_of, overview)
-            if wanted.rereads_objects:
-                self._answers.forget_objects()
-            guests, tasks = self._reader.memory.vmids, self._events.tasks.tasks
-            await self._answers.read_due(now, wanted, guests, tasks, overview)
-            await self._answers.read_protection(now, wanted.questions, overview, rows)
-        else:
-            self._answers.forget_idle_nodes()
-        if self._missing_privilege:
-            gaps.append(self._missing_privilege)
-        if self._events.skipped:
-            number = counted(self._events.skipped, "row")
-            gaps.append(f"{number} of the task list or the cluster log could not be read")
-        observed = self._observed(now, overview, gaps, listed=rows is not None)
-        if rows is not None:
-            observed = await self._answers.with_search(observed, wanted, overview)
+        if rows is None:
+            return self._without_guests(now, listings, wanted, gaps)
+
+        other_rows = self._reader.memory.take(rows)  # It keeps the rows of guests.
+        overview = self._overview(now, listings, other_rows, gaps)
+        self._reader.take_offline(frozenset(overview.nodes) - overview.online)
+        self._take_events(listings, gaps)
+        overview = await self._unreported.added_to(overview, now)
+        overview = await self._ha_modes.added_to(overview, now, wanted, rows, other_rows)
+
+        gaps += await self._reader.read_due(now, wanted)
+        await self._read_answers(now, wanted, overview, rows)
+
+        observed = self._with_guests(self._observed(now, overview, gaps), overview)
+        observed = self._answers.added_to(observed)
+        observed = await self._answers.with_search(observed, wanted, overview)
         observed = self.usage.added_to(
             observed,
             cluster=wanted.cluster,
-            guest_loads=self._reader.memory.loads if rows is not None else (),
-            node_rows=others or (),
+            guest_loads=self._reader.memory.loads,
+            node_rows=other_rows,
         )
-        if rows is None or not wanted.silence_of:
-            return observed
-        return replace(observed, silent_s=self._silence.take(rows, wanted.silence_of))
+        if wanted.silence_of:
+            observed = replace(observed, silent_s=self._silence.take(rows, wanted.silence_of))
+        return observed
 
     async def usage_series(
         self, guest: ObservedGuest, period: str
@@ -226,6 +218,43 @@ class Observer:
             if seen is not None:
                 await self._reader.read_config(seen)
 
+    def _without_guests(
+        self, now: datetime, listings: Listings, wanted: WantedReads, gaps: list[str]
+    ) -> Observed:
+        """Return the observation if the list of guests is unreadable. Nothing more is read."""
+        overview = self._overview(now, listings, None, gaps)
+        self._answers.forget_idle_nodes()
+        observed = self._observed(now, overview, gaps)
+        return self.usage.added_to(observed, cluster=wanted.cluster, guest_loads=(), node_rows=())
+
+    def _overview(
+        self,
+        now: datetime,
+        listings: Listings,
+        other_rows: Sequence[Row] | None,
+        gaps: list[str],
+    ) -> Overview:
+        """Return the nodes, storages and quorum. Add the faults of PVE's lists to ``gaps``."""
+        overview = assemble.overview(other_rows, _status(listings))
+        overview = self._old_uptimes.removed_from(overview, now)
+        gaps.extend(overview.gaps)
+        gaps.extend(self._reader.memory.gaps)
+        gaps.extend(self._reader.memory.invalid.values())
+        return overview
+
+    async def _read_answers(
+        self, now: datetime, wanted: WantedReads, overview: Overview, rows: Sequence[Row]
+    ) -> None:
+        """Read the backups and the other data that the manifests or a plan have asked for."""
+        backups_of = wanted.backups_of | wanted.questions.missing
+        await self._backups.read_due(now, backups_of, overview)
+        if wanted.rereads_objects:
+            self._answers.forget_objects()
+        vmids = self._reader.memory.vmids
+        tasks = self._events.tasks.tasks
+        await self._answers.read_due(now, wanted, vmids, tasks, overview)
+        await self._answers.read_protection(now, wanted.questions, overview, rows)
+
     def _take_events(self, listings: Listings, gaps: list[str]) -> None:
         news = self._events.take(listings)
         gaps += news.gaps
@@ -239,38 +268,54 @@ class Observer:
         if news.missed:
             self._reader.mark_all_stale()
 
-    def _observed(
-        self, now: datetime, overview: Overview, gaps: list[str], *, listed: bool
-    ) -> Observed:
-        complete = (
-            listed
-            and overview.quorate == Known(value=True)
-            and overview.consistent
-            and not self._reader.memory.gaps
-            and not self._missing_privilege
-        )
-        observed = Observed(
+    def _observed(self, now: datetime, overview: Overview, gaps: list[str]) -> Observed:
+        """Return an observation that has no guests yet, and so is not complete."""
+        all_gaps = list(gaps)
+        if self._missing_privilege:
+            all_gaps.append(self._missing_privilege)
+        if self._events.skipped:
+            number = counted(self._events.skipped, "row")
+            all_gaps.append(f"{number} of the task list or the cluster log could not be read")
+
+        memory = self._reader.memory
+        skipped = overview.skipped + self._events.skipped + len(memory.gaps) + len(memory.invalid)
+        return Observed(
             taken_at=now,
             quorate=overview.quorate,
-            complete=complete,
+            complete=False,
             nodes=overview.nodes,
-            guests=self._reader.renew() if listed else {},
-            configs_at={**self._reader.memory.read_at},
+            guests={},
+            configs_at=dict(memory.read_at),
             storages=overview.storages,
             tasks=self._events.tasks.tasks,
             own_rights=self._rights,
             has_tasks=self._events.has_tasks,
             edits=self._events.log.edits,
             logged_at=self._events.log.logged_at,
-            gaps=tuple(gaps),
-            backups=self._backups.readings if listed else {},
-            backup_gaps=self._backups.gaps if listed else {},
-            skipped=overview.skipped
-            + self._events.skipped
-            + len(self._reader.memory.gaps)
-            + len(self._reader.memory.invalid),
+            gaps=tuple(all_gaps),
+            skipped=skipped,
         )
-        return self._answers.added_to(observed) if listed else observed
+
+    def _with_guests(self, observed: Observed, overview: Overview) -> Observed:
+        return replace(
+            observed,
+            complete=self._is_list_complete(overview),
+            guests=self._reader.renew(),
+            backups=self._backups.readings,
+            backup_gaps=self._backups.gaps,
+        )
+
+    def _is_list_complete(self, overview: Overview) -> bool:
+        """Return whether a guest that PVE does not list is certainly absent."""
+        if overview.quorate != Known(value=True):
+            return False  # A node without quorum still answers, but with old data.
+        if not overview.consistent:
+            return False
+        if self._reader.memory.gaps:
+            return False  # An unreadable row may be any guest.
+        if self._missing_privilege:
+            return False  # PVE hides the guests that the token may not see.
+        return True
 
     def _refresh_pause(self) -> timedelta:
         """Return the pause with which every guest is read once in a period."""
@@ -302,15 +347,18 @@ def _rows(listings: Listings, gaps: list[str]) -> list[dict[str, Json]] | None:
 
     An invalid entry may be a guest, so it counts as one without a VMID.
     """
-    try:
-        if isinstance(listings.resources, Known):
-            rows, others = objects_of(listings.resources.value)
-            nameless: list[dict[str, Json]] = [{"vmid": None} for _ in range(others)]
-            return [*rows, *nameless] if nameless else rows
+    if not isinstance(listings.resources, Known):
         gaps.append(f"the cluster's resources could not be read: {listings.resources.reason}")
+        return None
+    try:
+        rows, invalid_count = objects_of(listings.resources.value)
     except FormatError as error:
         gaps.append(f"the list of the cluster's resources is invalid: {error}")
-    return None
+        return None
+    if not invalid_count:
+        return rows
+    without_vmid: list[dict[str, Json]] = [{"vmid": None} for _ in range(invalid_count)]
+    return rows + without_vmid
 
 
 def _status(listings: Listings) -> Known[ClusterStatus] | Unknown:

@@ -11,18 +11,18 @@ from datetime import datetime, timedelta
 from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS, Effect
 from qlop.model.action.verb import Verb
-from qlop.model.cluster.cluster_object import ENABLE, HA_MODE
+from qlop.model.cluster.cluster_object import ENABLE, HA_MODE, ObservedObject
 from qlop.model.guest import source_file
-from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunState
 from qlop.model.guest.source_file import planned_id
 from qlop.model.history.folds import software
-from qlop.model.history.records import Inflight, Intended, ObjectIntended, Outcome
-from qlop.model.ids import NodeName, Upid, VmId
+from qlop.model.history.records import AnyIntended, Inflight, Intended, ObjectIntended, Outcome
+from qlop.model.ids import NodeName, Upid
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.reading import Known
 from qlop.model.secrets.masking import without_queries
 from qlop.model.subject import SubjectKind, parse_subject
+from qlop.rules.proven_effects import has_taken_effect
 
 SETTLE = timedelta(seconds=60)
 """How long after a lost answer the request may still take effect.
@@ -75,7 +75,7 @@ def settle(in_flight: Inflight, observed: Observed, now: datetime) -> FollowTask
     """Return the result of an action with a lost answer, None if it is not known yet."""
     intended = in_flight.intended
     if observed.quorate != Known(True) or not observed.complete:
-        return None
+        return None  # A guest that is only hidden would count as destroyed, or as never created.
     if TRAITS[intended.verb].effect is Effect.RUN:
         return _settle_run(in_flight, observed, now)
     return _settle_call(in_flight, observed, now)
@@ -84,11 +84,9 @@ def settle(in_flight: Inflight, observed: Observed, now: datetime) -> FollowTask
 def _settle_call(
     in_flight: Inflight, observed: Observed, now: datetime
 ) -> FollowTask | Settled | None:
+    """Return the result of an action that is no run: by its effect, its task, or the time."""
     intended = in_flight.intended
-    guest = observed.guests.get(intended.vmid)
     tasks = _tasks_of(intended, observed)
-    # PVE HA carries out a request with a task of its own.
-    tasks = tuple(task for task in tasks if task.verb.startswith("ha")) or tasks
     running = [task for task in tasks if not task.exit_status]
     if intended.verb in {Verb.CREATE, Verb.RESTORE} and len(running) == 1:
         # A container has its owner mark before it is complete (`create_vm` in PVE/API2/LXC.pm).
@@ -97,126 +95,66 @@ def _settle_call(
         return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
     if len(tasks) == 1:
         return FollowTask(upid=tasks[0].upid)
-    lost_at = in_flight.doubtful_since or intended.at
-    if min(now, observed.taken_at) - lost_at < SETTLE:
+    if _waited(in_flight, observed.taken_at, now) < SETTLE:
         return None
+
+    guest = observed.guests.get(intended.vmid)
     if TRAITS[intended.verb].is_creation and guest is not None:
-        return _failed_creation(guest, observed) if not running else None
-    if tasks or _may_have_unlisted_task(intended, observed):
+        if running:
+            return None
+        return _failed_creation(guest, observed)
+
+    if tasks:
+        return None  # Several tasks match, and any of them may be that of this request.
+    if _may_have_unlisted_task(intended, observed):
         return None
-    if intended.verb is Verb.RESTART_UNIT:
-        return Settled(outcome=Outcome.FAILED, message=_UNKNOWN_RESTART)
-    if intended.verb is Verb.WRITE_FILE:
-        return Settled(outcome=Outcome.FAILED, message=_FILE_NOT_SEEN)
-    is_visible = TRAITS[intended.verb].effect is not Effect.NOTHING
-    return Settled(outcome=Outcome.FAILED, message=NOT_ARRIVED if is_visible else _REPEATED)
+    return Settled(outcome=Outcome.FAILED, message=_message_without_trace(intended.verb))
+
+
+def _waited(in_flight: Inflight[AnyIntended], read_at: datetime, now: datetime) -> timedelta:
+    """Return how long after the loss of an answer the cluster was read."""
+    # If the clock was set back, the read seems to be in the future, and would end the wait early.
+    return min(now, read_at) - _lost_at(in_flight)
+
+
+def _lost_at(in_flight: Inflight[AnyIntended]) -> datetime:
+    return in_flight.doubtful_since or in_flight.intended.at
 
 
 def _may_have_unlisted_task(intended: Intended, observed: Observed) -> bool:
     """Return whether the guest is on an offline node. PVE does not list the tasks of that node."""
-    guest = observed.guests.get(intended.vmid)
-    has_task = bool(TRAITS[intended.verb].tasks)
-    return has_task and guest is not None and not observed.is_online(guest.node)
-
-
-def has_taken_effect(intended: Intended, observed: Observed) -> bool:
-    """Return whether the cluster proves that an action was carried out."""
-    return (
-        _is_effect_seen(intended, observed.guests.get(intended.vmid))
-        or _has_servers(intended, observed)
-        or _is_disk_moved(intended, observed)
-        or _is_file_written(intended, observed)
-    )
-
-
-def settle_object(
-    in_flight: Inflight[ObjectIntended], observed: Observed, now: datetime
-) -> Settled | None:
-    """Return the result of an action on an object, None if it is not known yet."""
-    intended = in_flight.intended
-    lost_at = in_flight.doubtful_since or intended.at
-    subject = parse_subject(intended.subject)
-    if subject is not None and subject.kind is SubjectKind.NODE:
-        node = observed.nodes.get(NodeName(subject.name))
-        if node is not None and node.maintenance == (intended.options[HA_MODE] == ENABLE):
-            return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
-        is_over = observed.complete and min(now, observed.taken_at) - lost_at >= HA_SETTLE
-        return Settled(outcome=Outcome.FAILED, message=NOT_ARRIVED) if is_over else None
-    if subject is not None and subject.kind is SubjectKind.IMAGE:
-        return _settle_image(intended, observed, lost_at)
-    objects = observed.objects.get(subject.kind) if subject is not None else None
-    if objects is None or not isinstance(objects.found, Known) or objects.read_at < lost_at:
-        return None
-    have = objects.found.value.get(intended.subject)
-    if TRAITS[intended.verb].effect is Effect.DELETED:
-        is_done = have is None
-    else:
-        is_done = have is not None and all(
-            have.options.get(key, "") == value for key, value in intended.options.items()
-        )
-    if is_done:
-        return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
-    if min(now, objects.read_at) - lost_at < SETTLE:
-        return None
-    return Settled(outcome=Outcome.FAILED, message=NOT_ARRIVED)
-
-
-def _settle_image(
-    intended: ObjectIntended, observed: Observed, lost_at: datetime
-) -> Settled | None:
-    """Return the result of an action on a file, when no task can be writing it."""
-    node, volume = (
-        NodeName(intended.options[source_file.NODE]),
-        intended.options[source_file.VOLUME],
-    )
-    tasks = [
-        one
-        for one in observed.tasks
-        if source_file.may_write(one.upid, volume) and one.started_at >= intended.at - SKEW
-    ]
-    if observed.images is None or any(not task.exit_status for task in tasks):
-        return None
-    since, files = observed.images.read_at - lost_at, observed.images.on_node.get(node)
-    if volume.partition(":")[0] != observed.images.storage:
-        return Settled(outcome=Outcome.FAILED, message="imageStorage has changed")
-    if not isinstance(files, Known) or since < SETTLE:
-        return None
-    failed = [task for task in tasks if task.exit_status != "OK" and intended.verb is Verb.ADD]
-    uploads = [task for task in failed if task.verb == "imgcopy"]
-    errors = [without_queries(task.exit_status) for task in failed if task not in uploads]
-    # The task of an upload names no file. One without an API token is certainly not qlop's.
-    errors += (
-        f"an upload of that time failed on {task.node}: {task.exit_status}"
-        for task in uploads
-        if "!" in task.upid
-    )
-    if (planned_id(volume) in files.value) is not (intended.verb is Verb.ADD):
-        return Settled(outcome=Outcome.FAILED, message=next(iter(errors), NOT_ARRIVED))
-    if uploads:
-        message = "; ".join(["the upload may be incomplete", *errors[-1:]])
-        return Settled(outcome=Outcome.FAILED, message=message)
-    return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
-
-
-def _has_servers(intended: Intended, observed: Observed) -> bool:
-    found = observed.load_balancers.get(intended.vmid)
-    if intended.verb is not Verb.SET_SERVERS or not isinstance(found, Known):
+    if not TRAITS[intended.verb].tasks:
         return False
-    return found.value.servers_digest == expect.FILE.get(intended)
+    guest = observed.guests.get(intended.vmid)
+    return guest is not None and not observed.is_online(guest.node)
+
+
+def _message_without_trace(verb: Verb) -> str:
+    """Return why an action counts as failed if the cluster shows neither its task nor its effect."""
+    if verb is Verb.RESTART_UNIT:
+        return _UNKNOWN_RESTART
+    if verb is Verb.WRITE_FILE:
+        return _FILE_NOT_SEEN
+    if TRAITS[verb].effect is Effect.NOTHING:
+        return _REPEATED
+    return NOT_ARRIVED
 
 
 def _settle_run(in_flight: Inflight, observed: Observed, now: datetime) -> Settled | None:
-    """Return the result in the record of the guest. A silent guest must be free for healing."""
+    """Return the result of a playbook, script or update from its record in the guest."""
     intended = in_flight.intended
-    found = observed.guest_runs.get(intended.vmid)
-    run = found.value.get(software.kind_of(intended)) if isinstance(found, Known) else None
-    if run is not None and run.id == software.run_id(intended):
-        if run.state is RunState.SUCCEEDED:
-            return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
-        if run.state is RunState.FAILED:
-            return Settled(outcome=Outcome.FAILED, message=run.error)
-    if min(now, observed.taken_at) - (in_flight.doubtful_since or intended.at) < SETTLE:
+    runs = observed.guest_runs.get(intended.vmid)
+    if isinstance(runs, Known):
+        run = runs.value.get(software.kind_of(intended))
+        if run is not None and run.id == software.run_id(intended):
+            if run.state is RunState.SUCCEEDED:
+                return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
+            if run.state is RunState.FAILED:
+                return Settled(outcome=Outcome.FAILED, message=run.error)
+
+    if _waited(in_flight, observed.taken_at, now) < SETTLE:
         return None
+    # If the run stayed in flight, a silent guest would never be healed.
     return Settled(outcome=Outcome.FAILED, message="the guest has not reported a result")
 
 
@@ -238,102 +176,132 @@ def _failed_creation(guest: ObservedGuest, observed: Observed) -> Settled | None
     )
 
 
-def _tasks_of(intended: Intended, observed: Observed) -> tuple[ObservedTask, ...]:
-    """Return the tasks that may belong to an action.
-
-    The task of a clone has the VMID of the template, so the tasks of several clones look the same.
-    The task that moves a disk has the slot and both VMIDs, because several disks of one guest may
-    move within seconds.
-    """
-    slot, successor = expect.SLOT.get(intended), expect.SUCCESSOR.get(intended)
-    move = "" if successor is None else f":{intended.vmid}-{slot}>{successor}-{slot}:"
-    vmid = intended.source if intended.verb is Verb.CLONE else intended.vmid
-    return tuple(
-        task
-        for task in observed.tasks
-        if move in task.upid
-        and task.verb in TRAITS[intended.verb].tasks
-        and task.vmid == vmid
-        and task.started_at >= intended.at - SKEW
-    )
+def _tasks_of(intended: Intended, observed: Observed) -> list[ObservedTask]:
+    """Return the tasks that may belong to an action. Requests to PVE HA hide the others."""
+    tasks = [task for task in observed.tasks if _may_be_task_of(intended, task)]
+    # PVE HA carries out a request with a second task, which would make the match ambiguous.
+    ha_requests = [task for task in tasks if task.verb.startswith("ha")]
+    return ha_requests or tasks
 
 
-def _is_effect_seen(intended: Intended, guest: ObservedGuest | None) -> bool:
-    """Return whether the state of the guest proves that an action was carried out."""
-    effect = TRAITS[intended.verb].effect
-    if guest is None:
-        return effect is Effect.DELETED
-    match effect:
-        case Effect.CREATED:
-            return not guest.lock and _has_our_mark(intended, guest)
-        case Effect.CONFIGURED if expect.HARDWARE_ID.is_in(intended):
-            return _has_hardware_id(guest, expect.HARDWARE_ID.read(intended))
-        case Effect.CONFIGURED:
-            before = expect.DIGEST.get(intended) or ""
-            config = guest.config
-            return bool(before) and isinstance(config, Known) and config.value.digest != before
-        case Effect.RUNNING:
-            return guest.power is Power.RUNNING
-        case Effect.STOPPED:
-            return guest.power is Power.STOPPED
-        case Effect.MOVED:
-            return guest.node == intended.target and not guest.lock
-        case (
-            Effect.TASK
-            | Effect.NOTHING
-            | Effect.FILE
-            | Effect.RUN
-            | Effect.OPTIONS
-            | Effect.SERVERS
-            | Effect.DELETED
-            | Effect.DISK_MOVED
-        ):
+def _may_be_task_of(intended: Intended, task: ObservedTask) -> bool:
+    if task.verb not in TRAITS[intended.verb].tasks:
+        return False
+    if task.started_at < intended.at - SKEW:
+        return False
+
+    successor = expect.SUCCESSOR.get(intended)
+    if successor is not None:
+        # Several disks of one guest may move within seconds. Only the slot tells their tasks apart.
+        slot = expect.SLOT.get(intended)
+        if f":{intended.vmid}-{slot}>{successor}-{slot}:" not in task.upid:
             return False
 
+    if intended.verb is Verb.CLONE:
+        # The task has the VMID of the template, so the tasks of several clones look the same.
+        return task.vmid == intended.source
+    return task.vmid == intended.vmid
 
-def _is_disk_moved(intended: Intended, observed: Observed) -> bool:
-    """Return whether an action has moved its disk to the successor."""
-    if intended.verb is not Verb.HAND_OVER:
+
+def settle_object(
+    in_flight: Inflight[ObjectIntended], observed: Observed, now: datetime
+) -> Settled | None:
+    """Return the result of an action on an object, None if it is not known yet."""
+    intended = in_flight.intended
+    subject = parse_subject(intended.subject)
+    if subject is None:
+        return None
+    if subject.kind is SubjectKind.NODE:
+        return _settle_ha_mode(in_flight, NodeName(subject.name), observed, now)
+    if subject.kind is SubjectKind.IMAGE:
+        return _settle_image(intended, observed, _lost_at(in_flight))
+
+    objects = observed.objects.get(subject.kind)
+    if objects is None or not isinstance(objects.found, Known):
+        return None
+    if objects.read_at < _lost_at(in_flight):
+        return None
+    if _is_as_intended(objects.found.value.get(intended.subject), intended):
+        return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
+    if _waited(in_flight, objects.read_at, now) < SETTLE:
+        return None
+    return Settled(outcome=Outcome.FAILED, message=NOT_ARRIVED)
+
+
+def _is_as_intended(have: ObservedObject | None, intended: ObjectIntended) -> bool:
+    if TRAITS[intended.verb].effect is Effect.DELETED:
+        return have is None
+    if have is None:
         return False
-    slot = expect.SLOT.get(intended) or ""
-    successor = expect.SUCCESSOR.get(intended) or VmId(0)
-    old, new = observed.guests.get(intended.vmid), observed.guests.get(successor)
-    return (
-        old is not None
-        and new is not None
-        and isinstance(old.config, Known)
-        and isinstance(new.config, Known)
-        and slot not in old.config.value.disks
-        and slot in new.config.value.disks
-    )
+    return all(have.options.get(key, "") == value for key, value in intended.options.items())
 
 
-def _has_hardware_id(guest: ObservedGuest, hardware_id: str) -> bool:
-    """Return whether the guest and its mark have the hardware id that the action has written.
-
-    The digest is not enough, because a write by somebody else changes it too.
-    """
-    if not isinstance(guest.config, Known):
-        return False
-    config = guest.config.value
-    return config.mark is not None and config.hardware_id == config.mark.hardware_id == hardware_id
-
-
-def _has_our_mark(intended: Intended, guest: ObservedGuest) -> bool:
-    if not isinstance(guest.config, Known):
-        return False
-    mark = guest.config.value.mark
-    return (
-        mark is not None
-        and (mark.service, mark.index) == (intended.service, intended.index)
-        and mark.vmid == guest.vmid
-    )
+def _settle_ha_mode(
+    in_flight: Inflight[ObjectIntended], name: NodeName, observed: Observed, now: datetime
+) -> Settled | None:
+    """Return the result of a request that switches the maintenance mode of a node."""
+    node = observed.nodes.get(name)
+    if node is not None:
+        wants_maintenance = in_flight.intended.options[HA_MODE] == ENABLE
+        if node.maintenance == wants_maintenance:
+            return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
+    if not observed.complete:
+        return None
+    if _waited(in_flight, observed.taken_at, now) < HA_SETTLE:
+        return None
+    return Settled(outcome=Outcome.FAILED, message=NOT_ARRIVED)
 
 
-def _is_file_written(intended: Intended, observed: Observed) -> bool:
-    """Return whether the guest has the new file. Its digest also depends on its path."""
-    return TRAITS[intended.verb].effect is Effect.FILE and any(
-        isinstance(found, Known) and found.value.version == expect.FILE.get(intended)
-        for file, found in observed.guest_files.items()
-        if file.vmid == intended.vmid
-    )
+def _settle_image(
+    intended: ObjectIntended, observed: Observed, lost_at: datetime
+) -> Settled | None:
+    """Return the result of adding or removing a file, when no task can be writing it."""
+    node = NodeName(intended.options[source_file.NODE])
+    volume = intended.options[source_file.VOLUME]
+    images = observed.images
+    if images is None:
+        return None
+
+    recent_tasks = [task for task in observed.tasks if task.started_at >= intended.at - SKEW]
+    writers = [task for task in recent_tasks if source_file.may_write(task.upid, volume)]
+    if any(not task.exit_status for task in writers):
+        return None
+    if volume.partition(":")[0] != images.storage:
+        # The former storage is no longer read, so the action would stay in flight for ever.
+        return Settled(outcome=Outcome.FAILED, message="imageStorage has changed")
+    files = images.on_node.get(node)
+    if not isinstance(files, Known):
+        return None
+    if images.read_at - lost_at < SETTLE:
+        return None
+
+    is_listed = planned_id(volume) in files.value
+    if intended.verb is Verb.ADD:
+        return _settle_added_image(writers, is_listed=is_listed)
+    if is_listed:
+        return Settled(outcome=Outcome.FAILED, message=NOT_ARRIVED)
+    return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
+
+
+def _settle_added_image(writers: list[ObservedTask], *, is_listed: bool) -> Settled:
+    """Return the result of adding a file. ``writers`` are the ended tasks that may have done it."""
+    failed = [task for task in writers if task.exit_status != "OK"]
+    failed_downloads = [task for task in failed if task.verb != "imgcopy"]
+    failed_uploads = [task for task in failed if task.verb == "imgcopy"]
+
+    errors = [without_queries(task.exit_status) for task in failed_downloads]
+    for task in failed_uploads:
+        # The task of an upload names no file. One without an API token is certainly not qlop's.
+        has_token = "!" in task.upid
+        if has_token:
+            errors.append(f"an upload of that time failed on {task.node}: {task.exit_status}")
+
+    if not is_listed:
+        message = errors[0] if errors else NOT_ARRIVED
+        return Settled(outcome=Outcome.FAILED, message=message)
+    if failed_uploads:
+        message = "the upload may be incomplete"
+        if errors:
+            message += f"; {errors[-1]}"
+        return Settled(outcome=Outcome.FAILED, message=message)
+    return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)

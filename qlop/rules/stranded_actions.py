@@ -19,7 +19,8 @@ from qlop.model.status.outage import offline_remedy
 from qlop.model.times.local_time import utc_clock_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.changes import power
-from qlop.rules.lost_answers import Settled, has_taken_effect
+from qlop.rules.lost_answers import Settled
+from qlop.rules.proven_effects import has_taken_effect
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

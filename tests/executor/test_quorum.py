@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from qlop.executor.guard import VALID_FOR, QuorumCheck
+from qlop.executor.quorum import VALID_FOR, QuorumCheck
 from qlop.model.action.verb import Verb
 from qlop.model.history.records import Outcome
 from qlop.model.ids import NodeName

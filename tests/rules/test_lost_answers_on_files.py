@@ -16,7 +16,8 @@ from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.history.folds import software
 from qlop.model.history.records import Inflight, Outcome
 from qlop.model.reading import Known, Unknown
-from qlop.rules.lost_answers import FollowTask, Settled, has_taken_effect, settle_object
+from qlop.rules.lost_answers import FollowTask, Settled, settle_object
+from qlop.rules.proven_effects import has_taken_effect
 from tests import builders as b
 from tests.journal.records import object_intended
 from tests.rules.test_lost_answers import (
