@@ -144,7 +144,11 @@ class Daemon:
         )
         self._stopping = asyncio.Event()
         self.keeper = keeper_for(
-            settings, self._trail, lambda: self._last, self.manifests_at, self.trigger
+            settings,
+            self._trail,
+            lambda: self._last,
+            self.manifests_at,
+            partial(self.trigger, "keeping a change by hand"),
         )
         self.edits = requests_for(self._trail, self.keeper, lambda: self._parts)
         self.ownership = ownership_for(self.edits, lambda: self._parts, self.give, self._clock)
@@ -240,8 +244,10 @@ class Daemon:
             parts.cycle_runner.writing = self.keeper.writing
             lease.on_loss = parts.stop
             parts.secrets.local = self._secrets.local
-            self._manifests.on_end = parts.triggers.request_read
-            self._manifests.on_result = parts.triggers.request_cycle
+            self._manifests.on_end = partial(
+                parts.triggers.request_read, "reader of manifests ended"
+            )
+            self._manifests.on_result = partial(parts.triggers.request_cycle, "manifests changed")
             if self._git is not None:
                 self._comments = comments_for(
                     parts, self.manifests_at, self.preview, lambda: self._last
@@ -322,13 +328,13 @@ class Daemon:
         self._set_up_log()
         log.info("secret replaced", name=name)
         self._trail.write("secret-replaced", {"name": name})
-        self.trigger()
+        self.trigger("secret replaced")
 
     def _handle_signals(self) -> None:
         loop = asyncio.get_running_loop()
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._stop)
-        loop.add_signal_handler(signal.SIGHUP, self.trigger)
+        loop.add_signal_handler(signal.SIGHUP, self.trigger, "reload")
 
     def _stop(self) -> None:
         self._stopping.set()
@@ -373,11 +379,11 @@ class Daemon:
             self._settings.api.endpoints, key=lambda one: not answers.get(one.authority)
         ).url
 
-    def trigger(self) -> None:
+    def trigger(self, reason: str = "request over HTTP") -> None:
         """Request a cycle that reads the manifests. Do not wait for it."""
         self.fetch()
         if self._parts is not None:
-            self._parts.triggers.request_read()
+            self._parts.triggers.request_read(reason)
 
     def fetch(self) -> None:
         """Fetch the git repository of the manifests soon, if there is one."""
@@ -397,7 +403,7 @@ class Daemon:
         await asyncio.to_thread(self._book.extend, orders)
         self._trail.write_orders(orders)
         if self._parts is not None:
-            self._parts.triggers.request_cycle()
+            self._parts.triggers.request_cycle("new order")
         await self._standby.confirm_orders()
 
     def guest_order(self, form: Mapping[str, str], head: Head) -> Order:
@@ -446,7 +452,8 @@ class Daemon:
         parts = self._parts
         async with self._planning:
             manifests = KnownManifests(await self._manifests.preview(tree))
-            runner, cycle = parts.cycle_runner, parts.triggers.request_cycle
+            runner = parts.cycle_runner
+            cycle = partial(parts.triggers.request_cycle, "preview of a plan")
             return await preview.beside_cycles(
                 runner, manifests, parts.past, SystemIds(), review=review, request_cycle=cycle
             )

@@ -1,14 +1,19 @@
 """Run cycles, at intervals and on request, until the daemon stops."""
 
 import asyncio
+import logging
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+import structlog
+
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.ports import Clock, Ids
 
-# Collect requests for a cycle. They have no data, because every cycle reads everything.
+log = structlog.get_logger(__name__)
+
+# Collect requests for a cycle. Their reasons are only for the log: every cycle reads everything.
 
 
 class Triggers:
@@ -17,18 +22,26 @@ class Triggers:
     def __init__(self) -> None:
         self._requested = asyncio.Event()
         self._reads = False
+        self._reasons: set[str] = set()
         self.count = 0
         """The number of all requests so far."""
 
-    def request_cycle(self) -> None:
-        """Request a cycle."""
+    def request_cycle(self, reason: str = "request") -> None:
+        """Request a cycle. ``reason`` is a fixed text for the debug log."""
+        self._reasons.add(reason)
         self.count += 1
         self._requested.set()
 
-    def request_read(self) -> None:
+    def request_read(self, reason: str = "request") -> None:
         """Request a cycle that reads the manifests again."""
         self._reads = True
-        self.request_cycle()
+        self.request_cycle(reason)
+
+    def take_reasons(self) -> list[str]:
+        """Return the reasons of the requests since the last call, and clear them."""
+        reasons = sorted(self._reasons)
+        self._reasons.clear()
+        return reasons
 
     def take_read(self) -> bool:
         """Return whether a read of the manifests was requested, and clear this request."""
@@ -96,6 +109,7 @@ class Loop:
 
     async def run(self) -> None:
         """Run cycles until ``stop`` is called."""
+        reasons = ["start"]
         while not self._stopping:
             now, last = self.clock.now(), self.cycle_runner.last
             reads = (
@@ -106,20 +120,26 @@ class Loop:
             )
             if reads:
                 self._read_at = now
+            # Before structlog is set up, it prints every level to stdout.
+            if logging.getLogger(__name__).isEnabledFor(logging.DEBUG):
+                log.debug("cycle begins", reasons=reasons, reads_manifests=reads)
             requests = self._other_requests()
             await self._cycle(read_manifests=reads)
             if not self._stopping:
                 await self.clock.sleep(MIN_GAP)
-                await self._wait(requests)
+                pause, reason_after_pause = self._pause()
+                await self._wait(requests, pause)
+                reasons = self.triggers.take_reasons() or [reason_after_pause]
         self.cycle_runner.end()
 
-    async def _wait(self, requests: int) -> None:
+    async def _wait(self, requests: int, pause: timedelta) -> None:
         """Wait until the next cycle is due. ``requests`` were made before the last one.
 
         A written owner mark only starts the next ones. Each other request ends this at once, such
         as an order, a new manifest or a failed action.
         """
-        now_s, left = asyncio.get_running_loop().time, self._pause()
+        now_s = asyncio.get_running_loop().time
+        left = pause
         end_s = now_s() + left.total_seconds()
         while (
             await self.triggers.wait(left)
@@ -159,16 +179,17 @@ class Loop:
         finally:
             self._cycle_task = None
 
-    def _pause(self) -> timedelta:
-        """Return how long to wait for a request: one interval, or until the end of a backoff."""
+    def _pause(self) -> tuple[timedelta, str]:
+        """Return how long to wait for a request, and the reason for the cycle if none comes."""
         last = self.cycle_runner.last
         if last is not None and last.noted:
-            return MIN_GAP
+            return MIN_GAP, "new journal record"
         interval = self.interval
         if interval is None and last is not None and last.source is not None:
             interval = last.source.desired.cluster.interval
         pause = (interval or DEFAULT_INTERVAL) * (1 + JITTER_SHARE * (self.ids.jitter() - 0.5) * 2)
         if last is not None and last.plan is not None and last.plan.reconsider_at is not None:
             left = last.plan.reconsider_at - self.clock.now()
-            pause = max(min(pause, left), MIN_GAP)
-        return pause
+            reason = "wait ended" if left < pause else "interval"
+            return max(min(pause, left), MIN_GAP), reason
+        return pause, "interval"

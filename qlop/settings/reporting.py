@@ -95,6 +95,6 @@ class LogSettings(Section):
     format: LogFormat = LogFormat.AUTO
     """`json`, `console`, or `auto`: console on a terminal."""
     level: LogLevel = LogLevel.INFO
-    """Minimum level: `debug`, `info`, `warning` or `error`."""
+    """Minimum level: `debug`, `info`, `warning` or `error`. `debug` adds [each API call, and why each cycle ran](monitoring.md#the-debug-log)."""
     audit_socket: Path = paths.SYSLOG
     """Syslog socket for the [audit trail](monitoring.md#audit-trail). `/dev/null` turns it off."""

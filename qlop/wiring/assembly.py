@@ -116,7 +116,7 @@ def _add_executor(
         parts.agents.note_end(intended)
         parts.observer.note_end(intended)
         parts.health_monitor.note_end(intended, finished.outcome)
-        parts.triggers.request_cycle()
+        parts.triggers.request_cycle("action ended")
 
     parts.path_prober = SiteProber(
         api=api,
@@ -149,7 +149,7 @@ def _add_executor(
     parts.cycle_runner.is_leading = lambda: lease.state is not LeaseState.OTHERS
     parts.cycle_runner.lease_obstacle = lease.obstacle
     parts.lease_findings = lease.findings
-    lease.on_change = parts.triggers.request_cycle
+    lease.on_change = partial(parts.triggers.request_cycle, "lease changed")
 
 
 async def tidy(journal: SqliteJournal, clock: Clock, orders: Path) -> None:

@@ -5,6 +5,7 @@ import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -152,7 +153,7 @@ class Components:
 
         def read_again(vmid: VmId) -> None:
             self.observer.touch(vmid)
-            self.triggers.request_cycle()
+            self.triggers.request_cycle("guest stopped")
 
         self.tasks.append(Silent(CrashWatch(self.api, self.clock, self.source, read_again).run))
 
@@ -165,7 +166,7 @@ class Components:
             api=self.api,
             clock=self.clock,
             file=file,
-            on_change=self.triggers.request_cycle,
+            on_change=partial(self.triggers.request_cycle, "warnings about access changed"),
             answering=self.api.endpoints.answering,
         )
         self.additions.append(watch.added_to)

@@ -78,7 +78,7 @@ def _load_tests(parts: Components) -> Iterator[Task]:
         note=note,
         history=parts.cycle_runner.history,
         clock=parts.clock,
-        request_cycle=parts.triggers.request_cycle,
+        request_cycle=partial(parts.triggers.request_cycle, "load test"),
     )
     yield Silent(runner.run)
 
@@ -99,7 +99,7 @@ def _dumps(parts: Components) -> Iterator[Task]:
         on_event=parts.cycle_runner.on_event,
         on_request=parts.recorded.trail.write_dump_request,
         give=parts.book.append,
-        request_cycle=parts.triggers.request_cycle,
+        request_cycle=partial(parts.triggers.request_cycle, "database dump"),
     )
     parts.cycle_runner.guest_tasks, parts.cycle_runner.dumps = runner.guest_tasks, runner.stored
     parts.cycle_runner.verified_dumps = runner.verified
@@ -117,7 +117,7 @@ def _firewall(parts: Components) -> Iterator[Task]:
 
     def note(record: AccessProbed) -> None:
         executor.note([record])
-        parts.triggers.request_cycle()
+        parts.triggers.request_cycle("firewall probed")
 
     yield Silent(partial(proof.run_probes, access, cycles.history, prober, parts.clock, note))
 

@@ -68,7 +68,7 @@ async def _look(parts: Components, keeper: Keeper, vmids: Collection[VmId]) -> N
                 last = keeper.last()
                 for vmid in vmids:
                     parts.observer.touch(vmid)
-                parts.triggers.request_cycle()
+                parts.triggers.request_cycle("command needs a fresh read")
                 while keeper.last() is last:  # noqa: ASYNC110 - a short wait
                     await asyncio.sleep(POLL_S)
     except TimeoutError:

@@ -38,7 +38,7 @@ def comments_for(
             found = await preview(tree, Review.COMPARE)
         except UnreadError as error:  # The next cycles read the data for the next attempt.
             runner.for_previews = runner.for_previews.joined(error.questions)
-            parts.triggers.request_cycle()
+            parts.triggers.request_cycle("pull request")
             raise
         runner.for_previews = NO_QUESTIONS
         if found.problem and all(one.severity is not Severity.ERROR for one in found.findings):

@@ -96,7 +96,7 @@ def assemble(
 
     def read_again(vmid: VmId) -> None:
         observer.touch(vmid)
-        triggers.request_cycle()
+        triggers.request_cycle("wait for a guest agent ended")
 
     agents = BootingAgents(watched(api), clock, ledger.history, read_again)
     observer = Observer(agents, clock, shell=shell, logins=_logins(api, settings))
@@ -106,7 +106,7 @@ def assemble(
         api,
         prober,
         clock,
-        on_change=triggers.request_cycle,
+        on_change=partial(triggers.request_cycle, "health changed"),
         find_cause=observer.files_have_changed,
         secrets=secrets,
     )
@@ -139,7 +139,8 @@ def assemble(
         health_monitor=health_monitor,
         interval=settings.interval,
     )
-    orders = partial(cycle_runner.order_watch.watch, triggers.request_cycle, clock)
+    on_orders = partial(triggers.request_cycle, "orders changed")
+    orders = partial(cycle_runner.order_watch.watch, on_orders, clock)
     runs: list[Work] = [observer.refresh_forever, observer.usage.run, health_monitor.run, orders]
     runs.append(agents.run)
     return Components(

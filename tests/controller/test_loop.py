@@ -1,12 +1,14 @@
 """Cycles run at intervals and on request, also after a failed cycle."""
 
 import asyncio
+import logging
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from itertools import pairwise
 
 import pytest
+from structlog.testing import capture_logs
 from typing_extensions import override
 
 from qlop.controller.cycle import CycleResult
@@ -223,3 +225,46 @@ async def test_error_while_a_result_is_published_does_not_end_the_loop() -> None
     await case.run_for(20)
 
     assert [type(error) for error in case.errors] == [OverflowError, OverflowError]
+
+
+def reasons_in(lines):
+    return [line["reasons"] for line in lines if line["event"] == "cycle begins"]
+
+
+async def test_debug_log_says_why_each_cycle_ran(caplog):
+    caplog.set_level(logging.DEBUG, "qlop")
+    case = LoopSetup()
+    case.loop.triggers.request_read("new commit")
+    for at_s, reason in [
+        (5, "action ended"),
+        (5.01, "new order"),
+        (5.02, "reload"),
+        (5.03, "reload"),
+    ]:
+        asyncio.get_running_loop().call_later(at_s, case.loop.triggers.request_cycle, reason)
+
+    with capture_logs() as lines:
+        await case.run_for(25)
+
+    assert reasons_in(lines) == [
+        ["start"],
+        ["new commit"],
+        ["action ended"],
+        ["new order", "reload"],
+        ["interval"],
+    ]
+
+
+@pytest.mark.parametrize(("wait_s", "reason"), [(5, "wait ended"), (500, "interval")])
+async def test_debug_log_tells_the_end_of_a_wait_from_the_interval(
+    caplog, monkeypatch, wait_s, reason
+):
+    caplog.set_level(logging.DEBUG, "qlop")
+    plan = planner.plan
+    end = b.NOW + timedelta(seconds=wait_s)
+    monkeypatch.setattr(planner, "plan", lambda source: replace(plan(source), reconsider_at=end))
+
+    with capture_logs() as lines:
+        await LoopSetup().run_for(min(wait_s, 16) + 0.1)
+
+    assert reasons_in(lines) == [["start"], [reason]]

@@ -60,7 +60,10 @@ def test_daemon_works_with_a_thousand_idle_connections(site: Site) -> None:
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 4 * IDLE_CONNECTIONS), hard))
     try:
-        with run_daemon(site, is_forked=False) as daemon, contextlib.ExitStack() as idle:
+        with (
+            run_daemon(site, is_forked=False, QLOP_LOG_LEVEL="info") as daemon,
+            contextlib.ExitStack() as idle,
+        ):
             resource.prlimit(daemon.pid, resource.RLIMIT_NOFILE, (soft, hard))
             wait_until(daemon.is_converged, why=daemon.log)
             for _ in range(IDLE_CONNECTIONS):

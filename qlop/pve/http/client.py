@@ -28,7 +28,7 @@ from qlop.model.reading import Known
 from qlop.model.times.pauses import grown
 from qlop.ports import ErrorKind, Json, Method, PortError, PveApi, PveCall
 from qlop.pve.calls import read_calls
-from qlop.pve.http import tls
+from qlop.pve.http import call_log, tls
 from qlop.pve.http.answer import TOO_LARGE, HttpAnswer, NoAnswerError, UnsentError, data_of
 from qlop.pve.http.endpoints import REST_MAX_S, Endpoints
 from qlop.pve.http.mask_answer import AnswerMasker
@@ -142,11 +142,18 @@ class ProxmoxerApi(PveApi):
         authority = next(iter(self.endpoints.candidates(self._monotonic())), None)
         if authority is None:
             raise PortError(ErrorKind.TRANSIENT, self.endpoints.errors())
-        with closing(Download(self._reader.send(authority, call), authority, call)) as answer:
-            if (refusal := answer.refusal()) is not None:
-                found = self._result(call, refusal, authority)
-                other = PortError(ErrorKind.INVALID, f"{authority} did not answer with a file")
-                raise found if isinstance(found, PortError) else other
+        with (
+            call_log.logged(authority, call) as attempt,
+            closing(Download(self._reader.send(authority, call), authority, call)) as answer,
+        ):
+            refusal = answer.refusal()
+            if refusal is not None:
+                attempt.status = refusal.status
+                result = self._result(call, refusal, authority)
+                if isinstance(result, PortError):
+                    raise result
+                raise PortError(ErrorKind.INVALID, f"{authority} did not answer with a file")
+            attempt.status = 200
             yield answer.read
 
     async def _repeated(self, call: PveCall) -> Json:
@@ -354,13 +361,17 @@ class ProxmoxerApi(PveApi):
             if self._is_closed:  # A request of a command may still run when the daemon stops.
                 raise PortError(ErrorKind.TRANSIENT, "qlop is stopping")
             self._masker.add(self._secret.get_secret_value())
-            if call.method is Method.GET:
-                answer = await self._reader.exchange(authority, call, timeout_s)
-            else:
-                answer = await asyncio.wrap_future(
-                    self._pool.submit(self._sessions().exchange, authority, call, timeout_s)
-                )
-        result = self._result(call, answer, authority)
+            with call_log.logged(authority, call) as attempt:
+                if call.method is Method.GET:
+                    answer = await self._reader.exchange(authority, call, timeout_s)
+                else:
+                    answer = await asyncio.wrap_future(
+                        self._pool.submit(self._sessions().exchange, authority, call, timeout_s)
+                    )
+                result = self._result(call, answer, authority)
+                attempt.status = answer.status
+                if isinstance(result, PortError):
+                    attempt.error = result
         if self.on_date is not None and isinstance(answer, HttpAnswer) and answer.date is not None:
             self.on_date(authority, answer.date)
         if self._on_call is not None:
