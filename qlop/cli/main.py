@@ -74,7 +74,11 @@ def _common_options(
 def main() -> None:
     """Run the command line and exit."""
     arguments = [argument for argument in sys.argv[1:] if argument != DEBUG]
-    if len(arguments) == len(sys.argv) - 1:
+    if DEBUG in sys.argv[1:]:
+        from qlop.telemetry import log
+
+        log.show_api_calls()
+    else:
         sys.excepthook = report_bug
     code = outcome(arguments)
     # When Python ends, it searches all objects for garbage several times. For the daemon that took

@@ -89,6 +89,12 @@ def set_up_for_command() -> None:
         )
 
 
+def show_api_calls() -> None:
+    """Log each API call of this process to stderr, whichever level is set up later."""
+    set_up_for_command()
+    logging.getLogger("qlop.pve.http.call_log").setLevel(logging.DEBUG)
+
+
 def _renderer(form: LogFormat, stream: TextIO) -> structlog.typing.Processor:
     on_terminal = stream.isatty()
     if form is LogFormat.CONSOLE or (form is LogFormat.AUTO and on_terminal):

@@ -1,13 +1,25 @@
 """The debug log has each call that PVE got, and why each cycle ran, but no secret."""
 
 import json
+import subprocess
 from collections import Counter
 from urllib.parse import unquote
 
 import pytest
 
 from qlop.model.secrets.masking import MASK, spellings
-from tests.e2e.served import SECRET, TIMEOUT_S, run_daemon, serve_site, service, spec, wait_until
+from tests.e2e.served import (
+    SECRET,
+    TIMEOUT_S,
+    clean_environment,
+    free_port,
+    run_daemon,
+    serve_site,
+    service,
+    spec,
+    wait_until,
+)
+from tests.warm_start import programs
 
 pytestmark = [
     pytest.mark.real,
@@ -60,3 +72,21 @@ def test_daemon_logs_its_calls_and_cycles_while_it_sets_a_password(tmp_path):
     assert any(PASSWORD in change.params for change in site.cluster.changes)
     for text in (*spellings(PASSWORD), *spellings(SECRET), MASK):
         assert text not in daemon.log()
+
+
+@pytest.mark.parametrize("options", [[], ["--debug"]])
+def test_command_logs_its_calls_only_on_request_and_only_to_stderr(tmp_path, options):
+    with serve_site(tmp_path, spec()) as site:
+        site.declare(service("web"))
+        settings = {**site.environment, "QLOP_WEB_LISTEN": f"127.0.0.1:{free_port()}"}
+        result = subprocess.run(
+            [programs.python(), "-m", "qlop", "plan", "--json", *options],
+            env=clean_environment(settings),
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+
+    assert json.loads(result.stdout)["actions"]
+    assert ("path=/cluster/resources" in result.stderr) is bool(options)
+    assert SECRET not in result.stderr
