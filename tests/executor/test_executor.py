@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -14,6 +15,7 @@ from qlop.model.history.records import Finished, Intended, JournalRecord, Outcom
 from qlop.model.ids import CycleId, GuestName, Upid
 from qlop.model.status.event import EventKind
 from qlop.ports import ErrorKind, PortError, PveCall
+from tests import builders as b
 from tests.executor.executor_harness import SUCCEEDED, Harness, result_of
 from tests.executor.fake_cluster import is_mutation, now_s, refusing
 from tests.executor.planned import (
@@ -384,3 +386,44 @@ async def test_success_resets_the_count_of_unsent_requests() -> None:
 
     assert result_of(end) == SUCCEEDED
     assert harness.ledger.history().unsent == {}
+
+
+@pytest.mark.parametrize(("may_have_effect", "error"), [(False, "transient"), (True, "ambiguous")])
+async def test_settled_failure_says_whether_it_may_have_had_an_effect(may_have_effect, error):
+    harness = Harness(cluster_for(Verb.START))
+    harness.ledger.append(b.intended(service="other", vmid=111))
+    harness.ledger.append(start := b.intended())
+
+    harness.executor.settle(start.action, 1, Outcome.FAILED, "", may_have_effect=may_have_effect)
+
+    assert [(end.action, end.error) for end in harness.results] == [(start.action, error)]
+
+
+@pytest.mark.parametrize(("waiting", "starts"), [((), 0), (("other",), 1)])
+async def test_action_that_waits_for_a_dead_node_uses_up_no_limit(waiting, starts):
+    harness = Harness(cluster := cluster_for(Verb.START))
+    other = replace(b.intended(service="other", vmid=111), queues=("node:pve1",))
+    plan = plan_of(planned(Verb.START))
+
+    async with harness.resumed():
+        harness.ledger.append(other)
+        limits = Limits(node=1, cluster=1)
+        harness.executor.start(plan, cycle="c1", seen=0, limits=limits, waiting=waiting)
+
+    assert len(cluster.mutations) == starts
+
+
+@pytest.mark.parametrize(("leading", "methods"), [(True, ["DELETE"]), (False, [])])
+async def test_only_the_leader_stops_a_task_and_a_refusal_raises_nothing(leading, methods):
+    harness = Harness(cluster := cluster_for(Verb.START), leading=leading)
+    sent = []
+
+    def refuse(call):
+        sent.append(call.method.value)
+        raise PortError(ErrorKind.TRANSIENT, "no answer")
+
+    cluster.before = refuse
+
+    await harness.executor.stop_task("pve1", "UPID:pve1:1:2:3:qmstart:110:root@pam:")
+
+    assert sent == methods

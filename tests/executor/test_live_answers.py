@@ -18,7 +18,7 @@ from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import ErrorKind, PortError
 from tests import builders as b
 from tests.executor.executor_harness import SUCCEEDED, Harness, result_of
-from tests.executor.fake_cluster import VirtualClock, now_s
+from tests.executor.fake_cluster import EPOCH, OLD, VirtualClock, backup, now_s
 from tests.executor.planned import NODE, cluster_for, planned
 from tests.safety.one_action import on_object
 
@@ -241,3 +241,49 @@ async def test_timed_snapshot_is_deleted_only_if_it_is_still_the_same(changes, r
     deletion = replace(planned(Verb.DELETE_SNAPSHOT), expects=expects)
 
     assert await reason_not_to_send(api, deletion) == reason
+
+
+@pytest.mark.parametrize(
+    ("config", "params"),
+    [
+        pytest.param({"env": "BY_HAND=1"}, {"env": "BY_HAND=1"}, id="variable-of-others"),
+        pytest.param({}, {"delete": "env"}, id="no-variable-left"),
+    ],
+)
+async def test_write_of_variables_keeps_the_others_and_has_their_digest(config, params):
+    cluster = cluster_for(Verb.CONFIGURE)
+    cluster.guests[110].config |= config
+    write = planned(Verb.CONFIGURE)
+    action = replace(write.action, set={"env": "{}"}, delete=(), digest="")
+
+    await Harness(cluster).carry_out(replace(write, action=action))
+
+    assert [call.params for call in cluster.mutations] == [{**params, "digest": "d1"}]
+
+
+@pytest.mark.parametrize("size_bytes", [0, 4096])
+async def test_empty_or_old_backup_is_not_the_new_one(size_bytes):
+    new = backup(110, int(EPOCH.timestamp())) | {"size": size_bytes}
+    api = Answering(Verb.BACK_UP, content=[backup(110, OLD), new])
+
+    end = await Harness(api).carry_out(planned(Verb.BACK_UP))
+
+    assert end.outcome is (Outcome.SUCCEEDED if size_bytes else Outcome.FAILED)
+
+
+@pytest.mark.parametrize(
+    ("log", "message"),
+    [
+        pytest.param("invalid", "job errors", id="invalid-log"),
+        pytest.param(
+            [{"n": 1, "t": "INFO: Error: disk full"}, {"n": 2, "t": "cleanup failed"}],
+            "job errors (log: cleanup failed | INFO: Error: disk full)",
+            id="error-of-the-backup-client",
+        ),
+    ],
+)
+async def test_message_of_a_failed_task_ends_with_its_cause(log, message):
+    api = Answering(Verb.BACK_UP, log=log)
+    api.cluster.exit_status = "job errors"
+
+    assert (await Harness(api).carry_out(planned(Verb.BACK_UP))).message == message

@@ -402,3 +402,17 @@ def test_unreadable_guest_does_not_prove_a_written_hardware_id():
     have = observed(b.guest(config=Unknown("no answer")))
 
     assert settle_at_observation(unanswered(Verb.CONFIGURE, HARDWARE_ID), have) is None
+
+
+@pytest.mark.parametrize(("complete", "expected"), [(True, NOT_ARRIVED), (False, None)])
+def test_mode_of_an_unlisted_node_is_judged_only_by_a_complete_observation(complete, expected):
+    switch = replace(object_intended(0, Verb.EDIT, name="node/pve9"), at=b.NOW)
+    have = replace(observed(after_s=180), complete=complete)
+
+    assert settle_object(Inflight(intended=switch), have, have.taken_at) == expected
+
+
+def test_copied_owner_mark_does_not_prove_a_creation():
+    copy = b.guest(config=b.config(replace(b.mark(), vmid=VmId(999))))
+
+    assert settle_at_observation(unanswered(Verb.CREATE), observed(copy)) is None
