@@ -5,6 +5,7 @@ import contextlib
 import tempfile
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -87,7 +88,7 @@ async def load_newest(parts: Components | None) -> tuple[Finding, ...]:
         parts.git,
         runner.manifests,
         lambda: runner.last.status if runner.last is not None else None,
-        parts.triggers.request_cycle,
+        partial(parts.triggers.request_cycle, "command needs the newest manifests"),
     )
 
 
@@ -98,8 +99,8 @@ def add_git(
     parts.git = watch
     parts.sources += (watch, comments) if comments is not None else (watch,)
     parts.cycle_runner.source_findings = parts.sources.findings
-    watch.on_commit = parts.triggers.request_read
-    watch.on_problem = parts.triggers.request_cycle
+    watch.on_commit = partial(parts.triggers.request_read, "new commit")
+    watch.on_problem = partial(parts.triggers.request_cycle, "state of git changed")
     if parts.settings.fleet is None:
         return None
     from qlop.controller.fleet_member import FleetMember  # noqa: PLC0415 - few sites use it
