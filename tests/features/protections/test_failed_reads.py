@@ -1,4 +1,4 @@
-"""A read that fails resolves no broken protection, and changes no guest."""
+"""A read that fails is told, resolves no broken protection, and changes no guest."""
 
 import re
 
@@ -33,9 +33,9 @@ def test_fault_stays_while_it_can_not_be_read(tmp_path, disks, accident, text):
             pattern = re.sub(r"\{\w+\}", "*", route)
             site.do(f"fault 5xx 'route={pattern}' times=all text=blinded")
         skip(site, 60)  # A new daemon has no earlier answers.
-        site.sleep_through(1200)
+        site.sleep_through(2100)
 
         assert site.titles("Resolved") == []
         assert text in str(alarms(site))
         assert site.tasks("erp") == tasks
-        assert "blinded" in site.type("qlop status --all")
+        assert site.told("blinded"), site.messages
