@@ -166,7 +166,8 @@ def trials(cluster: Cluster) -> list[Trial]:
         for kind in check.kinds:
             results = {name: _outlook(cluster, check, name, kind) for name in options.storages}
             best = min(results, key=lambda name: results[name][0] != NOT_RUN)
-            for name in results if check.on_each_storage else [best]:
+            storages = list(results) if check.on_each_storage else [best]
+            for name in storages:
                 found[name, check].results[kind] = results[name]
     return [one for one in found.values() if one.results]
 

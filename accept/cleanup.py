@@ -143,7 +143,8 @@ class Cleanup:
         self.unproven = {one for one in self.unproven if not one.startswith("guest ")}
         self.unproven |= {f"guest {one.vmid}" for one in found if one not in own}
         with self._noting_failure():
-            for row in inventory.volumes(self.api, self.options.backup_storage) if own else ():
+            volumes = inventory.volumes(self.api, self.options.backup_storage) if own else []
+            for row in volumes:
                 if row["content"] == "backup" and int(row.get("vmid") or 0) in self.options.vmids:
                     self._remove_backup(row)
         with self._noting_failure():
@@ -153,8 +154,10 @@ class Cleanup:
 
     def _note_loose_disks(self, own: list[Found]) -> None:
         """Note the disks that would outlast these guests. Later, the token no longer sees them."""
+        if not own:
+            return
         guests = {one.vmid: one for one in own}
-        for row in inventory.volumes(self.api, *self.options.storages) if own else ():
+        for row in inventory.volumes(self.api, *self.options.storages):
             guest = guests.get(int(row.get("vmid") or 0))
             if guest and row["content"] in {"images", "rootdir"}:
                 name = re.split("[:/]", row["volid"])[-1]
@@ -183,7 +186,8 @@ class Cleanup:
 
     def _remove_files(self, *, keeps_tiny: bool) -> None:
         starts = [f"qlop-{sha256(self.run.encode()).hexdigest()[:6]}-"]  # as qlop names its files
-        starts += [] if keeps_tiny else [f"{self.run}-"]
+        if not keeps_tiny:
+            starts.append(f"{self.run}-")
         for row in inventory.volumes(self.api, NAME):
             if row["volid"].startswith(tuple(f"{NAME}:{row['content']}/{one}" for one in starts)):
                 self._delete(row["path"])

@@ -51,8 +51,9 @@ def nodes(api: Api, *, needs_all: bool = True) -> list[str]:
     """Return the online nodes, that of the endpoint first. They must have a quorum."""
     rows = api.rows("/cluster/status")
     require(all(row.get("quorate", 1) for row in rows), "the cluster has no quorum")
-    for row in rows if needs_all else ():
-        require(row["type"] != "node" or row.get("online"), f"node {row['name']} is offline")
+    if needs_all:
+        for row in rows:
+            require(row["type"] != "node" or row.get("online"), f"node {row['name']} is offline")
     members = [row for row in rows if row.get("online")]
     return [row["name"] for row in sorted(members, key=lambda r: (not r.get("local"), r["name"]))]
 
@@ -101,7 +102,9 @@ def volumes(api: Api, *names: str | None, also: Collection[str] = ()) -> list[Ro
                 storage.get("active") or name not in names,
                 f"storage {name} is not active on {node} (`pvesm set {name} --nodes` limits it to its nodes)",
             )
-            for row in api.rows(path) if storage.get("active") and name in {*names, *also} else ():
+            if not storage.get("active") or name not in {*names, *also}:
+                continue
+            for row in api.rows(path):
                 place = "" if storage.get("shared") else node
                 more = {
                     "node": node,

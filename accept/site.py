@@ -104,9 +104,10 @@ class Site:
             self.qlop.confirm_journal()
             if self.services.keys() - self._seen:
                 self.qlop.confirm_new_guests()
-            for one in self.questions() - approved if approves else ():
-                self.qlop.run("approve", one)
-                approved.add(one)
+            if approves:
+                for one in self.questions() - approved:
+                    self.qlop.run("approve", one)
+                    approved.add(one)
             try:
                 return look()
             except CheckError as error:

@@ -172,7 +172,8 @@ def _reach(api: Api, cluster: Cluster) -> str:
         if row.get("pool") == NAME:
             return f"guest {row['vmid']} in the pool {NAME}. If it is of another run, wait for that run or clean it up."
         held = inventory.rights(api, f"/vms/{row['vmid']}") - reading
-        held -= {"VM.Backup"} if options.restore_deleted else set()
+        if options.restore_deleted:
+            held -= {"VM.Backup"}
         if any(one.startswith("VM.") for one in held):
             return f"guest {row['vmid']}. {_GRANT}"
     allowed = {"Sys.AccessNetwork", *(["Sys.Modify"] if options.jobs else [])}
@@ -180,7 +181,8 @@ def _reach(api: Api, cluster: Cluster) -> str:
         return f"the whole cluster, with {min(wide)}. {_GRANT}"
     names = {name for present in cluster.storages.values() for name in present}
     names -= set(options.storages if options.power_off else ())
-    names -= {options.backup_storage} if options.jobs else set()
+    if options.jobs:
+        names -= {options.backup_storage}
     names = {
         one for one in names if "Datastore.Allocate" in inventory.rights(api, f"/storage/{one}")
     }

@@ -11,7 +11,8 @@ def create(site: Site) -> None:
     for guest in site.guests():
         config = site.place(guest).config
         require_equal("the memory", int(config["memory"]), MEMORY_MIB)
-        for slot in ("scsi0", "scsi1") if guest.kind is Kind.VM else ("rootfs", "mp0"):
+        slots = ("scsi0", "scsi1") if guest.kind is Kind.VM else ("rootfs", "mp0")
+        for slot in slots:
             require_equal(f"the storage of {slot}", config[slot].partition(":")[0], site.storage)
         require_equal("the number of guests", len(site.named(guest)), 1)
 
@@ -57,10 +58,10 @@ def drift(site: Site) -> None:
 def edit_for_reboot(site: Site, guests: list[Guest]) -> None:
     """Make a change that needs a reboot, and that the guests can see."""
     for guest in guests:
-        is_vm = guest.kind is Kind.VM
-        guest.spec |= (
-            {"memory": f"{MEMORY_MIB + 128}MiB"} if is_vm else {"dns": {"search": ["new.test"]}}
-        )
+        if guest.kind is Kind.VM:
+            guest.spec["memory"] = f"{MEMORY_MIB + 128}MiB"
+        else:
+            guest.spec["dns"] = {"search": ["new.test"]}
     site.declare()
 
 

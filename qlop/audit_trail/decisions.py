@@ -45,7 +45,8 @@ class DecisionTrail:
         if self._in_force != (desired.revision, commit):
             self._in_force = desired.revision, commit
             self._trail.write("manifests-in-force", {**manifests, "commit": json_value(commit)})
-        for guest in plan.seen.watched if plan.seen is not None else ():
+        watched = plan.seen.watched if plan.seen is not None else ()
+        for guest in watched:
             if guest.changes and self._history().watched.get(guest.vmid) is guest:
                 for event in by_hand.new_events(source.history.watched.get(guest.vmid), guest):
                     facts = by_hand.event_document(event, with_notes=False)

@@ -24,7 +24,8 @@ def ask(
     ``review`` is a value of ``Review``, whose module takes too long to import.
     """
     request: Document = {"revision": revision} if tree is None else transfer.tree_document(tree)
-    request |= {"review": review} if review else {}
+    if review:
+        request["review"] = review
     reply = daemon_client.send(socket, request, "plan", timeout_s=FETCH_S)
     if isinstance(reply, DaemonReply):
         terminal.show_note(_source_text(reply.document))

@@ -199,9 +199,11 @@ async def observe(parts: Components) -> CycleResult:
     result = await parts.cycle_runner.cycle(read_manifests=True, act=False)
     if result.status.revision is not None:
         SITE_ZONE.use(result.status.zone)
+    if result.plan is None:
+        return result
     uncertain = [
         planned.action.vmid
-        for planned in (result.plan.actions if result.plan is not None else ())
+        for planned in result.plan.actions
         if isinstance(planned.action, StartGuest | ResumeGuest | ShutdownGuest)
     ]
     if 0 < len(uncertain) <= CHECKED_AGAIN_MAX:

@@ -172,7 +172,9 @@ class FleetMember:
     def _waiting(self) -> str:
         """Return why the newest commit is not in force, empty if no ring prevents this."""
         commit = self._watch.waiting
-        for name in self._fleet.after if commit else ():
+        if not commit:
+            return ""
+        for name in self._fleet.after:
             report = self.status.reports.get(name, "Its report was not read yet.")
             if isinstance(report, str):
                 reason = report

@@ -101,7 +101,8 @@ def _records_in(value: object) -> Iterator[JournalRecord]:
     if isinstance(value, JournalRecord):
         yield value
     elif isinstance(value, dict | tuple):
-        for part in value.values() if isinstance(value, dict) else value:
+        parts = value.values() if isinstance(value, dict) else value
+        for part in parts:
             yield from _records_in(part)
     elif is_dataclass(value):
         yield from _records_in(tuple(getattr(value, one.name) for one in fields(value)))

@@ -83,7 +83,8 @@ def _check_folder(origins: ValueOrigins, key: str, value: object) -> Iterator[Fi
     if key in folders and folder in {*folders.values(), "snippets", "backup"} - {folders[key]}:
         message = f"PVE does not take an {key} from {folder}/"
         hint = f"use a file in {folders[key]}/ of a storage with the content type {folders[key]}"
-        hint += "; its name must end with .qcow2, .raw or .vmdk" if key == "image" else ""
+        if key == "image":
+            hint += "; its name must end with .qcow2, .raw or .vmdk"
         yield origins.error(("source", key), "malformed", message, hint)
 
 

@@ -260,9 +260,10 @@ def _placement(part: Placement) -> state.Placement:
 def _unique_values(
     spec: ServiceSpec, names: tuple[GuestName, ...], guests: tuple[DesiredGuest, ...]
 ) -> Iterator[UniqueValue]:
-    for number, name in enumerate(names) if spec.vmid is not None else ():
-        vmid = str((spec.vmid or 0) + number)
-        yield UniqueValue(kind="vmid", value=vmid, guest=name, path=("vmid",))
+    if spec.vmid is not None:
+        for number, name in enumerate(names):
+            vmid = str(spec.vmid + number)
+            yield UniqueValue(kind="vmid", value=vmid, guest=name, path=("vmid",))
     for guest in guests:
         for place, volume in devices.existing_volumes(spec):
             yield UniqueValue(kind="volume", value=volume, guest=guest.name, path=place)

@@ -216,7 +216,9 @@ def _circle(
     while chains:
         chain = chains.pop(0)
         converted = by_name.get(chain[-1])
-        for other in sorted(converted.service.depends_on) if converted is not None else ():
+        if converted is None:
+            continue
+        for other in sorted(converted.service.depends_on):
             if other == start and len(chain) > 1:
                 return chain
             if other not in seen:

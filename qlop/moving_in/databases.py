@@ -88,9 +88,11 @@ async def copy(
     names = await source.do("database_names", engine.value)
     await guest.do("make_tablespaces", engine.value, *await source.do("tablespaces", engine.value))
     await pass_on("accounts", "first")  # Views and owners need their accounts.
-    for group in [[name] for name in names] if engine is Engine.POSTGRESQL else [names]:
-        if group:
-            await pass_on("databases", *group)
+    if engine is Engine.POSTGRESQL:
+        for name in names:
+            await pass_on("databases", name)
+    elif names:
+        await pass_on("databases", *names)
     for name in names:
         old, new = [
             machine.parsed(

@@ -184,7 +184,8 @@ def changes(before: ServerRecord, record: ServerRecord) -> Iterator[str]:
 def _missing_programs(record: ServerRecord, title: str, facts: Facts) -> Iterator[str]:
     needed = {"rsync", "systemctl"}
     if title == record.request.host or not record.request.is_whole:  # Otherwise they are copied.
-        needed |= {"arping"} if record.addresses else set()
+        if record.addresses:
+            needed.add("arping")
     if missing := sorted(_PACKAGES[name] for name in needed - facts.programs):
         yield f"Programs are missing on {title}. Run there: apt-get install {' '.join(missing)}"
 

@@ -191,7 +191,10 @@ def _counts(notices: Sequence[Notice], noun: str) -> str:
     rest = len(notices) - ended - done
     parts = [counted(rest, noun)] if rest else []
     notes = sum(one.problem.key.startswith(NOTE) and one.ended_at is None for one in notices)
-    parts += [f"{done - notes} done"] if done > notes else []
-    parts += [counted(notes, "note")] if notes else []
-    parts += [f"{ended} resolved"] if ended else []
+    if done > notes:
+        parts.append(f"{done - notes} done")
+    if notes:
+        parts.append(counted(notes, "note"))
+    if ended:
+        parts.append(f"{ended} resolved")
     return ", ".join(parts)

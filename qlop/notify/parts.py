@@ -31,7 +31,11 @@ class Parts:
         return self._text(entries[:count])
 
     def _text(self, entries: Sequence[Sequence[str]]) -> str:
-        lines = ["\n  ".join(one) + "\n" * (len(one) > 1) for one in entries]
+        lines = []
+        for entry in entries:
+            lines.append("\n  ".join(entry))
+            if len(entry) > 1:
+                lines.append("")
         if left_out := len(self.entries) - len(entries) + self.unlisted:
             lines.append(f"Not listed: {left_out} more. See `qlop status --all`.")
         elif [*entries] != [*self.entries]:

@@ -82,7 +82,10 @@ def _fits(service: apprise.NotifyBase, title: str, body: str) -> bool:
     has_title = service.title_maxlen <= 0 or service.overflow_amalgamate_title
     text = f"{title}\n{body}" if has_title else body
     marked = convert_between(apprise.NotifyFormat.TEXT, service.resolve_format("text"), text)  # type: ignore[no-untyped-call]
-    return bool(len(marked) + _TITLE_MARKUP * has_title <= service.body_maxlen)
+    length = len(marked)
+    if has_title:
+        length += _TITLE_MARKUP
+    return bool(length <= service.body_maxlen)
 
 
 class _Failure(logging.Handler):

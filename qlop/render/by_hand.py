@@ -71,7 +71,9 @@ def events(records: Iterable[JournalRecord], name: str | None) -> list[HandEvent
     last: dict[int, Watched] = {}
     found: list[HandEvent] = []
     for record in records:
-        for guest in record.watched if isinstance(record, GuestsSeen) else ():
+        if not isinstance(record, GuestsSeen):
+            continue
+        for guest in record.watched:
             if guest.changes and name in {None, guest.name, guest.service}:
                 found += new_events(last.get(guest.vmid), guest)
             last[guest.vmid] = guest
@@ -115,11 +117,12 @@ def unasked(status: Status) -> Iterator[tuple[Watched, str]]:
 def detail_lines(event: HandEvent, *, with_notes: bool) -> list[Line]:
     """Return the lines that somebody added to the notes or removed, and the way back."""
     texts = [event.remedy] if event.remedy else []
-    for one in event.changes if with_notes and event.state is HandState.OPEN else ():
-        if one.field == NOTES:
-            old = [] if one.before == NOT_KNOWN else one.before.splitlines()
-            lines = difflib.unified_diff(old, one.after.splitlines(), n=0, lineterm="")
-            texts += (text for text in [*lines][2:] if not text.startswith("@@"))
+    if with_notes and event.state is HandState.OPEN:
+        for one in event.changes:
+            if one.field == NOTES:
+                old = [] if one.before == NOT_KNOWN else one.before.splitlines()
+                lines = difflib.unified_diff(old, one.after.splitlines(), n=0, lineterm="")
+                texts += (text for text in [*lines][2:] if not text.startswith("@@"))
     return [line(Span(f"    {text}", Tone.DIM)) for text in texts]
 
 

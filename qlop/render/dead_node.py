@@ -86,7 +86,8 @@ def _cells(row: Comeback, node: NodeName, died_at: datetime) -> tuple[Span, Span
     if row.kept:
         loss += f", but nothing of {', '.join(row.kept)}"
     is_new = row.vmid is not None and row.way in {Way.RESTORE, Way.BUILD, Way.EMPTY}
-    loss += f"; its disks stay on {node}" if is_new else ""
+    if is_new:
+        loss += f"; its disks stay on {node}"
     is_whole = row.way in {Way.SHARED, Way.BUILD, Way.MOVE}
     return Span(f"to {row.node}"), Span(means), Span(loss, Tone.PLAIN if is_whole else Tone.WARN)
 

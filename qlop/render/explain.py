@@ -142,10 +142,10 @@ def _manifest_lines(found: Explanation) -> list[Line]:
         return [] if is_file else [line("  It is not in the manifests.")]
     if want is None:
         return [line("  The guest is not in the manifests.")]
-    inherited = {
-        path: f"from {source}" if " " in source else f"from profile {source}"
-        for path, source in sorted(service.inherited.items() if service else ())
-    }
+    inherited = {}
+    if service is not None:
+        for path, source in sorted(service.inherited.items()):
+            inherited[path] = f"from {source}" if " " in source else f"from profile {source}"
     return [
         *_field_section("In the manifests", manifest_fields(want, service)),
         *_field_section("Inherited", inherited),
@@ -189,6 +189,7 @@ _TONES = {
 
 
 def _health_rows(health: Health | None, *, now: datetime) -> list[Line]:
+    checks = health.checks if health is not None else ()
     rows = [
         (
             Span(state.check),
@@ -196,7 +197,7 @@ def _health_rows(health: Health | None, *, now: datetime) -> list[Line]:
             Span(f"for {age_text(now - state.since)}", Tone.DIM),
             Span(state.message),
         )
-        for state in (health.checks if health is not None else ())
+        for state in checks
     ]
     return table(rows, indent="    ")
 

@@ -168,7 +168,8 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
             return f"confirm the list of missing guests; create {names or 'none'}"
         case kind.Drain(node=node, unmanaged=unmanaged):
             more = f", with {counted(len(unmanaged), 'unmanaged guest')}" if unmanaged else ""
-            more += ", with approved moves" if order.confirmed else ""
+            if order.confirmed:
+                more += ", with approved moves"
             return f"drain node {node}{more}"
         case kind.Accept():
             return f"accept the risk {order.risk} of {order.subject}"

@@ -176,5 +176,6 @@ def _held_lines(plan: Plan, verdicts: Iterable[SubjectVerdict]) -> list[str]:
             if kind is is_refused
         ]
         more = [f"- and {len(rows) - HOLDS_MAX} more"] if len(rows) > HOLDS_MAX else []
-        lines += [f"**{title}:**", "", *rows[:HOLDS_MAX], *more, ""] if rows else []
+        if rows:
+            lines += [f"**{title}:**", "", *rows[:HOLDS_MAX], *more, ""]
     return lines

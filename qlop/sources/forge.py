@@ -81,7 +81,9 @@ class Forge:
     async def comment(self, number: int) -> Comment | None:
         """Return qlop's comment on a pull request, None if there is none."""
         mark, found = self.mark(number), await self._send("GET", f"issues/{number}/comments")
-        for row in found if isinstance(found, list) else []:
+        if not isinstance(found, list):
+            return None
+        for row in found:
             match row:
                 case {"id": int() as own, "body": str() as body} if body.startswith(mark):
                     return Comment(id=own, body=body.replace("\r\n", "\n"))

@@ -230,6 +230,7 @@ class Metrics:
         metric = metric_type(
             f"qlop_{name}", text, family.labels, registry=self._registry, **options
         )
-        for values in product(*known.values()) if known else ():
-            metric.labels(*(member.value for member in values))
+        if known:
+            for values in product(*known.values()):
+                metric.labels(*(member.value for member in values))
         return metric

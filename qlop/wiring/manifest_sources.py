@@ -96,7 +96,9 @@ def add_git(
 ) -> "FleetMember | None":
     """Let ``watch`` request cycles. Return what exchanges reports with a fleet, if there is one."""
     parts.git = watch
-    parts.sources += (watch, comments) if comments is not None else (watch,)
+    parts.sources.append(watch)
+    if comments is not None:
+        parts.sources.append(comments)
     parts.cycle_runner.source_findings = parts.sources.findings
     watch.on_commit = parts.triggers.request_read
     watch.on_problem = parts.triggers.request_cycle

@@ -9,6 +9,8 @@ from pathlib import Path
 QLOP = Path(__file__).parents[2] / "qlop"
 _NOT_MATCHES = re.compile(r"(?i:converg|in sync|up.to.date|guests? ready)|^READY$|^ ready$")
 _FOR_PROGRAMS = re.compile(r"[a-z_-]+")
+_FLAG = re.compile(r"_?(is|are|has|was|may)_\w+")
+_TRUTH_FUNCTIONS = {"bool", "any", "all", "isinstance", "startswith", "endswith"}
 
 
 @dataclass
@@ -40,7 +42,10 @@ def parsed(source):
     due = ast.parse(source).body
     found = Module([one.name for one in due if isinstance(one, ast.FunctionDef)])
     while due:
-        match node := due.pop():
+        node = due.pop()
+        if decision := _hidden_decision(node):
+            found.idioms.add(decision)
+        match node:
             case ast.Name(name):
                 found.names.add(name)
                 continue
@@ -67,6 +72,33 @@ def says_matches_otherwise(text):
 
 def _name_of(node):
     return getattr(node, "id", "") or getattr(node, "attr", "")
+
+
+def _hidden_decision(node):
+    """Return the idiom with which a node hides an ``if``, or None."""
+    match node:
+        case ast.AugAssign(value=ast.IfExp()):
+            return "conditional update"
+        case ast.For() | ast.AsyncFor() | ast.comprehension() if isinstance(node.iter, ast.IfExp):
+            return "conditional loop"
+        case ast.BinOp(left, ast.Mult(), right) | ast.AugAssign(left, ast.Mult(), right):
+            if _is_truth_value(left) or _is_truth_value(right):
+                return "times truth value"
+    return None
+
+
+def _is_truth_value(node):
+    """Judge by the form and the name, because the syntax tree has no types."""
+    match node:
+        case ast.Compare() | ast.UnaryOp(ast.Not()) | ast.BoolOp(ast.And()):
+            return True
+        case ast.BoolOp(ast.Or(), values):  # ``cores or 1`` is a number.
+            return any(_is_truth_value(value) for value in values)
+        case ast.Call(ast.Name("int"), [value]):
+            return _is_truth_value(value)
+        case ast.Call(function):
+            return _name_of(function) in _TRUTH_FUNCTIONS or _is_truth_value(function)
+    return bool(_FLAG.fullmatch(_name_of(node)))
 
 
 def _time_idiom(node):

@@ -1,4 +1,4 @@
-"""Lints of the import graph and the syntax tree: no unused rule, and no second copy of a job.
+"""Lints of the import graph and the syntax tree: no unused rule, job done twice, or hidden ``if``.
 
 No run can show that code is unused or exists twice, and ruff and mypy have no rules for these.
 """
@@ -58,6 +58,19 @@ def test_name_that_is_only_mentioned_is_not_used():
         ("{'verdict': 'converged'}", set()),
         ("min(2 * pause, 9)", {"growing pause"}),
         ("self._pause_s *= 2", {"growing pause"}),
+        ("holds += [held] if held else []", {"conditional update"}),
+        ("keys |= {key} if key else set()", {"conditional update"}),
+        ("holds = [held] if held else []", set()),
+        ("for disk in disks if is_vm else (): pass", {"conditional loop"}),
+        ("[disk for disk in (disks if is_vm else ())]", {"conditional loop"}),
+        ("[disk for disk in disks if disk.size]", set()),
+        ("'s' * (count > 1)", {"times truth value"}),
+        ("[key] * (not text)", {"times truth value"}),
+        ("bool(text) * [key]", {"times truth value"}),
+        ("[key] * int(is_role)", {"times truth value"}),
+        ("size *= disk.is_thick or forced", {"times truth value"}),
+        ("hint * _has_ceph(source)", {"times truth value"}),
+        ("(cores or 1) * int(sockets), [None] * len(rows)", set()),
     ],
 )
 def test_idiom_is_recognised(source, idioms):
@@ -119,6 +132,19 @@ def test_pauses_grow_in_one_place():
     assert_only(
         files_with("growing pause"), {"model/times/pauses.py"}, "use model/times/pauses.py"
     )
+
+
+PLAIN_FORMS = {
+    "conditional update": "instead of `x += A if c else []`, write `if c:` and below it `x += A`",
+    "conditional loop": "instead of `for x in A if c else ()`, write `if c:` before the loop,"
+    " return early, or give the value a name",
+    "times truth value": "instead of `A * is_needed`, write `if is_needed:`",
+}
+
+
+@pytest.mark.parametrize("idiom", PLAIN_FORMS)
+def test_no_idiom_hides_a_decision_from_readers_and_branch_coverage(idiom):
+    assert_only(files_with(idiom), (), PLAIN_FORMS[idiom])
 
 
 FOR_PROGRAMS = {

@@ -142,11 +142,14 @@ class ApiError(Exception):
 
     def response(self) -> SimResponse:
         """Return the answer for this error."""
+        message = self.text.rstrip("\n")
+        if not self.bare:
+            message += "\n"
         return SimResponse(
             status=self.status,
             reason=self.text.split("\n", 1)[0],
             errors=self.errors,
-            message=None if self.empty else self.text.rstrip("\n") + "\n" * (not self.bare),
+            message=None if self.empty else message,
             delay_s=self.delay_s,
             empty=self.empty,
         )

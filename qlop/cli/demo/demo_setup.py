@@ -225,7 +225,10 @@ def free_port(wanted: int) -> int:
     Raises:
         CommandError: if another port than the default one was chosen and is in use.
     """
-    for candidate in (wanted, 0) if wanted == DEFAULT_LISTEN_PORT else (wanted,):
+    candidates = [wanted]
+    if wanted == DEFAULT_LISTEN_PORT:
+        candidates.append(0)
+    for candidate in candidates:
         with socket.socket() as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:

@@ -128,7 +128,8 @@ class Story:
                 text = str(one["note"])
                 if "vmid" in one:
                     text = f"guest {one['vmid']} is {one['power']} on {one['node']}"
-                    text += ", and its health checks pass" if health else ""
+                    if health:
+                        text += ", and its health checks pass"
                 yield "ready again" if name in self._ready else "ready", name, text
                 self._ready.add(name)
                 self._disturbed.discard(name)

@@ -115,7 +115,8 @@ class Dashboard:
         """Draw everything. Without a new status, show the last one."""
         self._last = status or self._last
         lines = [] if status else [line(Span("The daemon does not answer.", Tone.BAD))]
-        lines += self._last.lines if self._last else ()
+        if self._last:
+            lines += self._last.lines
         commands = hints(self._setup, self._last.running_vmid if self._last else None)
         # The borders of three panels need six rows.
         rows = self._live.console.size.height - len(commands) - 6

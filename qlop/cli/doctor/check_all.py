@@ -145,7 +145,8 @@ async def _cluster_areas(
     ]
     if manifests.desired is not None and connected.version is not None:
         results = images.check(manifests.desired, observed, connected.version)
-        areas += [CheckedArea(name="images", results=results)] if results else []
+        if results:
+            areas.append(CheckedArea(name="images", results=results))
     if rules:
         areas.append(CheckedArea(name="the firewall", results=tuple(rules)))
     if agents:

@@ -80,7 +80,8 @@ def _certificate_result(answer: Answer, *, is_pinned: bool) -> CheckResult:
     version = ".".join(map(str, answer.version or ()))
     if answer.certificate is None:
         return passed(f"{answer.endpoint.url} answers: PVE {version}")
-    text = f"{answer.endpoint.url} answers: PVE {version}, {'pinned ' * is_pinned}certificate"
+    certificate = "pinned certificate" if is_pinned else "certificate"
+    text = f"{answer.endpoint.url} answers: PVE {version}, {certificate}"
     return passed(f"{text} valid until {utc_text(answer.certificate.expires_at)}")
 
 

@@ -93,7 +93,8 @@ def _compared(dump: DesiredDump, source: str, test: str) -> CheckResult:
         f"Dump {dump.name}: {dump.guest} has {source},"
         f" and {dump.test_on} has {test if is_plain else test.removeprefix(own)}."
     )
-    text += " Dumps have the plain level: rows are only counted." if is_plain else ""
+    if is_plain:
+        text += " Dumps have the plain level: rows are only counted."
     if has_full_level(source):
         return warning(text, "Write `engine: mariadb`. Then values are compared too.")
     if major_version(dump.engine, source) == major_version(dump.engine, test):

@@ -68,7 +68,8 @@ async def check_options(settings: Settings) -> tuple[list[CheckResult], bool]:
             failure(f"The lease can't be used, so qlop changes nothing: {error}", remedy)
         ], False
     results = [passed(f"The lease is set up: {entry.text.partition(' #')[0]!r:.120}.")]
-    for name in (tokens.own, tokens.peer) if tokens is not None else ():
+    token_names = (tokens.own, tokens.peer) if tokens is not None else ()
+    for name in token_names:
         if name not in expiries:
             results.append(failure(f"The API token {name} does not exist.", _STEPS))
         elif fence.is_fenced(expiries[name]):

@@ -90,13 +90,16 @@ def find(offer: Offer, tree: SourceTree, desired: Desired | None) -> Addresses:
             continue
         config = guest.config.value
         texts.append((f"the configuration of {name}", str(json_value(config))))
-        for slot, nic in () if guest.template else config.nics.items():
+        if guest.template:
+            continue
+        for slot, nic in config.nics.items():
             given = config.options.get(slot.replace("net", "ipconfig"), nic.properties)
             neighbours.append(_neighbour(nic.properties, {} if isinstance(given, str) else given))
-    for want in desired.guests.values() if desired is not None else ():
-        for wanted in want.nics:
-            texts.append((f"the manifest of {want.name}", repr(addresses_of(want, wanted))))
-            neighbours.append(_neighbour(wanted.properties, addresses_of(want, wanted)))
+    if desired is not None:
+        for want in desired.guests.values():
+            for wanted in want.nics:
+                texts.append((f"the manifest of {want.name}", repr(addresses_of(want, wanted))))
+                neighbours.append(_neighbour(wanted.properties, addresses_of(want, wanted)))
     texts += [(file.path, file.content.decode(errors="replace")) for file in tree.files]
     return Addresses(neighbours=tuple(neighbours), taken=dict(_places(texts)), unread=(*unread,))
 

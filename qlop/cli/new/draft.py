@@ -231,7 +231,8 @@ class Draft:
             own |= {"unprivileged": True, "features": {"nesting": True}}  # As PVE's wizard does.
         if wishes.ssh_key or not inherited.get("sshKeys"):
             keys = choose_ssh_keys(wishes.ssh_key, self.dialog)
-            own |= {"sshKeys": [*keys]} if keys else {}
+            if keys:
+                own["sshKeys"] = [*keys]
         return {key: own} if own or key not in base else {}
 
 

@@ -72,7 +72,8 @@ def prepare(
     desired = site.manifests.checked()
     runner = _runner_of(desired, network)
     features = {Feature.TEST_NETWORK, Feature.GUESTS, Feature.AGENT}
-    features |= images.FEATURES if network.runner not in observed.guests else set()
+    if network.runner not in observed.guests:
+        features |= images.FEATURES
     bridge, steps = network.bridge, list[Step]()
 
     def for_root() -> list[str]:
@@ -86,7 +87,8 @@ def prepare(
     cluster = desired.cluster.name
     documents = [("Cluster", cluster), ("the testNetwork of", cluster), ("the backup of", service)]
     documents += [("RestoreTest", name or service), ("Service", service)]
-    documents += [("Service", runner.service)] if runner is not None else []
+    if runner is not None:
+        documents.append(("Service", runner.service))
     steps += site.manifest_steps(f"Test the restore of {service} each week", *documents)
     awaited = runner.name if runner is not None else site.guests[0].name
     steps.append(Step(f"Wait until {awaited} runs.", partial(site.await_guest, awaited)))

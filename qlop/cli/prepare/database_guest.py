@@ -105,9 +105,11 @@ def command(macs: tuple[str, ...], *words: str) -> tuple[str, ...]:
 def account_words(server: Server, user: str, *, may_write: bool) -> tuple[str, ...]:
     """Return the call of the script that creates an account, and adds its privileges."""
     if server.engine is not Engine.POSTGRESQL:
-        names, more = ("ALL", " WITH GRANT OPTION") if may_write else (", ".join(NEEDED), "")
-        names += "" if may_write else ", EXECUTE"
-        return "add_mysql_family", user, f"GRANT {names} ON *.* TO '{user}'@localhost{more}"
+        if may_write:
+            grant = f"GRANT ALL ON *.* TO '{user}'@localhost WITH GRANT OPTION"
+        else:
+            grant = f"GRANT {', '.join(NEEDED)}, EXECUTE ON *.* TO '{user}'@localhost"
+        return "add_mysql_family", user, grant
     if may_write:
         return "add_postgresql", user, f'ALTER ROLE "{user}" SUPERUSER'
     # PostgreSQL 13 lacks this role. The first dump names what a person has to grant.

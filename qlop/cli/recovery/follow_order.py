@@ -319,9 +319,10 @@ def _report(results: _Results, *, as_json: bool) -> int:
                 for order, end in zip(results.orders, ends, strict=True)
             ]
         )
-    for end in () if as_json else ends:
-        terminal.say(end_word(end.stage, end.need), ": ", end.message)
-        terminal.show([line(f"  {end.remedy}")] if end.remedy else [])
+    else:
+        for end in ends:
+            terminal.say(end_word(end.stage, end.need), ": ", end.message)
+            terminal.show([line(f"  {end.remedy}")] if end.remedy else [])
     stages = {end.stage for end in ends}
     if Stage.FAILED in stages:
         return options.ERROR

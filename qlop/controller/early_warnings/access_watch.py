@@ -116,7 +116,9 @@ class AccessWatch:
         answers = await asyncio.gather(*map(self._answer, api.endpoints))
         judged = [one for one in answers if one.error is None or one.is_denied]
         # If no endpoint works, the cycles report that. One remedy is enough then.
-        for one in judged if any(one.error is None for one in answers) else judged[:1]:
+        if all(answer.error is not None for answer in answers):
+            judged = judged[:1]
+        for one in judged:
             found, key = endpoints.warnings(one, api, self.clock.now()), one.endpoint.url
             if one.error is not None or one.certificate is None:
                 found += tuple(old for old in self._found[key] if old.code == endpoints.EXPIRES)

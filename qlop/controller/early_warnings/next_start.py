@@ -76,7 +76,8 @@ class NextStartCheck:
             return
         found = [*interruption.obstacles(guest, capacity, lists_disks=False)]
         unread = {one.reason for one in found if can_start.is_unread(one)}
-        unread |= _READ_RARELY if guest.vmid in self._newer else set()
+        if guest.vmid in self._newer:
+            unread |= _READ_RARELY
         certain = [
             one
             for one in found

@@ -31,10 +31,11 @@ def edit_of(
     # Otherwise a part of a change is left out, and its text would claim too much.
     is_exact = patch.left_out.keys() <= {change.field for change in changes}
     what = by_hand_text.differences(kind, kept) if is_exact else ""
-    lines = [
-        f"{by_hand_text.differences(kind, [one])} ({one.by or 'noticed'}, {utc_text(one.at)})"
-        for one in (ordered if what else ())
-    ]
+    lines = []
+    if what:
+        for change in ordered:
+            difference = by_hand_text.differences(kind, [change])
+            lines.append(f"{difference} ({change.by or 'noticed'}, {utc_text(change.at)})")
     what = "; ".join(filter(None, (what, patch.around)))
     lines += (*patch.inheritance, *patch.left_out.values())
     ending = f"Kept by {kept_by}." if kept_by else "Kept by qlop, because of changes.byHand: keep."

@@ -89,7 +89,9 @@ def _other_effect(
     tree: SourceTree, loaded: Loaded, file: SourceFile, service: DesiredService
 ) -> str:
     """Return what else changes with this version of a file, empty if nothing does."""
-    files = [one for one in tree.files if one.path != file.path] + [file] * bool(file.content)
+    files = [other for other in tree.files if other.path != file.path]
+    if file.content:
+        files.append(file)
     after = load(replace(tree, files=tuple(files)), loaded)
     if after.desired is None:
         error = next(one for one in after.findings if one.severity is Severity.ERROR)

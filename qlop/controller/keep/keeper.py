@@ -107,8 +107,9 @@ class Keeper:
             await self._cycled.wait()
             self._cycled.clear()
             last = self.last()
-            for name in last.plan.keeping if last and last.plan else ():
-                await self._keep_if_due(name)
+            if last and last.plan:
+                for name in last.plan.keeping:
+                    await self._keep_if_due(name)
 
     async def patch(self, name: GuestName, wishes: Wishes) -> Patch:
         """Return the edit that keeps the changes of a guest. Nothing is written."""
@@ -185,7 +186,8 @@ class Keeper:
         pause = AFTER_REFUSAL if obstacle and not obstacle.is_outage else AFTER_OUTAGE
         self._paused[name] = changes, last.status.at + pause
         self._obstacles.pop(name, None)
-        self._obstacles |= {name: obstacle} if obstacle else {}
+        if obstacle is not None:
+            self._obstacles[name] = obstacle
 
     async def _keep(self, name: GuestName, wishes: Wishes, by: str, seen: str = "") -> Patch:
         last, live = self.last(), self._live(name)

@@ -135,9 +135,8 @@ def unlisted_disks(live: LiveGuest, want: DesiredGuest) -> set[str]:
     """Return the slots of the disks that come neither from the manifest nor from the template."""
     known = {disk.slot for disk in want.disks}
     for template in live.templates:
-        known |= (
-            template.config.value.disks.keys() if isinstance(template.config, Known) else {*()}
-        )
+        if isinstance(template.config, Known):
+            known |= template.config.value.disks.keys()
     disks = config_of(live.replicas[live.name]).disks
     return {slot for slot, disk in disks.items() if slot not in known and not disk.is_cdrom}
 
@@ -196,7 +195,9 @@ def with_changes(guest: ObservedGuest, changes: Iterable[HandChange]) -> Observe
             text = change.after
             if key == NOTES:
                 text = signed_description(text, mark_of(guest))
-            after = as_written(guest.kind, have, {key: text} if text else {}, [key] * (not text))
+            written = {key: text} if text else {}
+            deleted = [] if text else [key]
+            after = as_written(guest.kind, have, written, deleted)
             guest = replace(guest, config=Known(after))
     return guest
 

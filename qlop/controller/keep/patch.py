@@ -88,7 +88,8 @@ class _Keeper:
         back = still_running(live)
         self._undone = [one for one in last_undone(live, self._want) if one not in back]
         self._open = [one for one in live.changes if one.state is HandState.OPEN]
-        back += self._undone if wishes.undone else ()
+        if wishes.undone:
+            back += self._undone
         self._back = {one.field for one in back}
         self._guest = with_changes(live.replicas[live.name], back)
         self._differing = differences(self._want, self._guest, live.templates)
@@ -296,9 +297,9 @@ class _Keeper:
 
     def _effect(self, after: DesiredGuest, names: set[str]) -> str:
         """Return what qlop does when the new manifest is in force."""
-        others = " and the other replicas" * (
-            self._wishes.all_replicas and len(self._desired.services[after.service].guests) > 1
-        )
+        others = ""
+        if self._wishes.all_replicas and len(self._desired.services[after.service].guests) > 1:
+            others = " and the other replicas"
         if self._back:
             return f"qlop then gives the guest{others} these values again."
         text = "The guest does not change."

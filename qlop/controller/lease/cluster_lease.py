@@ -234,9 +234,11 @@ class ClusterLease:
         """Let the next qlop begin at once, if the lease is still that of this process."""
         was_ours = self.state is LeaseState.OURS
         self.state, self._error = LeaseState.UNKNOWN, "qlop is stopping"
+        if not was_ours:
+            return
         with suppress(PortError, TimeoutError):
             async with asyncio.timeout(RELEASE_S):
-                for _ in range(WRITE_ATTEMPTS if was_ours else 0):
+                for _ in range(WRITE_ATTEMPTS):
                     entry = await self._store.read()
                     text = await self._new_text(LEASE_FREE)
                     if entry.text not in self._own or await self._store.write(text, entry.digest):

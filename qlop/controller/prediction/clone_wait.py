@@ -49,5 +49,6 @@ def _clone_time(records: Iterable[JournalRecord]) -> timedelta:
         if isinstance(record, Intended) and record.verb is Verb.CLONE:
             began[record.action] = record.at
         elif isinstance(record, Finished) and record.outcome is Outcome.SUCCEEDED:
-            took += [record.at - began[record.action]] if record.action in began else []
+            if record.action in began:
+                took.append(record.at - began[record.action])
     return max(CLONE_MIN, median_low(took[-LAST:] or [CLONE_MIN]))

@@ -67,8 +67,9 @@ async def beside_cycles(
         return await asyncio.to_thread(asyncio.run, planning)  # Cycles and requests continue.
 
     before, asked = runner.for_previews, NONE
+    rounds = 0 if review is Review.NONE else READ_ROUNDS
     try:
-        for _ in range(0 if review is Review.NONE else READ_ROUNDS):
+        for _ in range(rounds):
             try:
                 return await plan(asked)
             except UnreadError as error:

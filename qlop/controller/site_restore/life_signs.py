@@ -98,7 +98,8 @@ def node_target(node: NodeName, statuses: Statuses, reused: Collection[str]) -> 
         if status is not None:
             own.append(status.addresses.get(node, ""))
             others += [status.addresses[name] for name in status.online - {node}]
-            others += [endpoint.host] if status.local != node else []
+            if status.local != node:
+                others.append(endpoint.host)
     addresses = sorted({*_usable(own)} - {*_usable(others)})
     return Target(name=node, addresses=tuple(addresses), ports=NODE_PORTS)
 
@@ -108,7 +109,8 @@ def judge(node: Target, statuses: Statuses, guests: Sequence[Target], answers: A
     by_api = _api_sign(NodeName(node.name), statuses)
     sentences, unasked, refusing = [by_api] if by_api else [], [], []
     addresses: list[str] = []
-    for target in guests if by_api else (node, *guests):
+    targets = guests if by_api else (node, *guests)
+    for target in targets:
         results = [answers[place] for place in target.places]
         if found := accepted(target, answers):
             sentences += found.values()

@@ -120,7 +120,9 @@ async def signs_of_life(plan: SitePlan, prober: Prober) -> list[str]:
 
 def _new_backups(plan: SitePlan) -> Iterator[str]:
     """Yield the backups that may still be arriving. A removed node can write none."""
-    for row in plan.guests if plan.wishes.node is None else ():
+    if plan.wishes.node is not None:
+        return
+    for row in plan.guests:
         gone = plan.vanished.get(plan.source.desired.guests[row.name].replica)
         listed = plan.source.observed.backups.get(gone.guest.vmid) if gone else None
         if row.way is not Way.RESTORE or not isinstance(listed, Known) or not listed.value:

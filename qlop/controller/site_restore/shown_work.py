@@ -66,10 +66,13 @@ class ShownWork:
     def _unknown_storages(self) -> Iterator[str]:
         source = self._plan.source
         known = {one.storage for one in source.observed.storages.values()}
+        if not known:
+            return
         wanted = (
             source.desired.guests[name] for name, way in self._ways.items() if way in _COMING
         )
-        for want in {one.service: one for one in wanted}.values() if known else ():
+        by_service = {want.service: want for want in wanted}
+        for want in by_service.values():
             backup = source.desired.services[want.service].backup
             named: set[StorageId | None] = {disk.storage for disk in want.disks}
             named |= {getattr(want.source, "storage", None), backup.storage if backup else None}

@@ -77,9 +77,10 @@ class SitePlan:
         self.source, self.wishes = source, wishes
         self.builder = builder = PlanBuilder(source)
         unrecorded = cycle.seen if cycle is not None else None
+        newly_vanished = unrecorded.vanished if unrecorded is not None else ()
         self.vanished: dict[ReplicaId, VanishedGuest] = {
             guest.replica: VanishedGuest(guest=guest, since=self.source.now)
-            for guest in (unrecorded.vanished if unrecorded is not None else ())
+            for guest in newly_vanished
             if guest.replica is not None
         } | dict(last_seen.vanished(builder))
         """The missing guests, also those that a new journal gets with its first cycle."""

@@ -39,7 +39,9 @@ def check_devices(
     has_nodes = spec.placement is not None and spec.placement.nodes is not None
     if cluster is not None and origins.complete and not (has_nodes or options.is_existing(spec)):
         nodes = cluster.nodes or []
-        for path in _of_one_node(spec) if len(nodes) > 1 else ():
+        if len(nodes) <= 1:
+            return
+        for path in _of_one_node(spec):
             message = f"{path_text(path)} is a device of one node, and qlop does not know which"
             hint = f"write placement: {{nodes: [{nodes[0]}]}}, with the node that has it"
             yield origins.error(path, "missing", message, hint)
@@ -63,10 +65,11 @@ def _check_device(
 def _check_volume(origins: ValueOrigins, path: Path, part: Disk | MountPoint) -> Iterator[Finding]:
     is_disk, values = isinstance(part, Disk), devices.values_of(part)
     key = "volume" if part.volume else "hostPath" if part.host_path and is_disk else ""
-    for other in ("hostPath", "storage", "size", "format", "persistent") if key else ():
-        if other != key and values.get(other, False) is not False:
-            message = f"{other} is not possible together with {key}"
-            yield origins.error((*path, other), "either-or", message, "remove one of them")
+    if key:
+        for other in ("hostPath", "storage", "size", "format", "persistent"):
+            if other != key and values.get(other, False) is not False:
+                message = f"{other} is not possible together with {key}"
+                yield origins.error((*path, other), "either-or", message, "remove one of them")
     if ":iso/" in (part.volume or "") and not is_disk:
         message, hint = (
             "a container can't mount an ISO file",

@@ -33,7 +33,9 @@ def check_each_guest(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Findi
         yield from islice(_check_mac(origins, spec, network, path), 1)
     yield from _check_equal_names(origins, spec)
     yield from islice(_check_name(origins, spec), 1)
-    for position, server in enumerate(spec.dns.servers or () if spec.dns is not None else ()):
+    if spec.dns is None:
+        return
+    for position, server in enumerate(spec.dns.servers or ()):
         if "{" in server:
             message = f"{server} is not a valid address: all guests have the same name servers"
             yield origins.error(("dns", "servers", position), "malformed", message)

@@ -49,6 +49,7 @@ def check_text(
         return
     is_unread = is_path(value) and files[value].size_bytes > MAX_FILE_BYTES
     text, prefix = user_data.text_of(value, files), f"{value}: " if is_path(value) else ""
-    for one in [TOO_LARGE] if is_unread else problems(text, is_template=is_template):
-        report = origins.error if one.is_error else origins.warning
-        yield report(at, one.code, prefix + one.message, one.hint)
+    text_problems = [TOO_LARGE] if is_unread else problems(text, is_template=is_template)
+    for problem in text_problems:
+        report = origins.error if problem.is_error else origins.warning
+        yield report(at, problem.code, prefix + problem.message, problem.hint)

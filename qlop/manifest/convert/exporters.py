@@ -35,8 +35,10 @@ def _exporters(guest: DesiredGuest, spec: ServiceSpec) -> Iterator[Exporter]:
 
 def check_exporters(origins: ValueOrigins, guests: Sequence[DesiredGuest]) -> Iterator[Finding]:
     """Yield the errors in the exporters of a service."""
+    if not guests:
+        return
     seen = set[tuple[str, int, str]]()
-    for position, exporter in enumerate(guests[0].exporters if guests else ()):
+    for position, exporter in enumerate(guests[0].exporters):
         path, target = ("exporters", position), (exporter.host, exporter.port, exporter.job)
         if not exporter.host:
             message = "the guest has no fixed address, so Prometheus can't find this exporter"

@@ -19,10 +19,12 @@ def uses(spec: ServiceSpec) -> Iterator[tuple[Path, SecretUse]]:
         yield ("cloudInit", "password"), spec.cloud_init.password
     if spec.container is not None and spec.container.password is not None:
         yield ("container", "password"), spec.container.password
-    for name, declared in (spec.container.env or {}).items() if spec.container else ():
-        yield ("container", "env", name), declared
-    for name, variable in (spec.provision.secrets or {}).items() if spec.provision else ():
-        yield ("provision", "secrets", name), variable
+    if spec.container is not None and spec.container.env:
+        for name, declared in spec.container.env.items():
+            yield ("container", "env", name), declared
+    if spec.provision is not None and spec.provision.secrets:
+        for name, variable in spec.provision.secrets.items():
+            yield ("provision", "secrets", name), variable
     for number, check in enumerate(spec.health or ()):
         headers = check.http.headers if check.http is not None else None
         for position, header in enumerate(headers or ()):

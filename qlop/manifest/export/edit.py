@@ -245,7 +245,8 @@ class _File:
         lines = [inline]
         if isinstance(value, str) and not is_plain:
             lines = _literal(value, self._text_indent(entry)) or lines
-        lines[0] += comment[0] if comment else ""
+        if comment:
+            lines[0] += comment[0]
         return self._spliced(node.start, line_end(self.text, node.end), "\n".join(lines))
 
     def _text_indent(self, entry: Entry) -> int:

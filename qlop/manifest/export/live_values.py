@@ -223,7 +223,9 @@ class LiveValues:
         """Follow a cloud-init drive that was moved or removed."""
         drive = next((one for one in self._want.disks if one.volume == CLOUD_INIT_VOLUME), None)
         is_changed = drive is not None and {drive.slot, f"{drive.slot}.storage"} & {*names}
-        for key in ("storage", "slot") if is_changed else ():
+        if not is_changed:
+            return
+        for key in ("storage", "slot"):
             if self._now(("cloudInit", key)) is not None:
                 value = value_at(self._live, ("cloudInit", key))
                 self._set(("cloudInit", key), value, f"cloudInit.{key}")
@@ -233,7 +235,8 @@ class LiveValues:
         if slot not in names or (live is not None and self._now((key,)) is not None):
             self._take_entry((key,), slot, live, table, names)
         elif self._edit(Edit(Verb.REMOVE if live is None else Verb.PUT, (key,), live)):
-            self.words.append(f"{'without ' * (live is None)}the disk {slot}")
+            text = f"without the disk {slot}" if live is None else f"the disk {slot}"
+            self.words.append(text)
 
     def _take_list(self, path: Path, base: str, table: Table, names: Collection[str]) -> None:
         noun = {
@@ -248,7 +251,8 @@ class LiveValues:
             # qlop removes the devices that are not in such a list.
             new = [slot for slot in live if slot in names]
             if new:
-                entries = [self._new_entry(live[slot]) for slot in (live if is_whole else new)]
+                listed = live if is_whole else new
+                entries = [self._new_entry(live[slot]) for slot in listed]
                 self._edit(Edit(Verb.PUT, path, entries))
                 self.words += [f"the {noun.get(str(path[0]), 'device')} {slot}" for slot in new]
             return
@@ -297,7 +301,8 @@ class LiveValues:
         self, path: Path, slot: str, live: Yaml, table: Table, names: Collection[str]
     ) -> None:
         is_new = slot in names  # Another volume or device is in the slot.
-        for part, row in table.items() if live is not None else ():
+        rows = table.items() if live is not None else ()
+        for part, row in rows:
             is_of_cloud_init = part in manifest_keys.ADDRESSES and self._want.kind is GuestKind.VM
             name = f"{slot.replace('net', 'ipconfig') if is_of_cloud_init else slot}.{part}"
             if name in names or is_new:
@@ -349,8 +354,10 @@ def _mapping(value: object) -> dict[str, Yaml]:
 
 
 def _by_slot(entries: Yaml, base: str) -> dict[str, Yaml]:
+    if not isinstance(entries, list):
+        return {}
     found: dict[str, Yaml] = {}
-    for position, entry in enumerate(entries if isinstance(entries, list) else ()):
+    for position, entry in enumerate(entries):
         keys = _mapping(entry)
         found[str(keys.get("slot") or f"{keys.get('bus', base)}{keys.get('index', position)}")] = (
             keys

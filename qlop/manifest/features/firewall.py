@@ -196,11 +196,15 @@ def _implied(converted: Converted, networks: Networks) -> Iterator[Allowed]:
 def _clients_of_routes(converted: Converted, site: Site) -> Iterator[Allowed]:
     """Yield the sources of the services that a balancer publishes."""
     balancer = converted.service.balancer
-    for route in balancer.routes if balancer is not None else ():
+    if balancer is None:
+        return
+    for route in balancer.routes:
         access = site.services[route.service].service.access
-        for one in filter(route.admits, access.allowed if access is not None else ()):
+        if access is None:
+            continue
+        for one in filter(route.admits, access.allowed):
             yield _tcp(one.source, route.listen)
-            if route.listen == HTTPS_PORT and balancer and HTTP_PORT in balancer.ports:
+            if route.listen == HTTPS_PORT and HTTP_PORT in balancer.ports:
                 yield _tcp(one.source, HTTP_PORT)
 
 

@@ -72,9 +72,11 @@ def check_survive(
     key = "survive" if wanted.data_loss_max else "ha" if wanted.ha else "replication"
     yield from _interval(origins, spec, wanted)
     yield from _nodes(origins, key, wanted, cluster, guests[0])
+    if not wanted.ha:
+        return
     disks = {disk.slot: (disk.volume or "", disk.properties) for disk in guests[0].disks}
     ties = node_device.ties_of_options(guests[0].options) | node_device.ties_of_disks(disks)
-    for slot, hint in ties.items() if wanted.ha else ():
+    for slot, hint in ties.items():
         message = f"{slot} exists only on one node, so the guest can't start on another node"
         yield origins.error((key,), _CODE, message, hint)
 

@@ -91,7 +91,8 @@ def convert_templates(
         built = convert_service(
             resolved, site.cluster, (), site.secrets, for_guests, sources=sources
         )
-        findings += () if lender is not None else built.findings
+        if lender is None:
+            findings += built.findings
         if built.guests:
             template = _template(spec, built, zone_of(site.cluster), is_implied=bool(lender))
             own = tuple(users.get(entry.name, {}).values())
@@ -162,7 +163,9 @@ def _check_drives(converted: Converted, guest: DesiredGuest) -> Iterator[Finding
                 hint = "for the system disk, write slot: scsi0; for a data disk, slot: scsi1"
                 yield converted.origins.warning(("disks",), "no-such-device", message, hint)
     boot = guest.options.get("boot", "")
-    for slot in () if isinstance(boot, str) else boot.get("order", "").split(";"):
+    if isinstance(boot, str):
+        return
+    for slot in boot.get("order", "").split(";"):
         if slot.startswith(("ide", "sata", "scsi", "virtio")) and slot not in slots:
             message = f"the guest has no {slot} to boot from: {has}"
             hint = f"remove {slot} from bootOrder"
@@ -231,10 +234,13 @@ def _template(
 ) -> DesiredTemplate:
     """Return a template. That of a short name is not built again for another service's storage."""
     provision, left_out = built.service.provision, {*_NOT_IN_DIGEST}
-    left_out |= {"storage"} if is_implied else set()
+    if is_implied:
+        left_out.add("storage")
     content = spec.model_dump_json(exclude_none=True, exclude_unset=True, exclude=left_out)
     is_fetched = isinstance(spec.image, Download) or spec.image in CLOUD_IMAGES
-    left_out |= {"user_data", "image"} if is_fetched else {"user_data"}
+    left_out.add("user_data")
+    if is_fetched:
+        left_out.add("image")
     meaning = spec.model_dump_json(exclude_none=True, exclude_unset=True, exclude=left_out)
     meaning += f"{provision and provision.digest}{meaning_of(spec.user_data or '')}"
     return DesiredTemplate(

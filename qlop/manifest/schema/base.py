@@ -106,7 +106,8 @@ class OptionsModel(ManifestModel):
         for key, part in handler.resolve_ref_schema(schema)["properties"].items():
             if key in cls.removable and {"const": NONE} not in part["anyOf"]:
                 part["anyOf"].append({"const": NONE})
-                part["anyOf"] += [{"const": 0}] if key == "vlan" else []
+                if key == "vlan":
+                    part["anyOf"].append({"const": 0})
         return schema
 
 

@@ -126,7 +126,8 @@ def hint_for_key(top: type[ManifestModel], path: Path) -> str:
     assert model is not None, "keys are refused only where the schema has a mapping"
     known = keys_of(model)
     here = {_loose(name): name for name in known}
-    for name in _RETENTION if key in _RETENTION else [_loose(key)]:
+    spellings = _RETENTION if key in _RETENTION else [_loose(key)]
+    for name in spellings:
         if name in here:
             return f"did you mean `{here[name]}`?"
     is_guest = ("provision" in here and "power" in here) or "entrypoint" in here
@@ -180,7 +181,9 @@ def _elsewhere(top: type[ManifestModel]) -> dict[str, str]:
     """Return the keys that are at only one place below ``spec``, with this place."""
     found: dict[str, list[str]] = {}
     spec = model_at(top, ("spec",))
-    for place in _places(spec, "") if spec is not None else ():
+    if spec is None:
+        return {}
+    for place in _places(spec, ""):
         found.setdefault(_loose(place.rpartition(".")[2]), []).append(place)
     return {key: places[0] for key, places in found.items() if len(places) == 1}
 

@@ -57,8 +57,10 @@ def path_text(path: Path) -> str:
     for step in path:
         if isinstance(step, int):
             text += f"[{step}]"
+        elif text:
+            text += f".{step}"
         else:
-            text += f".{step}" if text else step
+            text += step
     return text
 
 

@@ -61,9 +61,10 @@ def observed_addresses(guest: ObservedGuest | None) -> Iterator[AddressClaim]:
         return
     have = guest.config.value
     found: list[AddressClaim] = []
-    for slot, nic in {**have.nics, **have.running_nics}.items() if have.pending else ():
-        key = _address_option(guest.kind, slot)
-        found += _claims(nic.properties, _properties(_in_effect(have, key), key), nic.mac)
+    if have.pending:
+        for slot, nic in {**have.nics, **have.running_nics}.items():
+            key = _address_option(guest.kind, slot)
+            found += _claims(nic.properties, _properties(_in_effect(have, key), key), nic.mac)
     for slot, nic in have.nics.items():
         key = _address_option(guest.kind, slot)
         found += _claims(nic.properties, _properties(have, key), nic.mac)

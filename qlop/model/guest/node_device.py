@@ -83,9 +83,12 @@ def _exclusive(key: str, value: OptionValue) -> Iterator[Device]:
     if mapping := mapping_of(key, value):
         yield mapping
     elif base_of(key) == "hostpci":
-        for address in host.split(";") if host else ():
+        if not host:
+            return
+        for address in host.split(";"):
             card, _, function = address.removeprefix("0000:").partition(".")
-            for number in [function] if function else map(str, range(_PCI_FUNCTIONS)):
+            functions = [function] if function else range(_PCI_FUNCTIONS)
+            for number in functions:
                 yield Device("pci", f"{card}.{number}", is_mapped=False)
     elif "-" in host:  # A port. A node may have several devices with the same product id.
         yield Device("usb", host, is_mapped=False)

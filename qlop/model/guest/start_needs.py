@@ -79,7 +79,8 @@ def of_hardware(kind: GuestKind, options: Options, disks: Sequence[Disk] | None)
         model, cpu = "host", {}
     added = {flag[1:] for flag in cpu.get("flags", "").split(";") if flag.startswith("+")}
     removed = {flag[1:] for flag in cpu.get("flags", "").split(";") if flag.startswith("-")}
-    added |= {"pdpe1gb"} if options.get("hugepages") == "1024" else set()
+    if options.get("hugepages") == "1024":
+        added.add("pdpe1gb")
     has_drive = disks is None or any(map(is_cloud_init_drive, disks))
     volumes = (
         *(_properties(options, "cicustom").values() if has_drive else ()),

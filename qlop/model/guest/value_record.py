@@ -83,10 +83,14 @@ def parse_record(text: str) -> ValueRecord:
 
 def record_text(record: ValueRecord) -> str:
     """Return the entries as text."""
-    return " ".join(
-        name
-        + "!" * entry.is_left
-        + (entry.written and f":{entry.written}")
-        + ("" if entry.earlier is None else f"={quote(entry.earlier, '/:,;', errors='replace')}")
-        for name, entry in sorted(record.items())
-    )
+    words = []
+    for name, entry in sorted(record.items()):
+        word = name
+        if entry.is_left:
+            word += "!"
+        if entry.written:
+            word += f":{entry.written}"
+        if entry.earlier is not None:
+            word += f"={quote(entry.earlier, '/:,;', errors='replace')}"
+        words.append(word)
+    return " ".join(words)

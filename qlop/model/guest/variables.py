@@ -77,7 +77,8 @@ def merged(raw: str, wanted: str, reveal: Callable[[SecretRef], str]) -> str:
             value: str = reveal(secret) if secret else json.loads(entry)
             values[name] = value.encode().decode("latin-1")
             record.append(_record(name, values[name], entry if secret else ""))
-    values |= {RECORD: " ".join(record)} if record else {}
+    if record:
+        values[RECORD] = " ".join(record)
     # The others keep their order, because PVE drops a pending change only for the same text.
     added = {RECORD, *(ORIGINAL + one if ORIGINAL + one in values else one for one in entries)}
     names = sorted(values, key=lambda name: name if name in added else "")

@@ -97,7 +97,8 @@ def _difference(kind: GuestKind, change: HandChange, wanted: str | None) -> str:
     text = "; ".join(one.text for one in wording.translate(kind, field, before, change.after))
     if wanted is not None and before and field != POWER and not _is_device(kind, field):
         old, new = (wording.value_text(kind, field, raw) for raw in (before, wanted))
-        text += f" (the manifest says {short(new)})" if old != new else ""
+        if old != new:
+            text += f" (the manifest says {short(new)})"
     return text
 
 

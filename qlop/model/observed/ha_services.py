@@ -41,4 +41,6 @@ class Votes:
         """Return whether some nodes have the quorum. A dead QDevice still raises the total."""
         given, total = (sum(self.of_nodes.get(one, 1) for one in some) for some in (left, nodes))
         third = 0 if not self.qdevice else total - 1 if self.is_lms else 1  # PVE/CLI/pvecm.pm
-        return 2 * (given + third * (self.qdevice == CONNECTED)) > total + third
+        if self.qdevice == CONNECTED:
+            given += third
+        return 2 * given > total + third

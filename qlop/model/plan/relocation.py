@@ -107,12 +107,14 @@ class Relocation:
     @property
     def was_migrated(self) -> bool:
         """Return whether the returned node has sent the guest away, together with its disks."""
+        if not self.is_moved:
+            return False
         order = self.order
         return any(
             (task.vmid, task.node) == (order.vmid, order.node)
             and task.verb in MIGRATIONS
             and task.started_at > order.at + self.source.cluster_ahead
-            for task in (self.source.observed.tasks if self.is_moved else ())
+            for task in self.source.observed.tasks
         )
 
     @property
@@ -273,13 +275,16 @@ class Relocation:
             )
             if (task.node, task.vmid) == (node, self.order.vmid) and task.verb in _STARTS
         )
-        found = source.has_booted_since(node, max([self.order.at + source.cluster_ahead, *starts]))
+        since = max([self.order.at + source.cluster_ahead, *starts])
+        has_booted = source.has_booted_since(node, since)
         is_booting = any(  # Until its first report, PVE may list the uptime from before.
             (task.node, task.verb) == (node, "startall")
             and source.cluster_now - task.started_at < _FIRST_REPORT
             for task in source.observed.tasks
         )
-        return found or (None if is_booting else found)
+        if is_booting and not has_booted:
+            return None
+        return has_booted
 
     @property
     def disabled_jobs(self) -> tuple[str, ...]:
@@ -294,11 +299,13 @@ class Relocation:
     @property
     def harmful_jobs(self) -> tuple[ReplicationJob, ...]:
         """Return the jobs that overwrite or delete the old disks as soon as the node is back."""
+        if not self.is_moved or not self.old_volumes:
+            return ()
         found = self.source.observed.replication
         jobs = found.value.get(self.order.vmid, ()) if isinstance(found, Known) else ()
         return tuple(
             one
-            for one in (jobs if self.is_moved and self.old_volumes else ())
+            for one in jobs
             if one.target == self.order.node and (one.is_enabled or one.is_being_removed)
         )
 

@@ -114,10 +114,10 @@ class Twins:
                 )
 
         namesakes = self._namesakes(guest)
-        everyone = self._source.observed.guests.values()
+        suspects = self._source.observed.guests.values() if expects_copy else namesakes
         candidates = [
             other.vmid
-            for other in (everyone if expects_copy else namesakes)
+            for other in suspects
             if other.kind is guest.kind and other.vmid not in explained and _runs_or_will(other)
         ]
         if candidates:

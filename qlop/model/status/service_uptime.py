@@ -77,7 +77,9 @@ def service_states(
 
     states = {name: state_of(service) for name, service in desired.services.items()}
     for service in desired.services.values():
-        for route in service.balancer.routes if service.balancer is not None else ():
+        if service.balancer is None:
+            continue
+        for route in service.balancer.routes:
             both = {states[route.service], state_of(service, route.service)}
             states[route.service] = next(state for state in _WORST_FIRST if state in both)
     for other in (*status.unmanaged, *status.unknown):

@@ -8,8 +8,9 @@ Pause = TypeVar("Pause", float, timedelta)
 
 def grown(pause: Pause, longest: Pause, times: int = 1, *, factor: float = 2) -> Pause:
     """Return ``pause`` after it has grown ``times`` times, but at most ``longest``."""
-    for _ in range(times if pause else 0):
-        if pause >= longest / factor:  # Before the product, which could overflow.
-            return longest
-        pause *= factor
+    if pause:
+        for _ in range(times):
+            if pause >= longest / factor:  # Before the product, which could overflow.
+                return longest
+            pause *= factor
     return min(pause, longest)

@@ -231,7 +231,8 @@ def _numbers(text: str, low: int, high: int, what: str, *, period: int = 0) -> t
             raise ValueError(
                 f"{part!r} is not a valid {what}; it must be between {low} and {high}"
             )
-        last += period if last < first else 0
+        if last < first:
+            last += period
         found.update(range(first, last + 1, int(match["step"] or 1)))
     return tuple(sorted(found))
 

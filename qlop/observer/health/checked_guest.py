@@ -331,8 +331,10 @@ def checked_copies(
 def _test_clones(desired: Desired, observed: Observed) -> dict[VmId, CheckedGuest]:
     """Return the clones that test a template with checks."""
     checked = {name: one for name, one in desired.templates.items() if one.service.checks}
+    if not checked:
+        return {}
     found: dict[VmId, CheckedGuest] = {}
-    for guest in observed.guests.values() if checked else ():
+    for guest in observed.guests.values():
         mark = guest.config.value.mark if isinstance(guest.config, Known) else None
         parts = template_of(mark) if is_ours(mark, desired.cluster.name, guest.vmid) else None
         if parts is not None and parts[0] in checked and parts[1].stage is Stage.TEST:

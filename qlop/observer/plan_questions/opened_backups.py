@@ -64,11 +64,12 @@ class BackupOpener:
             workers = CONCURRENCY if waits else IN_BACKGROUND
             work = self._open_all(observed, lists, workers, is_retry=is_retry)
             self._task = asyncio.create_task(work, name="open backups")
-            for _ in range(WAITS_MAX if waits else 0):
-                before = len(self._contents)
-                await asyncio.wait({self._task}, timeout=WAIT_S)
-                if len(self._contents) == before:
-                    break
+            if waits:
+                for _ in range(WAITS_MAX):
+                    before = len(self._contents)
+                    await asyncio.wait({self._task}, timeout=WAIT_S)
+                    if len(self._contents) == before:
+                        break
             self._collect(now)
 
     def _collect(self, now: datetime) -> None:

@@ -79,7 +79,8 @@ def _places(guest: ObservedGuest, observed: Observed) -> Iterator[tuple[_Place, 
     for volume in start_needs.own_disks(disks):
         store = observed.storages.get((StorageId(volume.partition(":")[0]), guest.node))
         if store and store.shared:
-            for node in (guest.node,) if store.is_same_everywhere else observed.nodes:
+            nodes = (guest.node,) if store.is_same_everywhere else observed.nodes
+            for node in nodes:
                 if (store.storage, node) in observed.storages:
                     yield (volume, node), None
         elif store and store.plugin == "zfspool":

@@ -57,7 +57,8 @@ def _on_derived(action: ObjectAction, method: Method) -> PveCall:
     # A rule stays disabled after disable=0 (PVE/API2/HA/Rules.pm).
     unset = [one for one, value in params.items() if not value or (one, value) == ("disable", "0")]
     params = {one: value for one, value in params.items() if one not in unset}
-    params |= {"delete": ",".join(unset)} if unset else {}
+    if unset:
+        params["delete"] = ",".join(unset)
     return PveCall(method=method, route=f"{route}/{{{key}}}", at={key: name}, params=params)
 
 

@@ -78,7 +78,10 @@ def parse_program_result(payload: Json) -> CommandResult | None:
 def _stream(row: Row, name: str) -> str:
     """Return the output of a program. The agent keeps 16 MiB, which must not look complete."""
     is_cut = flag(row, f"{name}-truncated")
-    return _decoded(text(row, f"{name}-data")) + "\n[The guest agent has cut the rest.]" * is_cut
+    output = _decoded(text(row, f"{name}-data"))
+    if is_cut:
+        output += "\n[The guest agent has cut the rest.]"
+    return output
 
 
 def _decoded(one_character_per_byte: str) -> str:

@@ -88,10 +88,13 @@ class BackupReader:
         every = tuple(one for found, _ in lists.values() for one in found)
         checked = await encryption_keys.checked(self._api, every)
         if isinstance(checked, Unknown):
-            return {
-                vmid: (found, [*unread, *[checked.reason] * any(one.key for one in found)])
-                for vmid, (found, unread) in lists.items()
-            }
+            unchecked: dict[VmId, _Listed] = {}
+            for vmid, (backups, unread) in lists.items():
+                reasons = list(unread)
+                if any(backup.key for backup in backups):
+                    reasons.append(checked.reason)
+                unchecked[vmid] = (backups, reasons)
+            return unchecked
         rest = iter(checked.value)
         return {
             vmid: (tuple(islice(rest, len(found))), unread)

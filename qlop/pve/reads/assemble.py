@@ -41,7 +41,8 @@ class Overview:
         for _, store in sorted(self.storages.items()):
             is_usable = store.active and store.node in online and store.storage not in shared
             if is_usable and store.content & content:
-                shared |= {store.storage} if store.shared else set()
+                if store.shared:
+                    shared.add(store.storage)
                 yield store
 
     def unavailable(self, content: frozenset[str]) -> Iterator[tuple[ObservedStorage, Unknown]]:

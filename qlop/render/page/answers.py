@@ -29,9 +29,10 @@ def of_guest(situation: Situation, guest: GuestRecord) -> list[Fields]:
     if is_unmanaged and guest.in_pve is not None and not _is_ordered(situation, guest.vmid):
         buttons.append(_button(AnswerKind.ADOPT, guest))
     held = held_in(guest.declared.verdict) if guest.declared else None
-    for part in parts_of(held) if held else ():
-        buttons += [_button(AnswerKind.CLAIM, guest, vmid) for vmid in part.to_claim]
-        buttons += [_button(AnswerKind.NOT_OURS, guest, vmid) for vmid in part.to_exclude]
+    if held is not None:
+        for part in parts_of(held):
+            buttons += [_button(AnswerKind.CLAIM, guest, vmid) for vmid in part.to_claim]
+            buttons += [_button(AnswerKind.NOT_OURS, guest, vmid) for vmid in part.to_exclude]
     if held is not None and _is_converted(situation, guest, held):
         buttons.append({**_button(AnswerKind.FORGET, guest), "is_converted": True})
     elif situation.may_restore(guest.name):

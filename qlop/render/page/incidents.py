@@ -119,7 +119,9 @@ def _needed_guest(
     if down[guest.name].cause is Cause.HUNG:
         return ""  # Its agent needs no other guest.
     if down[guest.name].cause is Cause.NOT_RUNNING:
-        return next((name for name in (held.waits_for if held else ()) if name in down), "")
+        if held is None:
+            return ""
+        return next((name for name in held.waits_for if name in down), "")
     if source is None or guest.service not in (services := source.desired.services):
         return ""
     for needed in sorted(services[guest.service].depends_on & services.keys()):

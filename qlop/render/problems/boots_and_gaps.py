@@ -44,12 +44,13 @@ def _news(incidents: Sequence[Incident], told_at: datetime) -> Problem:
     nodes = sorted({incident.node for incident in incidents if incident.node})
     if not nodes:
         return gap
+    noun = "Nodes" if len(nodes) > 1 else "Node"
     boot = replace(
         gap,
         key=f"{NOTE}unclean-boot/{told_at.isoformat()}",
         code="unclean-boot",
         subjects=tuple(map(node_subject, nodes)),
-        title=f"Node{'s' * (len(nodes) > 1)} {names_text(nodes)} booted without a shutdown.",
+        title=f"{noun} {names_text(nodes)} booted without a shutdown.",
         message=" ".join(map(_period, incidents)),
         remedy=Remedy(
             "Check the power supply, and the data of the guests. ",

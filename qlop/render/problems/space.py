@@ -155,12 +155,13 @@ def inactive_storages(status: Status) -> Problems:
     for storage, node in status.usage.inactive_storages:
         nodes.setdefault(storage, []).append(node)
     for name, found in nodes.items():
+        noun = "Nodes" if len(found) > 1 else "Node"
         yield Problem(
             key=inactive_key(name),
             code="unreadable",
             subjects=(name,),
             title=f"Storage {name} does not answer.",
-            message=f"Node{'s' * (len(found) > 1)} {names_text(found)} can't use this storage.",
+            message=f"{noun} {names_text(found)} can't use this storage.",
             remedy=Remedy("For the reason, run ", command("pvesm", "status"), f" on {found[0]}."),
             proof=Proof.STORAGE,
             risk="storage-off",

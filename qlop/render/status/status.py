@@ -65,11 +65,13 @@ def status_lines(
     lines = briefing_lines(
         briefing, now=now, zone=status.zone, height=height, labels=situation.labels
     )
-    for title, section in _tables(situation).items() if is_whole else ():
+    if not is_whole:
+        return [*lines, *footer]
+    for title, section in _tables(situation).items():
         if section:
             shown = [line(), line(Span(title, Tone.STRONG)), *labelled(section, situation.labels)]
             lines += wrapped(in_zone(shown, status.zone, now))
-    return [*lines, *([line()] if is_whole else []), *footer]
+    return [*lines, line(), *footer]
 
 
 def _safe_lines(status: Status, *, is_whole: bool) -> list[Line]:

@@ -76,8 +76,10 @@ def watch(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Wat
             changes[name] = replace(changes[name], state=HandState.KEPT, ended_at=now.at)
     power, change = _of_power(builder, want, guest, before, changes.get(POWER))
     change = change or origin.lost_power(builder, want, guest, changes.get(POWER))
-    changes |= {POWER: change} if change else {}
-    found |= {POWER: power} if power else {}
+    if change:
+        changes[POWER] = change
+    if power:
+        found[POWER] = power
     found |= memory.to_remember(builder, guest, changes.get(POWER))
     found |= lost_time.to_remember(builder, guest.vmid)
     found |= during_trial.to_remember(builder, want, guest)
@@ -372,7 +374,8 @@ def _written(
     # PVE also appends a CD drive to the boot order when it gets another medium, or none.
     if slots or any("media=cdrom" in text.split(",") for text in written.values()):
         by_pve.append("boot.order")
-    by_pve += ["machine.type"] if "ostype" in keys else []
+    if "ostype" in keys:
+        by_pve.append("machine.type")
     return (
         dict.fromkeys((name for name in by_pve if name in old), _ANY)
         | expected

@@ -36,7 +36,8 @@ def find(builder: PlanBuilder) -> dict[GuestName, datetime | None]:
             found[want.name] = until
         elif builder.orders.freezes or want.change_policy.asks_by_hand:
             is_planned = off.is_settling or (is_off and not off.was_failing)
-            found |= {want.name: None} if is_planned else {}
+            if is_planned:
+                found[want.name] = None
     return found
 
 

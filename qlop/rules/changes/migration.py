@@ -244,9 +244,11 @@ def failed_targets(
     """Return the nodes to which a migration has failed, by the time of its next attempt."""
     assert isinstance(action, MigrateGuest)
     failures, policy = builder.source.history.failures, builder.source.desired.cluster.policy
+    if not failures:
+        return []
     retries = {
         node: backoff.retry_at(failure, policy)
-        for node in (nodes if failures else ())
+        for node in nodes
         if (failure := failures.get(action_id(replace(action, target=node))))
     }
     return sorted(retries, key=lambda node: (retries[node], node))

@@ -66,13 +66,15 @@ def added_by_pve(have: GuestConfig, written: Collection[str]) -> set[str]:
     if "machine" in have.pending and "ostype" in written:
         family = old.get("machine") or {"type": "pc"}
         is_pin = is_met(GuestKind.VM, "machine", family, have.options.get("machine"))
-        found |= {"machine"} if is_pin and is_windows(have.options.get("ostype")) else set()
+        if is_pin and is_windows(have.options.get("ostype")):
+            found.add("machine")
     if "boot" in have.pending:
         before, after = boot_order(old), boot_order(have.options)
         kept = [one for one in before if one in {*have.disks, *have.nics, *have.options}]
         added = after[len(kept) :]
         is_by_pve = after != before and after == kept + added and {*added} <= {*written}
-        found |= {"boot"} if is_by_pve else set()
+        if is_by_pve:
+            found.add("boot")
     if "boot" in written and "bootdisk" not in have.options:
         found |= have.pending & {"bootdisk"}
     return found - {*written}

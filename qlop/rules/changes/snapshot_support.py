@@ -75,10 +75,10 @@ def refusal(
         free = capacity.storage_free(storage)
         if free <= needed + doubled[name]:
             size = format_size(max(0, free) // MIB * MIB)
-            why = f", and each snapshot on LVM needs {format_size(doubled[name])}"
-            return (
-                f"storage {name} has only {size} of usable space left{why * bool(doubled[name])}"
-            )
+            why = f"storage {name} has only {size} of usable space left"
+            if doubled[name]:
+                why += f", and each snapshot on LVM needs {format_size(doubled[name])}"
+            return why
     return ""
 
 

@@ -76,7 +76,8 @@ class AllowedWrites:
         self.warnings += proposal.warnings
         if proposal.held is not None:
             self.holds.append(proposal.held)
-            self.waiting += [(proposal.waiting, proposal.held)] if proposal.waiting else []
+            if proposal.waiting:
+                self.waiting.append((proposal.waiting, proposal.held))
 
 
 def plan_writes(

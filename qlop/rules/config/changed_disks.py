@@ -16,12 +16,14 @@ def writable(
 ) -> tuple[DesiredGuest, list[Held]]:
     """Return the guest without these sizes and storages, and their hold."""
     watched = builder.watched.get(guest.vmid)
+    if watched is None:
+        return want, []
     changed = {
         one.field
-        for one in (watched.open if watched is not None else ())
+        for one in watched.open
         if one.is_certain and want.change_policy.of_field(one.field) is not ChangeMode.WARN
     }
-    if watched is None or not changed:
+    if not changed:
         return want, []
     disks, texts = {disk.slot: disk for disk in want.disks}, []
     for slot in sorted(disks.keys() & have.disks.keys()):

@@ -103,7 +103,9 @@ def tie_hold(want: DesiredGuest | None, guest: ObservedGuest, have: GuestConfig)
 
 def live_hold(guest: ObservedGuest, have: GuestConfig, capacity: Capacity) -> Held | None:
     """Return the hold of a running VM that PVE can't migrate with its mapped devices."""
-    for device in node_device.mappings(have.options) if guest.power is not Power.STOPPED else ():
+    if guest.power is Power.STOPPED:
+        return None
+    for device in node_device.mappings(have.options):
         found = capacity.mapping(device)
         if isinstance(found, Known) and not found.value.moves_live:
             return Held(

@@ -63,7 +63,8 @@ def free_slot(want: DesiredGuest, have: GuestConfig | None) -> str:
     """
     options = {**(have.options if have is not None else {}), **want.options}
     used = {disk.slot for disk in want.disks if not disk.any_slot}
-    used |= have.disks.keys() if have is not None else set()
+    if have is not None:
+        used |= have.disks.keys()
     needs_scsi = (
         (is_q35(options.get("machine")) or options.get("bios") == "ovmf")
         and not is_windows(options.get("ostype"))

@@ -149,9 +149,11 @@ def _use(
 
 
 def _numbers(options: Mapping[str, OptionValue]) -> Numbers:
-    return {
-        f"{key}.{name}" if name else key: float(text)
-        for key, value in options.items()
-        for name, text in ({"": value} if isinstance(value, str) else value).items()
-        if text.replace(".", "", 1).isdecimal()
-    }
+    numbers = {}
+    for key, value in options.items():
+        properties = {"": value} if isinstance(value, str) else value
+        for name, text in properties.items():
+            if text.replace(".", "", 1).isdecimal():
+                path = f"{key}.{name}" if name else key
+                numbers[path] = float(text)
+    return numbers

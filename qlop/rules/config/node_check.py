@@ -69,10 +69,13 @@ def storage_refusal(want: DesiredGuest, storage: StorageId, seen: ObservedStorag
         return f"has no active storage {storage}"
     if content not in seen.content:
         return f"does not allow {content} on storage {storage}"
-    for disk in want.disks if seen.plugin in _ONLY_RAW else ():
-        is_allocated = disk.storage == storage and disk is not drives.image_disk(want)
-        if is_allocated and disk.format not in {None, "raw"}:
-            return f"has storage {storage} without the format {disk.format} (write format: raw)"
+    if seen.plugin in _ONLY_RAW:
+        for disk in want.disks:
+            is_allocated = disk.storage == storage and disk is not drives.image_disk(want)
+            if is_allocated and disk.format not in {None, "raw"}:
+                return (
+                    f"has storage {storage} without the format {disk.format} (write format: raw)"
+                )
     is_unlimited = any(disk.storage == storage and disk.size_bytes == 0 for disk in want.disks)
     if is_unlimited and seen.plugin in {"lvm", "lvmthin", "rbd"}:
         return f"has storage {storage} without volumes of unlimited size (write a size)"

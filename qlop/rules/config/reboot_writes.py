@@ -172,15 +172,15 @@ def split(
     invalid alone too, such as a balloon above the old memory.
     """
     keys = needing_reboot(diff, want.kind, have)
-    keys -= in_effect_already(want, guest, have) if keys else set()
+    if keys:
+        keys -= in_effect_already(want, guest, have)
     if want.change_policy.writes_ahead:
         keys = _never_ahead(keys, diff, want.kind, have)
     if not keys:
         return diff, ConfigDiff()
     if want.kind is GuestKind.CONTAINER and diff.set.get("protection") == "1":
-        keys |= (
-            {"protection"} if keys & have.disks.keys() else set()
-        )  # It would forbid that write.
+        if keys & have.disks.keys():
+            keys |= {"protection"}  # It would forbid that write.
     rest = without(want, have, keys)
     now = difference(fields.with_values(rest, have, _outdated(want, guest, have, keys)))
     now.holds = diff.holds

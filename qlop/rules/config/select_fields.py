@@ -29,8 +29,10 @@ def with_removals(want: DesiredGuest, have: GuestConfig | None) -> DesiredGuest:
 
 def _stale_addresses(want: DesiredGuest, have: GuestConfig) -> Iterator[tuple[str, OptionValue]]:
     """Yield ``ipconfigN`` without its old properties, for each NIC that is added or removed."""
+    if not want.networks_declared:
+        return
     slots = {nic.slot for nic in want.nics}
-    for slot in sorted(slots ^ have.nics.keys()) if want.networks_declared else ():
+    for slot in sorted(slots ^ have.nics.keys()):
         key = slot.replace("net", "ipconfig")
         old, new = have.options.get(key, ""), want.options.get(key, {})
         if not isinstance(old, str) and not isinstance(new, str):

@@ -38,7 +38,8 @@ def writable(
         for rule in (_shifted, _detaching, _paths, _empty_boot_disk, _taken_addresses, _uncopied):
             for names, held in [*rule(builder, want, guest, have)]:
                 want = _without(want, have, names)
-                holds += [held] if held is not None else []
+                if held is not None:
+                    holds.append(held)
     if covered or any(held.reason is Hold.DATA_LOSS for held in holds):
         builder.reread.add(guest.vmid)  # No log shows that root has changed a container.
     return want, holds + covered
@@ -87,7 +88,8 @@ def replacement_hold(
     holds = [held for _, held in _shifted(builder, want, guest, have)]
     holds += [held for names, held in _detaching(builder, want, guest, have) if kept & {*names}]
     holds += [held for slot, held in mount_paths.taken(want, guest, have) if slot in kept]
-    holds += mount_paths.covered(want, guest, have) if kept else ()
+    if kept:
+        holds += mount_paths.covered(want, guest, have)
     holds += [
         _held(
             Hold.REPLACEMENT,

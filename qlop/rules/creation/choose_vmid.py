@@ -159,7 +159,8 @@ def _belonged_to(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> bool:
 def owner_text(builder: PlanBuilder, guest: ObservedGuest) -> str:
     """Return a guest with its owner, such as ``VM shop on pve1, which qlop does not manage``."""
     kind = guest.kind.noun
-    kind += " template" if guest.template else ""
+    if guest.template:
+        kind += " template"
     # PVE lists a VM without a name as "VM 105".
     name = "" if guest.name == f"VM {guest.vmid}" else guest.name
     described = f"{kind} {name or '(unnamed)'} on {guest.node}"

@@ -556,7 +556,9 @@ def _bytes_needed(request: CreationRequest, node: NodeName) -> Mapping[StorageId
         if place is not None:
             storage = storage_on(request.observed, place, node)
             is_thin = thin_disks.is_thin(request.observed, storage, guest.kind)
-            needed[place] += 0 if is_thin or disk.volume == CLOUD_INIT_VOLUME else size
+            if is_thin or disk.volume == CLOUD_INIT_VOLUME:
+                size = 0
+            needed[place] += size
     return needed
 
 

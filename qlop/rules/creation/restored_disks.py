@@ -112,11 +112,14 @@ def bytes_needed(
         disk, seen = content.config.disks[slot], storage_on(observed, name, node)
         is_empty = disk.is_cdrom or slot in content.left_out
         size = disk.size_bytes or (0 if is_empty else content.data_bytes)  # 0: no limit.
-        with_data[name] += 0 if is_empty else size
+        data_size = 0 if is_empty else size
+        with_data[name] += data_size
         is_thin = thin_disks.is_thin(observed, seen, content.kind)
         is_shared = seen is not None and seen.shared
         is_own = name == disk.storage and returns_from and (is_shared or node == returns_from)
-        needed[name] += 0 if is_thin and (is_empty or is_own or ignores_size) else size
+        if is_thin and (is_empty or is_own or ignores_size):
+            size = 0
+        needed[name] += size
     for name, size in with_data.items():
         seen = storage_on(observed, name, node)
         at_least = min(size, content.data_bytes - (with_data.total() - size))

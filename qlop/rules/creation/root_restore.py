@@ -127,8 +127,10 @@ def command(
     if is_vm:  # qmrestore accepts no options of the guest.
         words = ["qmrestore", action.volume, vmid]
         words = ["qm", "create", vmid, "--archive", action.volume] if options else words
-    options |= {"storage": action.storage} if action.storage else {}
-    options |= {"force": "1"} if action.over_remains else {}
+    if action.storage:
+        options["storage"] = action.storage
+    if action.over_remains:
+        options["force"] = "1"
     text = command_line(words, options)
     if not paths:
         return text

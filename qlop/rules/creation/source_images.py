@@ -39,9 +39,10 @@ def nodes_with(builder: PlanBuilder, volumes: Collection[str | None]) -> tuple[N
         for one in options
         if one.get(source_file.VOLUME, "") in volumes
     }
-    for node, files in listed.on_node.items() if listed is not None else ():
-        if isinstance(files, Known) and not files.value.isdisjoint(volumes):
-            found.add(node)
+    if listed is not None:
+        for node, files in listed.on_node.items():
+            if isinstance(files, Known) and not files.value.isdisjoint(volumes):
+                found.add(node)
     return tuple(sorted(found))
 
 

@@ -77,7 +77,9 @@ class DiskBackups:
         archives, guest = self._observed.archives, self._guest
         storage = StorageId(volume.partition(":")[0])
         listed = archives and archives.of(guest.vmid, guest.kind, storage)
-        for one in listed.value if isinstance(listed, Known) else ():
+        if not isinstance(listed, Known):
+            return None
+        for one in listed.value:
             if one.volume == volume and not self._judged(one).is_sound:
                 return one.taken_at
         return None
@@ -88,8 +90,10 @@ class DiskBackups:
 
     def not_superseded(self, cuts: Iterable[tuple[str, datetime]]) -> LastBackups:
         """Ask for the last backups of the disks that newer ones lack, and return them."""
+        if not self.places:
+            return LastBackups(until=None, unprotected=(), unreadable=())
         unprotected, unreadable, times = dict[Archive, str](), set[str](), []
-        for disk, at in cuts if self.places else ():
+        for disk, at in cuts:
             self._ask(self._before(disk, at))
             for backup in self._at_risk(disk, at):
                 times.append(at)
@@ -166,7 +170,8 @@ class DiskBackups:
         found = {config_of(self._guest).hardware_id}
         for one in self._listed({self._guest.vmid}, self.places):
             owner = self._judged(one).owner
-            found |= {owner.mark.hardware_id} if isinstance(owner, Ours) else set()
+            if isinstance(owner, Ours):
+                found.add(owner.mark.hardware_id)
         return found
 
     def _ask(self, backups: Iterable[Archive]) -> None:
@@ -192,7 +197,8 @@ class DiskBackups:
         archives, found = self._observed.archives, list[Archive]()
         for vmid, place in product(sorted(vmids), sorted(places)):
             listed = archives and archives.of(vmid, self._guest.kind, StorageId(place))
-            found += listed.value if isinstance(listed, Known) else ()
+            if isinstance(listed, Known):
+                found += listed.value
         names = {None, *self._builder.cluster_names}
         usable = (
             one

@@ -261,7 +261,8 @@ class DiskData:
         expected = used | self._declared if before.saved is None else set(before.saved)
         lost, now = set(self.lost(guest)), self._builder.source.cluster_now
         left = (expected - saved) | lost.difference(before.used) | self._exchanged(guest)
-        left |= {OTHER_DISKS} if self._builder.has_journal and self._is_unknown(guest) else set()
+        if self._builder.has_journal and self._is_unknown(guest):
+            left |= {OTHER_DISKS}
         damaged = {
             volume: at
             for _, volume in before.kept
@@ -281,10 +282,12 @@ class DiskData:
     def _exchanged(self, guest: ObservedGuest) -> set[str]:
         """Return the slots that have another volume. A move to another place may rename it."""
         known = self._builder.source.history.last_known.get(guest.vmid)
+        if known is None or known.node != guest.node:
+            return set()
         disks = config_of(guest).disks
         return {
             f"{slot}{BEFORE}{disks[slot].volume}"
-            for slot, volume in (known.disks.volumes if known and known.node == guest.node else ())
+            for slot, volume in known.disks.volumes
             if slot in disks and disks[slot].volume != volume
             if volume.startswith(f"{disks[slot].storage}:")
         }

@@ -114,10 +114,10 @@ def by_hardware(
     Until a backup is opened, the notes of one of ``clusters`` show that it is the guest's.
     """
     observed, found = source.observed, []
+    if not observed.archives:
+        return []
     deleted_at = observed.deleted_at(guest.vmid)
-    for backup in (
-        observed.archives.everywhere(guest.vmid, guest.kind) if observed.archives else ()
-    ):
+    for backup in observed.archives.everywhere(guest.vmid, guest.kind):
         read, refusal, doubt = observed.backup_contents.get(backup.volume), "", ""
         content = read.value if isinstance(read, Known) else None
         if source.is_future(backup.taken_at):

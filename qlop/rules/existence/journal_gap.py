@@ -104,7 +104,9 @@ def _storage_hold(builder: PlanBuilder) -> Held | None:
     """
     history, catalogue = builder.source.history, builder.catalogue
     is_new = not history.replicas and not history.is_gap_confirmed
-    for want in builder.wanted.values() if is_new else ():
+    if not is_new:
+        return None
+    for want in builder.wanted.values():
         if want.has_data and (absent := catalogue.absent(want)):
             return Held(
                 reason=Hold.NO_STORAGE,
@@ -158,11 +160,13 @@ def _doubts(
     builder: PlanBuilder, waiting: Mapping[GuestName, PlannedAction], *, has_gap: bool
 ) -> dict[GuestName, Held]:
     """Return the holds of new guests that may have a backup which can't be read."""
+    if not has_gap and not may_be_old(builder):
+        return {}
     history, order = builder.source.history, builder.orders.confirmed
     is_valid = order is not None and order.id != history.former_confirmation
     agreed = order.replicas if order is not None and is_valid else frozenset()
     found = {}
-    for subject, first in waiting.items() if has_gap or may_be_old(builder) else ():
+    for subject, first in waiting.items():
         want = _never_seen(builder, (first.service, first.index))
         if want is not None and want.replica not in agreed and (why := doubt(builder, want)):
             found[subject] = Held(

@@ -54,8 +54,10 @@ def _expected(history: History, end: datetime) -> Iterator[tuple[VmId, str, date
             action.intended,
             action.ended_at + skew if action.ended_at else end + _SKEW,
         )
+        if until <= end:
+            continue
         verbs = {EDIT, *(() if action.upid else TRAITS[intended.verb].tasks)}
-        for vmid in intended.touches if until > end else ():
+        for vmid in intended.touches:
             yield from ((vmid, verb, until) for verb in verbs)
             if intended.verb in _MAY_START:
                 last = until if action.ended_at else end + _START_WITHIN

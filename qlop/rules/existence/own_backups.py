@@ -440,7 +440,9 @@ def best(backups: Iterable[Judged[Backup]]) -> Judged[Backup] | None:
 
 def ask_for_proofs(builder: PlanBuilder) -> None:
     """Ask for the backups that the status needs: those up to the newest one that counts."""
+    if not builder.source.observed.archives:
+        return
     desired = builder.source.desired
-    for want in desired.guests.values() if builder.source.observed.archives else ():
+    for want in desired.guests.values():
         if desired.services[want.service].backup is not None:
             OwnBackups(builder, want).ask_for_proof()

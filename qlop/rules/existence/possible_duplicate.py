@@ -50,7 +50,8 @@ def why_it_may_exist(
     service = builder.source.desired.services.get(want.service)
     if service and service.backup and builder.source.observed.objects.get(SubjectKind.BACKUP_JOB):
         is_saved = any(match.guest.vmid in jobs_by_guest(builder) for match in found)
-        named += "" if is_saved else ". qlop does not back it up until you decide"
+        if not is_saved:
+            named += ". qlop does not back it up until you decide"
     return Held(
         reason=Hold.IDENTITY_MISMATCH if is_mismatch else Hold.POSSIBLE_DUPLICATE,
         message=f"Not created, because the guest may exist already: {named}.",

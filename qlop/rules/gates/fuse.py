@@ -177,7 +177,8 @@ def _disruption_fuse(
     disrupted = _disrupted_guests(builder, losses, actions)
     in_plan = {planned.action.subject for planned in actions if planned.disruption is not None}
     later = (_removed_later(builder) | builder.possibly_disrupted) - in_plan
-    later |= _changed_later(builder, in_plan | later) if disrupted else set()
+    if disrupted:
+        later |= _changed_later(builder, in_plan | later)
     is_only_care = in_plan <= builder.cared_for.keys() and not _on_objects(builder, losses)
     unseen = 0 if is_only_care else len(later) + len(offline_guests.exposed(builder, in_plan))
     owned = len(builder.ownership.owned)

@@ -42,7 +42,9 @@ def release_guests(builder: PlanBuilder) -> None:
     """Take guests out of PVE HA if their next action requires it. This comes after all gates."""
     observed = builder.source.observed
     resources = ha_objects.objects_of(observed, SubjectKind.HA_RESOURCE)
-    for subject, (first, *_) in list(builder.actions.items()) if resources else ():
+    if not resources:
+        return
+    for subject, (first, *_) in list(builder.actions.items()):
         guest = observed.guests.get(first.action.vmid)
         if guest is None or not (_needs_manager(first) and ha.is_own(builder, guest)):
             continue

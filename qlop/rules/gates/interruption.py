@@ -44,8 +44,10 @@ class _NextStart:
 def hold_interruptions(builder: PlanBuilder) -> None:
     """Hold each guest from its first action that must not be done."""
     for subject, chain in [*builder.actions.items()]:
+        if subject in builder.passed:
+            continue
         replica = (chain[0].service, chain[0].index)
-        for position, planned in enumerate(chain) if subject not in builder.passed else ():
+        for position, planned in enumerate(chain):
             if held := _of_step(builder, replica, chain, position):
                 builder.hold_from(subject, planned.id, held)
                 break

@@ -66,9 +66,11 @@ def hold_later(builder: PlanBuilder) -> None:
 def _ordered(builder: PlanBuilder) -> list[tuple[DesiredGuest, Restore]]:
     """Return the guests whose restore was ordered while they were missing or on a dead node, by priority."""
     orders = builder.orders.restores
+    if not orders:
+        return []
     return [
         (want, order)
-        for want in (by_priority(builder.source.desired) if orders else ())
+        for want in by_priority(builder.source.desired)
         if isinstance(order := orders.get(want.replica), Restore)
         if order.missing_since or order.lost_with
     ]

@@ -87,7 +87,8 @@ def _may_be_one_of_many(builder: PlanBuilder, guest: ObservedGuest) -> bool:
     # After each action on a guest, qlop reads its power sooner than that of the others.
     failed, last = source.history.failures.items(), source.history.ended.get(watched.name)
     ends = [one.at for action, one in failed if action_name(action).subject == watched.name]
-    ends += [last.ended_at] if last and last.ended_at else []
+    if last and last.ended_at:
+        ends.append(last.ended_at)
     was_read_alone = any(abs(seen_at - at) < _LIST_AGE for at in ends)
     is_early = has_booted or was_read_alone or why_off(builder, guest).cause is Cause.PERSON
     return is_early and _lasts(builder, seen_at + _LIST_AGE)

@@ -46,9 +46,11 @@ def surplus(builder: PlanBuilder, want: DesiredGuest) -> list[Archive]:
     if guest is None or policy is None or observed.archives is None:
         return []
     listed = observed.archives.on_storage.get(policy.storage)
+    if not isinstance(listed, Known):
+        return []
     own = [
         one
-        for backups in (listed.value.values() if isinstance(listed, Known) else ())
+        for backups in listed.value.values()
         for one in backups
         if _is_of(want, guest, one) and is_made_by_qlop(one, builder.cluster_names)
         if one.is_usable and not one.is_protected

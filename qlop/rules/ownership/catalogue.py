@@ -199,9 +199,11 @@ class Catalogue:
     @cached_property
     def _noted_names(self) -> frozenset[str]:
         archives = self._source.observed.archives
+        if archives is None:
+            return frozenset()
         notes = {
             backup.notes
-            for listed in (archives.on_storage.values() if archives is not None else ())
+            for listed in archives.on_storage.values()
             if isinstance(listed, Known)
             for backups in listed.value.values()
             for backup in backups
@@ -212,7 +214,8 @@ class Catalogue:
         """Return what a person can do about the doubts of a guest."""
         newest = next((one for one, _ in self.doubts(want) if one in self._unmarked), None)
         if newest is not None:
-            return f"{REPAIR} " * bool(self.unreadable) + by_hand(want, newest)
+            first_step = f"{REPAIR} " if self.unreadable else ""
+            return first_step + by_hand(want, newest)
         other = ADD_STORAGE if self.absent(want) else REPAIR
         if not self.disabled:
             return other

@@ -146,8 +146,10 @@ class Lookalikes:
 
         If the VMID in the manifest of a replica exists, the replica does not count as missing.
         """
+        if not self._guests:
+            return {}
         found: dict[VmId, tuple[DesiredGuest, Lookalike]] = {}
-        for want in self._missing if self._guests else ():
+        for want in self._missing:
             for match in self.of(want):
                 before = found.get(match.guest.vmid)
                 if before is None or (match.is_known and not before[1].is_known):
@@ -175,8 +177,9 @@ class Lookalikes:
         found: dict[VmId, list[str]] = defaultdict(list)
         for vmid, reason in self._marked(want, is_replaced=is_replaced):
             found[vmid].append(reason)
-        for vmid in () if is_replaced else self._renamed(want):
-            found[vmid].append(f"same SMBIOS UUID or MAC as {want.name}")
+        if not is_replaced:
+            for vmid in self._renamed(want):
+                found[vmid].append(f"same SMBIOS UUID or MAC as {want.name}")
         generations = [generation] if is_replaced else range(GENERATIONS)
         for vmid in self._derived_ids:
             ids = _derived_ids(self._cluster, want, vmid, generations)
@@ -211,7 +214,9 @@ class Lookalikes:
         for vmid in self._by_mark.get(want.replica, ()):
             if not is_replaced or is_ours(self._guests[vmid][1].mark, self._cluster, vmid):
                 yield vmid, self._mark_text(want, vmid)
-        for vmid, remains in () if is_replaced else self._damaged_marks:
+        if is_replaced:
+            return
+        for vmid, remains in self._damaged_marks:
             if not remains.lacks_service and remains.may_name(*want.replica):
                 yield vmid, f"damaged owner mark of {want.name}"
 

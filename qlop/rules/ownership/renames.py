@@ -45,7 +45,9 @@ class Renames:
 
     def service(self, name: ServiceName, services: Container[ServiceName]) -> ServiceName:
         """Return the present name of a service. A name that is in the manifests stays."""
-        for order in self._names if name not in services else ():
+        if name in services:
+            return name
+        for order in self._names:
             name = order.new if order.old == name else name
         return name
 

@@ -50,7 +50,8 @@ def choose(
     refusals: dict[NodeName, _Reason] = {}
     candidates: list[NodeName] = []
     allowed = guest.placement.allowed
-    for node in sorted(cluster.nodes if allowed is None else allowed):
+    nodes = cluster.nodes if allowed is None else allowed
+    for node in sorted(nodes):
         refusal = _refusal(node, guest, observed, capacity, memory_bytes) or refuses(node)
         if refusal is None:
             candidates.append(node)

@@ -87,8 +87,10 @@ def _refusal(
         (task.verb, task.vmid, task.exit_status) == ("vzclone", template.vmid, "")
         for task in observed.tasks
     ):
-        hint = f"; after an interrupted clone, run `pct unlock {template.vmid}` on {template.node}"
-        return f"{refused}: it is locked ({template.lock}{hint * (template.lock == 'disk')})"
+        hint = ""
+        if template.lock == "disk":
+            hint = f"; after an interrupted clone, run `pct unlock {template.vmid}` on {template.node}"
+        return f"{refused}: it is locked ({template.lock}{hint})"
     disks = [disk for _, disk in sorted(template.config.value.disks.items())]
     for disk in disks:
         if why := _drive_refusal(template, disk, source, observed):

@@ -15,8 +15,10 @@ GAP = timedelta(seconds=30)
 
 def hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     """Return the hold of a VM that a reboot has just stopped, else None."""
+    if guest.power is not Power.STOPPED:
+        return None
     source = builder.source
-    for task in _reboots(builder) if guest.power is Power.STOPPED else ():
+    for task in _reboots(builder):
         ended_at = (task.ended_at or task.started_at) - source.cluster_ahead
         if task.vmid == guest.vmid and abs(source.now - ended_at) < GAP:
             builder.replan_at(ended_at + GAP)

@@ -284,8 +284,11 @@ def _disks_text(guest: ObservedGuest, successor: ObservedGuest) -> str:
     """Return which guest has which of the persistent disks."""
     staying = disks_to_move(guest)
     moved = [slot for slot in mark_of(guest).moved_disks if slot in config_of(successor).disks]
-    parts = [f"{', '.join(staying)} is still in {guest.vmid}"] if staying else []
-    parts += [f"{', '.join(moved)} is in {successor.vmid}"] if moved else []
+    parts = []
+    if staying:
+        parts.append(f"{', '.join(staying)} is still in {guest.vmid}")
+    if moved:
+        parts.append(f"{', '.join(moved)} is in {successor.vmid}")
     return "; ".join(parts) or "no disk has to be moved"
 
 

@@ -93,7 +93,9 @@ def _ha(
             f" guest is in {', '.join(had)} again.",
             ("qlop tries again. If this lasts, run `qlop doctor`.",),
         )
-    for name in sorted({*had} - {rule.name for rule in rules}) if rules is not None else ():
+    if rules is None:
+        return
+    for name in sorted({*had} - {rule.name for rule in rules}):
         yield _Gap(
             f"PVE has deleted the HA rule {name}, which had only this guest.",
             (f"Create rule {name} again for {new}: Datacenter > HA > Affinity Rules.",),

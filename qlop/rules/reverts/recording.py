@@ -194,7 +194,8 @@ def _updated(
         for name, entry in old.items()
         if (name in named and not entry.is_left) or _outlasts_nic(want, after, name, entry)
     }
-    record |= _unfinished(want, guest) if old.keys() - named.keys() else {}
+    if old.keys() - named.keys():
+        record |= _unfinished(want, guest)
     for name in {*named, *record}:
         entry = record.get(name)
         if entry == _NAMED and (after is have or _outlasts_nic(want, after, name, entry)):

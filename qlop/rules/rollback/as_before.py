@@ -62,7 +62,8 @@ def not_undone(
     for key, value in config_actions.differing(want.kind, before, have).items():
         diff = config_diff.config_diff(as_before(want, have, {key: value}), guest, have)
         is_detached = base_of(key) in DISK_BASES[want.kind] and key not in have.disks
-        found += [key] if diff.changes or diff.holds or is_detached else []
+        if diff.changes or diff.holds or is_detached:
+            found.append(key)
     return found
 
 

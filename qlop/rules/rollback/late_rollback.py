@@ -103,7 +103,8 @@ def ask(
     text = f"{sentence(first.reason[:1].upper() + first.reason[1:])} {cost(guest, trial, first)}"
     if isinstance(first.action, RollbackSnapshot) and trial.undone_at is not None:
         text = f"qlop has undone the change, except for the disks. {text}"
-    text += f" {sentence(f'The last attempt failed: {failure.message}')}" if failure else ""
+    if failure:
+        text += " " + sentence(f"The last attempt failed: {failure.message}")
     if guest.ha_state == "ignored" and not ha.is_own(builder, guest):
         back = f"ha-manager set {power.ha_id(guest)} --state started"
         text += f" PVE HA ignores the guest now. Afterwards, run `{back}` on a node."

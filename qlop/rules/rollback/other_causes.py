@@ -45,7 +45,8 @@ def _was_edited(
     builder: PlanBuilder, guest: ObservedGuest, applied_at: datetime, bad_at: datetime
 ) -> bool:
     source, watched = builder.source, builder.watched.get(guest.vmid)
-    ends = (change.ended_at for change in (watched.changes if watched else ()))
+    changes = watched.changes if watched else ()
+    ends = (change.ended_at for change in changes)
     return any(end > bad_at for end in ends if end) or any(
         edit.vmid == guest.vmid
         and edit.at - source.cluster_ahead > applied_at

@@ -88,8 +88,10 @@ def _access_hint(git: GitSettings) -> str:
 
 def _reason(output: str) -> str:
     """Return the lines of the server. Over SSH, they come before git's own error."""
-    lines = output.splitlines()
-    own = [line for line in lines if line.startswith("remote:")]
-    before, found, _ = output.partition("fatal: Could not read from remote repository")
-    texts = (_DECORATION.sub("", line).strip() for line in (before.splitlines() if found else own))
+    before, ssh_error, _ = output.partition("fatal: Could not read from remote repository")
+    if ssh_error:
+        lines = before.splitlines()
+    else:
+        lines = [line for line in output.splitlines() if line.startswith("remote:")]
+    texts = (_DECORATION.sub("", line).strip() for line in lines)
     return " ".join(filter(None, texts))

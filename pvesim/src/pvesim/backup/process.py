@@ -43,7 +43,8 @@ def describe(task: Task, guest: Guest, mode: str, limit_kib: int) -> None:
             what.append(
                 f"INFO: excluding volume mount point {key} ('{where}') from backup (disabled)"
             )
-    for line in [*what, *how] if mode == "snapshot" else [*how, *what]:
+    lines = [*what, *how] if mode == "snapshot" else [*how, *what]
+    for line in lines:
         task.say(line)
 
 

@@ -261,7 +261,8 @@ class World:
         if self.spec.qdevice and self.qdevice_state:
             third = total - 1 if len(self.nodes) % 2 else 1
             total += third
-            given += third if self.qdevice_state == "Connected" and not self.viewer else 0
+            if self.qdevice_state == "Connected" and not self.viewer:
+                given += third
         return 2 * given > total
 
     def seems_quorate(self) -> bool:

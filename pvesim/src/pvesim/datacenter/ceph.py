@@ -62,7 +62,8 @@ def _checks(call: Call, ceph: Ceph) -> Iterator[tuple[str, str, int]]:
         yield "OSDMAP_FLAGS", f"{flags} flag(s) set", len(flags)
     if down := len(_down(call, ceph, "osd")):
         yield "OSD_DOWN", f"{down} osds down", down
-        yield "OSD_HOST_DOWN", f"{down} host{'s' * (down > 1)} ({down} osds) down", down
+        hosts = "hosts" if down > 1 else "host"
+        yield "OSD_HOST_DOWN", f"{down} {hosts} ({down} osds) down", down
     if _pg_state(call, ceph) == _INACTIVE:
         yield "PG_AVAILABILITY", f"Reduced data availability: {_PGS} pgs inactive", _PGS
     if _pg_state(call, ceph) != _CLEAN:

@@ -109,7 +109,9 @@ def check_restored_devices(call: Call, config: Mapping[str, str]) -> None:
 
     Serial ports, ``args`` and hook scripts are not checked.
     """
-    for option in () if call.who.is_root else sorted(config):
+    if call.who.is_root:
+        return
+    for option in sorted(config):
         kind, value = option.rstrip("0123456789"), config[option]
         if kind == "hostpci":
             _check_mapping(call, "pci", option, value)

@@ -130,7 +130,9 @@ def snippet_error(world: World, guest: Guest) -> str:
     """Return why the snippets for the cloud-init drive can't be read, empty if they can."""
     config = guest.config
     has_drive = any(drives.is_drive(key) and "cloudinit" in value for key, value in config.items())
-    for volid in drives.parse(config.get("cicustom", ""), "user").values() if has_drive else ():
+    if not has_drive:
+        return ""
+    for volid in drives.parse(config.get("cicustom", ""), "user").values():
         if ":snippets/" not in volid:
             return f"{volid} is not in the snippets directory"
         if volumes.find(world, volid, guest.node) is None:

@@ -82,9 +82,9 @@ def add_rule(call: Call) -> None:
     for option in _foreign(world, given["type"]):
         if option in given:
             raise ApiError(f"unexpected property '{option}'")
-    for option in ("nodes",) if given["type"] == "node-affinity" else ("affinity",):
-        if option not in given:
-            raise ApiError(f"missing value for required option '{option}'")
+    required = "nodes" if given["type"] == "node-affinity" else "affinity"
+    if required not in given:
+        raise ApiError(f"missing value for required option '{required}'")
     world.need_quorum("domain-ha")
     if name in world.ha.rules:
         raise ApiError(f"create ha rule failed: HA rule '{name}' already defined")

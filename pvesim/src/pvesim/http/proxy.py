@@ -94,7 +94,8 @@ class Proxy:
             )
         except ApiError as unknown:
             return self._wait(self._answer(unknown.response(), "json"), unknown.delay_s)
-        return self._plain(error.status, f"{error.text}{chr(10) * (not error.bare)}")
+        text = error.text if error.bare else f"{error.text}\n"
+        return self._plain(error.status, text)
 
     def _node_at(self, port: int) -> str:
         return next((name for name, own in self.ports.items() if own == port), "")

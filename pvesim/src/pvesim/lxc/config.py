@@ -27,7 +27,8 @@ def read(call: Call) -> Json:
         if key.startswith("lxc.")
         for line in value.split("\n")
     ]
-    row |= {"lxc": raw} if raw else {}
+    if raw:
+        row["lxc"] = raw
     return {**row, "digest": guest.digest()}
 
 

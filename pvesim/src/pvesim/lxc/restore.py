@@ -134,8 +134,9 @@ def _command(call: Call, config: dict[str, str]) -> str:
         arguments = f"{snapshot} root.pxar /var/lib/lxc/{call.vmid}/rootfs --allow-existing-dirs"
         return pbs.client_command(storage, "restore", arguments, is_unprivileged=is_unprivileged)
     compression = _COMPRESSED.get(call.params["ostemplate"].rpartition(".")[2], "")
+    mapped = _MAPPED if is_unprivileged else ""
     return (
-        f"{_MAPPED * is_unprivileged}tar xpf - {compression}--totals --one-file-system -p --sparse "
+        f"{mapped}tar xpf - {compression}--totals --one-file-system -p --sparse "
         "--numeric-owner --acls --xattrs '--xattrs-include=user.*' "
         "'--xattrs-include=security.capability' '--warning=no-file-ignored' "
         f"'--warning=no-xattr-write' -C /var/lib/lxc/{call.vmid}/rootfs --skip-old-files "

@@ -11,9 +11,10 @@ from pvesim.storage.download import Download
 
 
 def _rows(call: Call) -> list[Row]:
+    if call.mirror.faults.get("aplinfo") == "missing":
+        return []
     rows: list[Row] = []
-    has_index = call.mirror.faults.get("aplinfo") != "missing"
-    for url, file in call.mirror.files.items() if has_index else ():
+    for url, file in call.mirror.files.items():
         folder, _, name = url.rpartition("/")
         parts = name.partition(".tar")[0].split("_")
         if folder == ARCHIVES and len(parts) == 3:

@@ -209,7 +209,10 @@ _BLOCK_BYTES = 134217728
 def _info(guest: Guest, software: Software) -> Json:
     assert guest.run is not None
     names = _POSTS | _GETS | _WITH_PARAMETERS | _MORE
-    names |= {"get-load", "network-get-route"} if software.has_new_agent else {"get-devices"}
+    if software.has_new_agent:
+        names |= {"get-load", "network-get-route"}
+    else:
+        names |= {"get-devices"}
     commands: list[Json] = [
         {
             "name": f"guest-{name}",

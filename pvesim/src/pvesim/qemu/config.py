@@ -298,7 +298,8 @@ def _to_pending(
         guest.deletes.pop(option, None)
     if "ostype" in params and "machine" not in modified and "machine" not in guest.pending:
         machine = option_rules.pinned_machine(guest.config.get("machine", ""), params["ostype"])
-        guest.pending |= {"machine": machine} if machine else {}
+        if machine:
+            guest.pending["machine"] = machine
     _check_boot_order(guest, params, delete)
     return modified
 

@@ -41,7 +41,8 @@ def preconditions(call: Call) -> Json:
     bound = [
         key for key in mapped if key not in live and (guest.is_running or mapped[key][0] != "pci")
     ]
-    bound += ["clipboard=vnc"] * _has_old_clipboard(guest)
+    if _has_old_clipboard(guest):
+        bound.append("clipboard=vnc")
     allowed = [name for name, reasons in refused.items() if not reasons]
     row: Row = {
         "running": 1 if guest.is_running else 0,

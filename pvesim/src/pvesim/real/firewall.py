@@ -73,7 +73,8 @@ def _rules(world: World, guest: Guest) -> Iterator[str]:
                 continue
             match = f"iifname eth{card[3:]} ip saddr {{ {', '.join(map(str, rule.sources))} }}"
             match += "".join(f" ip saddr != {network}" for network in rule.excluded)
-            match += f" meta l4proto {rule.protocol}" if rule.protocol else ""
+            if rule.protocol:
+                match += f" meta l4proto {rule.protocol}"
             if rule.ports:
                 ports = ("-".join(map(str, dict.fromkeys(pair))) for pair in rule.ports)
                 match += f" th dport {{ {', '.join(ports)} }}"

@@ -235,9 +235,11 @@ def _cidr(value: str) -> str:
 
 
 def _storage_pair(value: str) -> str:
+    if value == "1":
+        return ""
     parts = value.split(":")
     checked = parts if len(parts) == 2 and all(parts) else [value]
-    for part in [] if value == "1" else checked:
+    for part in checked:
         if text := _storage_id(part):
             return f"entry '{value}' contains invalid ID - {text}\n\n"
     return ""

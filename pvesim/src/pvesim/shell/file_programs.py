@@ -87,7 +87,8 @@ def ls(session: Session, words: list[str], streams: Streams) -> int:
     for number, path in enumerate(paths):
         is_directory = files.is_directory(session.world, session.guest, path)
         if is_directory and len(paths) > 1:
-            streams.write(f"{chr(10) * bool(number)}{path}:\n")
+            separator = "\n" if number else ""
+            streams.write(f"{separator}{path}:\n")
         names = [path]
         if is_directory and "d" not in options:
             names = files.listing(session.world, session.guest, path)

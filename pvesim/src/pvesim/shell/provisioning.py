@@ -44,7 +44,8 @@ def ansible_playbook(
     host = files.hostname(session.world, session.guest)
     paths = [word for word in words if word.endswith((".yml", ".yaml")) and word[0] != "@"]
     text, status = inputs(session, paths, streams, "ansible-playbook")
-    for command in [] if "--check" in words else _COMMAND.findall(text):
+    commands = [] if "--check" in words else _COMMAND.findall(text)
+    for command in commands:
         streams.write(f"TASK [{command}]\n")
         if (code := shell(command)) not in {0, _NOT_FOUND}:
             result = f'{{"msg": "non-zero return code", "rc": {code}}}'

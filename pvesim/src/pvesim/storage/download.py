@@ -75,7 +75,9 @@ class Download:
         task.say(f"download of '{self.url}' to '{path}' finished")
 
     def _verify(self, content: bytes, ending: str) -> None:
-        for algorithm, expected in self.checksums.items() if content else ():
+        if not content:
+            return
+        for algorithm, expected in self.checksums.items():
             found = hashlib.new(algorithm, content).hexdigest()
             if found != expected.lower():
                 raise TaskError(f"checksum mismatch: got '{found}' != expect '{expected}'{ending}")

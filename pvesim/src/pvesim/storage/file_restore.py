@@ -244,7 +244,9 @@ def _zip(tree: Tree, path: Path, found: Path) -> bytes:
     with zipfile.ZipFile(content, "w") as archive:
         for name, node in _members(tree, path, found):
             if node.kind in "df":
-                text = os.fsencode(name).decode(errors="replace") + "/" * (node.kind == "d")
+                text = os.fsencode(name).decode(errors="replace")
+                if node.kind == "d":
+                    text += "/"
                 archive.writestr(zipfile.ZipInfo(text), node.content)
     return content.getvalue()
 

@@ -55,7 +55,9 @@ def _datastore(storage: Storage) -> str:
 
 def client_command(storage: Storage, verb: str, arguments: str, *, is_unprivileged: bool) -> str:
     """Return the command with which PVE saves or restores a container."""
-    mapped = "lxc-usernsexec -m u:0:100000:65536 -m g:0:100000:65536 -- " * is_unprivileged
+    mapped = ""
+    if is_unprivileged:
+        mapped = "lxc-usernsexec -m u:0:100000:65536 -m g:0:100000:65536 -- "
     mode = "encrypt" if key_of(storage) else "none"
     namespace = storage.options.get("namespace", "")
     return (

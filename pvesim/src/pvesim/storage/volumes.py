@@ -215,9 +215,9 @@ def room_for_data(world: World, volume: Volume) -> float:
 def take(world: World, volume: Volume, more: int) -> None:
     """Increase the space that a volume uses by ``more`` bytes."""
     _count(world, volume, -1)
-    volume.used_bytes += (
-        min(more, volume.size_bytes - volume.used_bytes) if volume.is_thick else more
-    )
+    if volume.is_thick:
+        more = min(more, volume.size_bytes - volume.used_bytes)
+    volume.used_bytes += more
     _count(world, volume, 1)
 
 

@@ -197,9 +197,12 @@ def _settings_in(
             )
         left_out = [*try_commit.left_out(old, new)]
         before, after = current.services[old.service], loaded.desired.services[new.service]
-        left_out += ["health"] if before.checks != after.checks else []
-        left_out += ["files"] if before.files != after.files else []
-        left_out += ["provision"] if before.provision != after.provision else []
+        if before.checks != after.checks:
+            left_out.append("health")
+        if before.files != after.files:
+            left_out.append("files")
+        if before.provision != after.provision:
+            left_out.append("provision")
         if left_out:
             terminal.show_note(f"Not tried on the copy of {old.name}: {', '.join(left_out)}.")
         found[old.name] = try_commit.settings_in(commit, new)

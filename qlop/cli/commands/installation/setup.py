@@ -203,7 +203,8 @@ def setup(
     areas = doctor.results_of(config, None)
     if connection.images:
         results = asyncio.run(images.problems(options.settings_of(config, None), desired))
-        areas += (CheckedArea(name="images", results=results),) if results else ()
+        if results:
+            areas += (CheckedArea(name="images", results=results),)
     terminal.say("")
     doctor.show(areas)
     _show_next_step(cluster, connection, config)

@@ -181,7 +181,8 @@ def give(
         if fuse := _fuse(state, name, is_for_later=begin is not None):
             terminal.show_note(str(fuse["message"]))
             orders.append(_acknowledgement(fuse, end, given))
-        for action in () if fuse else _waiting_actions(state, name):
+            continue
+        for action in _waiting_actions(state, name):
             head = order_options.head(given, default=APPROVED_FOR)
             head["at"], head["until"] = now, approving.end_of_approval(action, begin or now, until)
             orders.append(Approve(**head, action=action, since=begin))

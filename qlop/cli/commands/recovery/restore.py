@@ -211,7 +211,8 @@ def _copy(
 def _swap_text(name: str, chosen: ObservedBackup | None, storage: str, only: str) -> str:
     """Return the command for a swap. It has the exact time, because "yesterday" changes."""
     at = f" --at {chosen.taken_at.isoformat()}" if chosen is not None else ""
-    at += f" --from {only}" if only else ""
+    if only:
+        at += f" --from {only}"
     to = f" --storage {storage}" if storage else ""
     return (
         f"To replace {name} by this backup: `qlop restore {name}{at}{to} --swap`."

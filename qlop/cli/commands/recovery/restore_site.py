@@ -217,9 +217,8 @@ def restore_site(
     else:
         left = _without_manifest(plan)
         lines = [*site_restore.plan_lines(plan.guests, plan.source.cluster_now), *left]
-    lines += (
-        [site_restore.time_line(total, duration.ASSUMED_RATE, is_measured=False)] if total else []
-    )
+    if total:
+        lines.append(site_restore.time_line(total, duration.ASSUMED_RATE, is_measured=False))
     lines += map(line, ShownWork(plan).notes())
     (terminal.show if site.dry_run and not as_json else terminal.show_on_stderr)(lines)
     terminal.show_on_stderr(review.new_ids(plan))

@@ -121,8 +121,9 @@ def demo(
 def _run(setup: DemoSetup, view: View, *, once: bool) -> tuple[int, str]:
     """Show the demo until it ends, and return the exit code and a message."""
     progress = _Progress()
-    for text in EMPTY_START if setup.starts_empty else ():
-        view.event(line(text))
+    if setup.starts_empty:
+        for text in EMPTY_START:
+            view.event(line(text))
     while True:
         if setup.daemon.poll() is not None:
             return options.ERROR, f"the daemon ended by itself:\n{setup.log_end()}"

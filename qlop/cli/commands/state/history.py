@@ -53,7 +53,8 @@ def history(
     begin = None if since is None else _begin(since).isoformat()
     route = "full-history" if is_whole else "history"
     path = ["incidents" if only_incidents else route, *([name] if name else [])]
-    path += ["since", begin] if begin else []
+    if begin:
+        path += ["since", begin]
     reply = daemon_client.ask(socket, *path, timeout_s=HISTORY_S)
     if reply is None:
         from qlop.cli import stored_history, without_daemon

@@ -69,7 +69,8 @@ def chosen(
             f"{guest} exists, and --dumps is only for a missing guest. Nothing was changed.",
             "\n".join(filter(None, [how, *later])) or "It has no newer dump than its backup.",
         )
-    for text in site_restore.dump_texts(full) if are_wanted else later:
+    warnings = site_restore.dump_texts(full) if are_wanted else later
+    for text in warnings:
         dump_tasks.warn(text)
     return full if are_wanted else row
 

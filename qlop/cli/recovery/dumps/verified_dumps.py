@@ -48,8 +48,9 @@ def read(
             terminal.show_note(message)
         else:
             found.setdefault(dump.guest, {})[dump.name], warnings = offered_dumps(dump, dumps)
-            for warning in warnings if are_needed or guest is None else ():
-                dump_tasks.warn(warning)
+            if are_needed or guest is None:
+                for warning in warnings:
+                    dump_tasks.warn(warning)
     return found
 
 

@@ -19,16 +19,12 @@ def entries(found: Sequence[Entry]) -> None:
     """Show one line for each entry."""
     if not found:
         terminal.show_note("The folder is empty.")
-    terminal.show(
-        table(
-            (
-                Span(one.kind.value if one.size_bytes is None else rounded_size(one.size_bytes)),
-                Span(_time(one), Tone.DIM),
-                Span(one.name + "/" * (one.kind is EntryKind.FOLDER)),
-            )
-            for one in found
-        )
-    )
+    rows = []
+    for entry in found:
+        size = entry.kind.value if entry.size_bytes is None else rounded_size(entry.size_bytes)
+        name = f"{entry.name}/" if entry.kind is EntryKind.FOLDER else entry.name
+        rows.append((Span(size), Span(_time(entry), Tone.DIM), Span(name)))
+    terminal.show(table(rows))
 
 
 def _time(entry: Entry) -> str:

@@ -171,8 +171,13 @@ def _backups_of(
     rows, _ = ask(api, read_calls.resources(), reading_of("resources")(objects_of))
     status = ask(api, read_calls.cluster_status(), parse_resources.parse_cluster_status)
     overview, name = assemble.overview(rows, Known(status)), typed.casefold()
-    called = (row for row in rows if str(row.get("name")).casefold() == name)
-    vmids: set[VmId | None] = {vmid_of(typed)} - {None} or {*map(parse_resources.vmid_in, called)}
+    typed_vmid = vmid_of(typed)
+    vmids: set[VmId | None]
+    if typed_vmid is not None:
+        vmids = {typed_vmid}
+    else:
+        called = [row for row in rows if str(row.get("name")).casefold() == name]
+        vmids = {parse_resources.vmid_in(row) for row in called}
     backups, gaps = list[Archive](), [why.reason for _, why in overview.unavailable(_BACKUP)]
     disabled = asyncio.run(disabled_storages.read(api))
     if isinstance(disabled, Known):

@@ -289,7 +289,8 @@ def _has_backups_at_risk(
 
 def _differing(options: Mapping[str, str], old: Mapping[str, str]) -> Mapping[str, str]:
     keys = {key for key, value in options.items() if old.get(key) != value}
-    keys |= {backup_job.STORAGE} if backup_job.NOTES in keys else set()  # PVE requires both.
+    if backup_job.NOTES in keys:
+        keys.add(backup_job.STORAGE)  # PVE requires both.
     return {key: value for key, value in options.items() if key in keys}
 
 

@@ -40,7 +40,8 @@ def affected(
         one = _affected(builder, vmid, wanted)
         if isinstance(one, Held):
             return one
-        found += [one] if one is not None else []
+        if one is not None:
+            found.append(one)
     return found
 
 

@@ -103,7 +103,8 @@ def _deletions(
     assert want.snapshots.schedule is not None, "there are scheduled snapshots"
     zone = want.snapshots.schedule.zone
     times = {found.taken_at for found in own if found.taken_at is not None}
-    times |= {now} if is_taken else set()
+    if is_taken:
+        times.add(now)
     keep = kept(times, want.snapshots.retain, zone) | kept(times, approved, zone)
     return tuple(
         snapshots.deletion_step(

@@ -55,7 +55,9 @@ class PastDamage:
         before = self._stored() if self._failed is None else self._failed
         last = {(one.vmid, one.storage): one for one in before}
         for listed in lists.on_storage.values():
-            for backups in listed.value.values() if isinstance(listed, Known) else ():
+            if not isinstance(listed, Known):
+                continue
+            for backups in listed.value.values():
                 last |= {(one.vmid, one.storage): one for one in backups if one.has_failed}
         self._failed, deleted = [], dict[VmId, tuple[Archive, ...]]()
         for failed in last.values():

@@ -144,7 +144,8 @@ def list_lines(found: GuestBackups, *, now: datetime, labels: Labels = NO_LABELS
     ]
     doubts = (found.hidden,) if found.hidden else found.unreadable
     unread += [line(Span(f"  It may have more: {why}.", Tone.BAD)) for why in doubts]
-    unread += [line(Span(f"  {found.hint}", Tone.WARN))] if found.hint else []
+    if found.hint:
+        unread.append(line(Span(f"  {found.hint}", Tone.WARN)))
     cleanup = [line(Span(f"  {_CLEANUP}", Tone.WARN))] if found.cleanup else []
     cleanup += [line(f"    {command}") for command in found.cleanup]
     rows = table((_listed_row(one, now) for one in found.backups), indent="  ")

@@ -178,9 +178,9 @@ def _of_memory(
     free: Mapping[NodeName, int],
 ) -> Iterator[tuple[str, str]]:
     """Yield the nodes that are too small for a guest and those that have no other choice."""
-    lacking = {
-        node: needed.get((node,), 0) + size * (len(nodes) > 1) - free[node] for node in nodes
-    }
+    # A guest that has only one node is already part of what that node needs.
+    added = size if len(nodes) > 1 else 0
+    lacking = {node: needed.get((node,), 0) + added - free[node] for node in nodes}
     together = sum(total for others, total in needed.items() if {*others} <= {*nodes})
     lacking[NodeName(" or ".join(nodes))] = together - sum(free[node] for node in nodes)
     for where, lack in lacking.items():

@@ -117,7 +117,9 @@ def _without_spare(source: PlanInput, node: NodeName) -> Iterator[str]:
     if not failures:
         yield "The room for another failure is unknown, because guests or nodes can't be read."
     for failure in failures:
-        for guest in failure.lacking if failure.node != node else ():
+        if failure.node == node:
+            continue
+        for guest in failure.lacking:
             yield f"If {failure.node} fails meanwhile, {guest.name} has no place. {guest.message} {guest.remedy}"
 
 

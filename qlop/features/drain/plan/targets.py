@@ -94,7 +94,8 @@ def no_place(
             or (found.text if found else "")
             or job_refusal(builder, move, node)
         )
-        remedies += [found.remedy] if found and why == found.text else []
+        if found and why == found.text:
+            remedies.append(found.remedy)
         if not why:
             size, what = _lack(builder, move, node, left)
             if size > 0:

@@ -232,8 +232,11 @@ class Maintenance:
         def not_rebooted(now: Observed) -> str:
             return "" if run.has_rebooted(now) else f"Node {node} has not rebooted."
 
+        def may_still_reboot(now: Observed) -> str:
+            return not_rebooted(now) if now.taken_at < due else ""
+
         if stage is Stage.REBOOT:
-            await self._await_node(node, lambda now: not_rebooted(now) * (now.taken_at < due))
+            await self._await_node(node, may_still_reboot)
             if run.has_rebooted((await self.site.read([]))[0].observed):
                 return run
         elif stage is Stage.PATCH:

@@ -81,7 +81,8 @@ def faults_of(health: CephHealth) -> Iterator[str]:
     """Yield why no node should go down. To mute a check does not bring a copy back."""
     for check in health.checks:
         if check.concern not in {Concern.SCRUBS, Concern.HOUSEKEEPING}:
-            yield f"{check.summary} ({check.code}{', muted' * check.is_muted})"
+            muted = ", muted" if check.is_muted else ""
+            yield f"{check.summary} ({check.code}{muted})"
         elif not check.is_muted:
             yield f"{check.summary} (to accept this: `ceph health mute {check.code} 1d --sticky`)"
     if not health.has_manager:

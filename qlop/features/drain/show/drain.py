@@ -137,7 +137,8 @@ def _room_text(failure: NodeFailure) -> str:
     pinned = [guest.name for guest in failure.unplaced if guest.is_pinned]
     rest = f" Pinned to it, and down with it: {names_text(pinned)}." if pinned else ""
     if not failure.lacking:
-        return f"the other nodes have room for its {'movable ' * bool(pinned)}guests.{rest}"
+        guests = "movable guests" if pinned else "guests"
+        return f"the other nodes have room for its {guests}.{rest}"
     names = names_text([guest.name for guest in failure.lacking])
     return f"no place {'' if failure.is_proven else 'was found '}for {names}.{rest}"
 

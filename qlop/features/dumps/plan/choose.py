@@ -76,7 +76,9 @@ def _left_out(
     """Yield the newer rows that are not restored, with the command that restores them."""
     for one in usable[-1:]:
         yield from small_rows(guest, one)
-    for one in newer[-1:] if newer[-1:] != usable[-1:] else ():
+    if newer[-1:] == usable[-1:]:
+        return
+    for one in newer[-1:]:
         copies = (_command(guest, one, name, "--as", f"{name}_newer") for name in one.databases)
         yield (
             f"The rows of the newer dump {one.name} from {utc_text(one.at)} are left out."

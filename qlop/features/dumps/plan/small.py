@@ -21,9 +21,10 @@ def judged(dump: StoredDump, earlier: Sequence[StoredDump], *, has_all: bool = T
     Without ``has_all``, the manifest names the databases, so a person has left the others out.
     """
     databases = tuple(replace(one, is_copy=_is_copy(one, earlier)) for one in dump.databases)
-    names = {
-        database.name for one in (earlier if has_all else [dump]) for database in one.databases
-    }
+    expected_from = earlier if has_all else [dump]
+    names: set[str] = set()
+    for stored in expected_from:
+        names.update(database.name for database in stored.databases)
     found = {name: text for name in sorted(names) if (text := _shrinkage(name, dump, earlier))}
     return _with_small(replace(dump, databases=databases), found)
 

@@ -113,7 +113,8 @@ class DumpFolder:
                     continue
                 raise
             except DumpError as error:
-                problems += [] if is_foreign else [str(error).removesuffix(".")]
+                if not is_foreign:
+                    problems.append(str(error).removesuffix("."))
                 continue
             if dump is None:
                 if not is_foreign:

@@ -250,8 +250,10 @@ class Restorer:
         places = ", ".join(one.kept for one in swaps if one.kept)
         unknown = (
             "The restore was interrupted while the loaded databases got their names. Check which"
-            " data they have." + f" If they are new, the old data is in {places}." * bool(kept)
+            " data they have."
         )
+        if kept:
+            unknown += f" If they are new, the old data is in {places}."
         begun: list[bool] = []
 
         def begin() -> None:
@@ -484,16 +486,19 @@ async def compare_rows(
         expected[whole.get(table, table)] = least + low, most + high
     if problem := difference(expected, rows):
         raise DumpError(problem)
+    if not checksums:
+        return
     gaps = Counter[str]()
-    for table, checksum in database.checksums.items() if checksums else ():
-        one = found[table]
-        gaps[whole[table]] += (
-            checksum_sum(one.checksum) - checksum_sum(checksum)
-            if one.part_of
-            else one.checksum != checksum
-        )
-    for table in filter(gaps.get, gaps):
-        raise DumpError(f"table {table} has other values than the dumped server had.")
+    for table, checksum in database.checksums.items():
+        content = found[table]
+        if content.part_of:
+            gap = checksum_sum(content.checksum) - checksum_sum(checksum)
+        else:
+            gap = 0 if content.checksum == checksum else 1
+        gaps[whole[table]] += gap
+    for table, gap in gaps.items():
+        if gap:
+            raise DumpError(f"table {table} has other values than the dumped server had.")
 
 
 def checksum_sum(checksum: str) -> int:

@@ -347,9 +347,9 @@ class DumpRunner:
                 return self._failed(state, Due.TAKE, guest, SHORT_PAUSE)
             source = self.source()
             clocks_agree = source is not None and not source.cluster_ahead
-            # By a wrong clock, dumps look older than they are.
             steps: list[Step] = [TakeDump(source=guest, is_manual=is_manual)]
-            steps += [RemoveExpired()] if clocks_agree else []
+            if clocks_agree:  # By a wrong clock, dumps look older than they are.
+                steps.append(RemoveExpired())
             result = await self._job(state, steps, report)
         if result.problem:
             return self._failed(state, Due.TAKE, result.problem)

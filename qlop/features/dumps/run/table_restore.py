@@ -45,9 +45,11 @@ async def restore_table(
         )
         copy = await (postgresql_table_copy if is_postgresql else mariadb_table_copy).restore(job)
     name = table_names.plain(copy.name)
-    rows = f"{copy.rows:,} row{'s' * (copy.rows != 1)}"
+    if is_postgresql:
+        name = f"{database}.{name}"
+    rows = "1 row" if copy.rows == 1 else f"{copy.rows:,} rows"
     lines = [
-        f"{f'{database}.' * is_postgresql}{name} in {guest}, with {rows}",
+        f"{name} in {guest}, with {rows}",
         " ".join(copy.notes) + earlier(more_than=2 * copy.rows),
         f"Run the SQL that you need as the administrator, in database {database}.",
         *(text for script in copy.scripts() for text in ("", *script.split("\n"))),

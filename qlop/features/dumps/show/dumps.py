@@ -37,7 +37,8 @@ def dumps_lines(dumps: Sequence[DumpStatus], now: datetime) -> list[Line]:
         lines.append(
             line(Span(status.name, Tone.STRONG), f" ({status.guest}): ", _age(status, now))
         )
-        lines += [line("  ", problem)] if problem.text else []
+        if problem.text:
+            lines.append(line("  ", problem))
         lines += [line("  ", Span(remark, Tone.WARN)) for remark in status.remarks]
         flaws = status.dumps[-1].flaws if status.dumps else ()
         lines += [line("  ", Span(flaw, Tone.BAD)) for flaw in flaws if flaw not in problem.text]
@@ -61,7 +62,8 @@ def _age(status: DumpStatus, now: datetime) -> Span:
     age = now - status.verified_at
     minutes = timedelta(minutes=age // timedelta(minutes=1))
     text = f"verified dump from {format_span(minutes)} ago"
-    text += ", rows only counted" if _level(status) == "plain" else ""
+    if _level(status) == "plain":
+        text += ", rows only counted"
     if age > status.max_data_loss:
         return Span(f"{text}, limit {format_span(status.max_data_loss)}", Tone.BAD)
     return Span(text, Tone.GOOD)

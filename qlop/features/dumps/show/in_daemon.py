@@ -21,7 +21,8 @@ def problems(status: Status, now: datetime) -> Problems:
         if (need := need_of_dump(dump, now)) is Need.INFO:
             continue
         texts = [fact.text for fact in facts if fact.text and fact.tone is not Tone.GOOD]
-        texts += [dump.problem or dump.small] if dump.doing else []
+        if dump.doing:
+            texts.append(dump.problem or dump.small)
         words = {
             "has failed": dump.problem,
             "is too old": now - (dump.verified_at or now) > dump.max_data_loss,

@@ -31,7 +31,9 @@ def with_addresses(
     source: PlanInput, service: DesiredService, file: DesiredFile
 ) -> DesiredFile | Held:
     """Return a file of a service as it must be written now, or why it must stay as it is."""
-    for route in service.balancer.routes if service.balancer is not None else ():
+    if service.balancer is None:
+        return file
+    for route in service.balancer.routes:
         if file.path == route.allow_file:
             if _has_former_group(source, route):
                 return _waiting(route, "have no valid version under this name yet")
@@ -55,7 +57,9 @@ def with_addresses(
 
 def risk_of(source: PlanInput, service: DesiredService, found: ObservedFile) -> str:
     """Return the sources that new ports in ``publish`` would remove from a list, or empty text."""
-    for route in service.balancer.routes if service.balancer is not None else ():
+    if service.balancer is None:
+        return ""
+    for route in service.balancer.routes:
         if found.ports is not None and found.marked_path == route.allow_file:
             old = _approved(source, replace(route, listen=found.ports[0], port=found.ports[1]))
             new = _approved(source, route)

@@ -54,8 +54,9 @@ def switched_off(
         nic.slot for want in wants for nic in want.nics if nic.properties.get("firewall") == "1"
     }
     if off:
+        more = ", …" if len(nics) > 5 else ""
         yield (
-            f"The firewall is off on network interfaces: {', '.join(nics[:5])}{', …' * (len(nics) > 5)}.",
+            f"The firewall is off on network interfaces: {', '.join(nics[:5])}{more}.",
             f"The manifest has `firewall: true`. See what this change waits for: `qlop explain {off[0][1].vmid}`."
             if all(slot in declared for slot, _ in off)
             else "Write `firewall: true` for each interface in `networks` of the service.",

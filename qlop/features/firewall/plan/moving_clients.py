@@ -31,7 +31,9 @@ def with_old_addresses(builder: PlanBuilder, found: ServiceFirewall, wanted: Acc
 def _in_use(builder: PlanBuilder, name: ServiceName) -> Iterator[str]:
     """Yield the addresses that the declared guests of a service have, or get in a rollback."""
     desired = builder.source.desired
-    for guest_name in desired.services[name].guests if name in desired.services else ():
+    if name not in desired.services:
+        return
+    for guest_name in desired.services[name].guests:
         want = desired.guests[guest_name]
         if (guest := builder.ownership.owned.get(want.replica)) is not None:
             earlier = rollback_addresses(guest, builder.trial(want, guest))

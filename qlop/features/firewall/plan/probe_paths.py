@@ -101,7 +101,9 @@ def _places(
             yield Place(name=name, guest=guest), (address,) if address else network.addresses
     for name in sorted({allowed.source for allowed in access.allowed} - {service.name}):
         other = desired.services.get(ServiceName(name))
-        for guest_name in other.guests if other and name not in desired.cluster.networks else ():
+        if other is None or name in desired.cluster.networks:
+            continue
+        for guest_name in other.guests:
             if guest := _agent(builder, guest_name):
                 address = _address(builder, guest_name)
                 yield Place(name=name, guest=guest), (address,) if address else ()

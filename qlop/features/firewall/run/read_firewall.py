@@ -139,11 +139,10 @@ async def _rows(api: PveApi, call: PveCall) -> list[Mapping[str, str]]:
 def _member(row: Mapping[str, str]) -> str:
     """Return a member of a set with its prefix. Exclusions and aliases begin with ``!``."""
     try:
-        return "!" * (row.get("nomatch") == "1") + str(
-            ip_network(row.get("cidr", ""), strict=False)
-        )
+        network = ip_network(row.get("cidr", ""), strict=False)
     except ValueError:
         return f"!{row.get('cidr')}"
+    return f"!{network}" if row.get("nomatch") == "1" else str(network)
 
 
 # Read the firewall rules that a plan asks for. PVE does not log changes, so they are read

@@ -149,7 +149,9 @@ def _unhealthy_guests(builder: PlanBuilder) -> list[UnhealthyGuest]:
     """Return the unhealthy guests that run, have no action, and have rules."""
     source, found = builder.source, []
     for service in source.desired.services.values():
-        for name in service.guests if service.healing else ():
+        if not service.healing:
+            continue
+        for name in service.guests:
             want = source.desired.guests[name]
             guest = idle_guest(builder, want)
             health = source.observed.health.get(guest.vmid) if guest is not None else None

@@ -175,8 +175,10 @@ def _own_files(builder: PlanBuilder) -> Iterator[tuple[Subject, str, NodeName]]:
         return
     for node, files in sorted(listed.on_node.items(), reverse=True):
         storage = source_images.storage_of(builder, node)
-        for volume in sorted(files.value) if isinstance(files, Known) and storage else ():
-            if storage is not None and is_own(volume, builder.cluster_names):
+        if storage is None or not isinstance(files, Known):
+            continue
+        for volume in sorted(files.value):
+            if is_own(volume, builder.cluster_names):
                 yield subject_of(volume, None if storage.shared else node), volume, node
 
 

@@ -33,9 +33,12 @@ class ImageReader:
 
     async def read_due(self, now: datetime, asked: Questions, overview: Overview) -> None:
         """Read the lists if they are needed, and missing or old."""
+        if not asked.images:
+            self.found = None
+            return
         stores = {
             node: store
-            for (name, node), store in sorted(overview.storages.items() if asked.images else ())
+            for (name, node), store in sorted(overview.storages.items())
             if name == asked.images and store.active and node in overview.online
         }
         before, period = self.found, SOON if asked.awaits_images else PERIOD

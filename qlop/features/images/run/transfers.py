@@ -89,10 +89,13 @@ class Transfers:
             for one in running
             if isinstance(one, ObjectIntended) and one.options.get(source_file.ORIGIN)
         }
+        if not origins:
+            self._unwanted = set()
+            return
         guests = chain(desired.guests.values(), (one.guest for one in desired.templates.values()))
         wanted = {
             public(image.url).partition("#")[0] or image.appliance
-            for one in (guests if origins else ())
+            for one in guests
             if isinstance(one.source, FileSource) and (image := one.source.image)
         }
         self._unwanted = {subject for subject, origin in origins.items() if origin not in wanted}

@@ -77,10 +77,12 @@ def report(records: Iterable[JournalRecord], dumps: Iterable[DumpStatus] = ()) -
         match record:
             case RestoreTested(took=took):
                 tests[record.name].append(record)
-                measured[DATA_RECOVERY] += [took] if took is not None else []
+                if took is not None:
+                    measured[DATA_RECOVERY].append(took)
             case CopyChecked(recovery=Recovery() as recovery, took=took):
                 last[f"{recovery.value} of {record.name}"] = record
-                measured[_SCENARIOS[recovery]] += [took] if took is not None else []
+                if took is not None:
+                    measured[_SCENARIOS[recovery]].append(took)
             case TrialJudged(subject=name, result=TrialResult.BAD):
                 bad_since[name] = record.at
             case TrialJudged(subject=name, result=TrialResult.RESTORED) if name in bad_since:
@@ -243,7 +245,9 @@ def _points(document: Plain) -> dict[str, list[tuple[float, float]]]:
     """Return the time and the minutes of each successful test, by guest."""
     tests = document.get("tests") if isinstance(document, dict) else None
     found: dict[str, list[tuple[float, float]]] = defaultdict(list)
-    for test in tests if isinstance(tests, list) else ():
+    if not isinstance(tests, list):
+        return found
+    for test in tests:
         if isinstance(test, dict) and isinstance(seconds := test.get("recovery_s"), int | float):
             at = datetime.fromisoformat(str(test.get("at"))).timestamp()
             found[str(test.get("guest"))].append((at, seconds / 60))

@@ -163,9 +163,10 @@ class DataCheck:
         """Return why any storage may have a backup after ``since`` that qlop does not know."""
         guest, jobs = case.guest, self._duties.jobs
         names = self._used(case) | self.storages.names
-        for job in jobs.value.selecting(guest.vmid, guest.pool) if isinstance(jobs, Known) else ():
-            if job.runs_on(guest.node) and (name := job.found.options.get(backup_job.STORAGE)):
-                names.add(StorageId(name))
+        if isinstance(jobs, Known):
+            for job in jobs.value.selecting(guest.vmid, guest.pool):
+                if job.runs_on(guest.node) and (name := job.found.options.get(backup_job.STORAGE)):
+                    names.add(StorageId(name))
         return self.storages.doubt(guest, case.kept, names, since)
 
     def _awaits_run(self, case: _Case) -> bool:

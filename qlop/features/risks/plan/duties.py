@@ -50,7 +50,8 @@ class Duties:
         observed, self._now, self._memory = source.observed, source.cluster_now, memory
         self.jobs = jobs_in(observed)
         self._is_listed = observed.listed_backups is not None
-        memory.zones |= observed.listed_backups.zones if observed.listed_backups else {}
+        if observed.listed_backups:
+            memory.zones |= observed.listed_backups.zones
         self._of_job: dict[tuple[str, NodeName], Duty] = {}
         self._of_schedule: dict[object, Duty] = {}
         if memory.guests.keys() != observed.guests.keys():
@@ -144,7 +145,8 @@ class Duties:
         if event is None:
             return replace(guessed, guess=f"qlop can't read the schedule '{schedule}'")
         if not zone:
-            return replace(guessed, guess="the time zone of the node is unread" * self._is_listed)
+            guess = "the time zone of the node is unread" if self._is_listed else ""
+            return replace(guessed, guess=guess)
         try:
             coming, last = event.last_before(now + _AHEAD, zone), event.last_before(now, zone)
         except (ValueError, KeyError):

@@ -187,7 +187,9 @@ def _needed_since(observed: Observed, servers: Collection[StorageId]) -> datetim
     """Return a time before the last two runs of each job on these servers, in any time zone."""
     since = observed.taken_at - RECENT - _ZONES
     jobs = jobs_in(observed)
-    for job in jobs.value.all if servers and isinstance(jobs, Known) else ():
+    if not servers or not isinstance(jobs, Known):
+        return since
+    for job in jobs.value.all:
         options = job.found.options
         event = parse_event(options.get(backup_job.SCHEDULE, ""))
         if event is None or options.get(backup_job.STORAGE, "") not in {*servers, ""}:

@@ -120,11 +120,12 @@ def _node_lines(report: RiskReport, *, is_whole: bool) -> Iterator[Line]:
     for node in sorted(shown):
         names = _names([one for one in down if one.node == node], is_whole=is_whole)
         verb = "stays" if counts[node] == 1 else "stay"
-        parts = (
-            f"{counts[node]} of {report.running[node]} {verb} down: {names}" if names else "",
-            f"the result is unknown for {counted(unknown[node], 'guest')}" * bool(unknown[node]),
-        )
-        yield line(Span(f"  If {node} fails, ", Tone.STRONG), "; ".join(filter(None, parts)))
+        parts = []
+        if names:
+            parts.append(f"{counts[node]} of {report.running[node]} {verb} down: {names}")
+        if unknown[node]:
+            parts.append(f"the result is unknown for {counted(unknown[node], 'guest')}")
+        yield line(Span(f"  If {node} fails, ", Tone.STRONG), "; ".join(parts))
     if len(nodes) > len(shown):
         yield line(
             Span(f"  and {counted(len(nodes) - len(shown), 'more node')}: {_ALL}", Tone.DIM)
@@ -173,6 +174,11 @@ def _names(
     names = []
     for one in guests:
         detail = node_loss.detail_of(one) if isinstance(one, GuestLoss) else one.detail
-        more = ", ".join(filter(None, (str(one.vmid) * is_whole, detail * has_details)))
+        facts = []
+        if is_whole:
+            facts.append(str(one.vmid))
+        if has_details and detail:
+            facts.append(detail)
+        more = ", ".join(facts)
         names.append(f"{one.name} ({more})" if more else one.name)
     return first_names(names, len(names) if is_whole else NAMES_SHOWN - (len(names) > NAMES_SHOWN))

@@ -78,7 +78,8 @@ def _results(patching: PatchRound, labels: Labels) -> Iterator[str]:
         for row in patching.guests:
             if row.state is state:
                 counts = [counted(row.packages, "package")] if row.packages else []
-                counts += [f"{row.kept_back} kept back"] if row.kept_back else []
+                if row.kept_back:
+                    counts.append(f"{row.kept_back} kept back")
                 name = labels.of(row.name)
                 text = f"{name} ({', '.join(counts)})" if counts else name
                 by_reason.setdefault(labels.text(row.reason, labels.guests), []).append(text)

@@ -29,7 +29,8 @@ def kept_free(builder: PlanBuilder) -> Iterator[None]:
     node, and at least enough for the largest one.
     """
     kept: Counter[NodeName] = Counter()
-    for demands in () if builder.orders.restores else _demands(builder).values():
+    demands_by_node = {} if builder.orders.restores else _demands(builder)
+    for demands in demands_by_node.values():
         shares: Counter[NodeName] = Counter()
         for demand in demands:
             shares.update(dict.fromkeys(demand.nodes, demand.memory_bytes // len(demand.nodes)))
@@ -68,7 +69,9 @@ def _demands(builder: PlanBuilder) -> Mapping[NodeName, list[_Demand]]:
     """Return the guests that PVE HA would have to start, by their node."""
     source, found = builder.source, defaultdict(list)
     for service in source.desired.services.values():
-        for name in service.guests if service.survive and service.survive.ha else ():
+        if not service.survive or not service.survive.ha:
+            continue
+        for name in service.guests:
             want = source.desired.guests[name]
             guest = builder.ownership.owned.get(want.replica)
             chain = builder.actions.get(name, ())

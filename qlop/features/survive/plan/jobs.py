@@ -157,12 +157,13 @@ def with_space_advice(
 ) -> Held:
     """Return the hold of a failed first copy with advice. PVE's error hides that a target is full."""
     advice = backoff.snapshot_remedy(held.message)
-    for storage, size in () if advice else _reserving(builder, guest, needs, node):
-        if builder.capacity.storage_unused(storage) < 2 * size:
-            advice = (
-                f"Storage {storage.storage} may be too full on {node}: without Thin provision,"
-                " copies of disks need their size plus their data."
-            )
+    if not advice:
+        for storage, size in _reserving(builder, guest, needs, node):
+            if builder.capacity.storage_unused(storage) < 2 * size:
+                advice = (
+                    f"Storage {storage.storage} may be too full on {node}: without Thin provision,"
+                    " copies of disks need their size plus their data."
+                )
     return replace(held, remedy=f"{held.remedy} {advice}") if advice else held
 
 

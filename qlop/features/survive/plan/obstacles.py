@@ -125,11 +125,12 @@ def needs_of(
     devices = node_device.ties_of_options(options) | node_device.ties_of_disks(paths)
     if want.placement.allowed is None:
         devices |= dict.fromkeys(node_device.mounted_paths(options), node_device.PATH_HINT)
-    for key, hint in devices.items() if wanted.ha else ():
-        message = f"{key} exists only on one node, so the guest can't start on another node."
-        ties.append(
-            Held(reason=Hold.NO_DEVICE, message=message, remedy=sentence(hint.capitalize()))
-        )
+    if wanted.ha:
+        for key, hint in devices.items():
+            message = f"{key} exists only on one node, so the guest can't start on another node."
+            ties.append(
+                Held(reason=Hold.NO_DEVICE, message=message, remedy=sentence(hint.capitalize()))
+            )
     used = sorted(
         {disk.storage for disk in disks.values() if disk.storage in storages and disk.storage}
     )
@@ -157,7 +158,10 @@ def needs_of(
     ]
     sizes: Counter[StorageId] = Counter()
     for disk, name in copied:
-        sizes[name] += 0 if template_of(disk.volume) else disk.size_bytes or 0
+        size = disk.size_bytes or 0
+        if template_of(disk.volume):
+            size = 0
+        sizes[name] += size
     return Needs(
         volumes=frozenset(disk.volume for disk, _ in copied),
         sizes=sizes,

@@ -119,7 +119,8 @@ class GuestProtection:
             times = (self._jobs[one].state.synced_at for one in usable - lower)
             if newest := max(filter(None, times), default=None):
                 late = jobs.late(self._jobs, self._wanted.replication, newest)
-                lower |= set() if self._needs_memory_of(late, usable - lower) else late
+                if not self._needs_memory_of(late, usable - lower):
+                    lower |= late
             else:  # The ages are unknown.
                 lower |= rules.last_resorts(self._rule)
         lower |= self._drained(usable - lower)

@@ -62,7 +62,8 @@ def write(
         kind = SubjectKind.HA_RULE
         options |= {"type": ha_objects.NODE_RULE, "resources": ha_objects.sid_of(guest)}
         options |= {"strict": "1", "disable": "0"}
-        options |= {"affinity": "positive"} if have and _is_negative(have) else {}
+        if have and _is_negative(have):
+            options["affinity"] = "positive"
     subject = have.subject if have else Subject(kind, f"{writes.GROUP_PREFIX}{guest.vmid}")
     if have is None and subject.object_id in ha_objects.objects_of(builder.source.observed, kind):
         return None

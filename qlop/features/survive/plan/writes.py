@@ -47,7 +47,8 @@ def by_guest(builder: PlanBuilder) -> Mapping[VmId, Protection]:
         own = found[ha_objects.vmid_of(resource.subject.name)]
         own.resource = resource
         name = Subject(SubjectKind.HA_GROUP, resource.options.get("group", "")).object_id
-        own.rules += [groups[name]] if name in groups and not is_own(builder, groups[name]) else []
+        if name in groups and not is_own(builder, groups[name]):
+            own.rules.append(groups[name])
     for group in groups.values():
         if is_own(builder, group):
             found[ha_objects.vmid_of(group.subject.name.removeprefix(GROUP_PREFIX))].rules.append(

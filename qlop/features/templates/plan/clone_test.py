@@ -113,9 +113,9 @@ def _fault(report: BootReport, clone: TemplateVm, tested: TemplateVm) -> str:
 
 def _missing_address(report: BootReport, clone: TemplateVm) -> str:
     wanted = config_of(clone.guest).options.get("ipconfig0", "")
-    fixed = [
-        value for value in (() if isinstance(wanted, str) else wanted.values()) if "/" in value
-    ]
+    fixed = []
+    if not isinstance(wanted, str):
+        fixed = [value for value in wanted.values() if "/" in value]
     missing = (one for one in fixed if str(ip_interface(one)) not in report.addresses)
     return next(missing, "") or ("" if report.addresses else "an address")
 

@@ -98,8 +98,10 @@ def acme_files(
         words += ["--http", "--http.port", f":{CHALLENGE_PORT}"]
     else:
         words += ["--dns", acme.dns.provider]
-        words += ["--dns.resolvers", acme.dns.resolver] if acme.dns.resolver else []
-        words += [] if acme.dns.check_propagation else ["--dns.disable-cp"]
+        if acme.dns.resolver:
+            words += ["--dns.resolvers", acme.dns.resolver]
+        if not acme.dns.check_propagation:
+            words.append("--dns.disable-cp")
         yield DesiredFile(
             path=_ENVIRONMENT,
             content=f"{secrets.placeholder(acme.dns.credentials, files)}\n",

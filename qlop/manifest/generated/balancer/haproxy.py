@@ -88,8 +88,11 @@ def config_file(services: Sequence[Published], challenged: Sequence[str]) -> Des
     """Return haproxy.cfg. ``challenged`` are the addresses that answer challenges of ACME."""
     sections = [_frontend(port, services, challenged) for port in ports(services, challenged)]
     for one in services:
-        sections += [_backend(one), *(_write_path(one) if one.protocol != "tcp" else ())]
-        sections += _waf_path(one) if one.spec.waf else ()
+        sections.append(_backend(one))
+        if one.protocol != "tcp":
+            sections += _write_path(one)
+        if one.spec.waf:
+            sections += _waf_path(one)
     if challenged:
         sections.append(_challenge_backend(challenged))
     if restricted := [one for one in services if one.converted.service.access]:
@@ -154,9 +157,10 @@ def _frontend(
         yield "acl challenge path_beg /.well-known/acme-challenge/"
         yield "http-request allow if challenge"
     hosts = {one.route.host for one in own}
-    for one in services if port == HTTP_PORT else ():
-        if _is_redirected(one) and one.route.host not in hosts:
-            yield f"http-request redirect scheme https code 308 if {_is_host(one)}"
+    if port == HTTP_PORT:
+        for one in services:
+            if _is_redirected(one) and one.route.host not in hosts:
+                yield f"http-request redirect scheme https code 308 if {_is_host(one)}"
     yield from _restrictions(own, "http-request", "deny")
     if is_challenged:
         yield "use_backend qlop.acme if challenge"

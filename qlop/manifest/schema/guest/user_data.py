@@ -224,7 +224,9 @@ def _config_problems(name: str, text: str, *, is_template: bool) -> Iterator[Pro
         yield Problem("contradiction", message, hint, is_error)
     yield from _missing_modules(name, config.get("cloud_final_modules"), is_template=is_template)
     top = yaml.compose(text, yaml.SafeLoader)
-    for key, commands in top.value if top is not None else ():
+    if top is None:
+        return
+    for key, commands in top.value:
         if key.value in _WITHOUT_A_SHELL:
             yield from _placeholders(name, text, commands)
         if key.value in ("runcmd", "bootcmd") and isinstance(commands, yaml.SequenceNode):
@@ -257,8 +259,10 @@ def _has_password(config: dict[str, object]) -> bool:
     changes = found if isinstance(found := config.get("chpasswd"), dict) else {}
     users = [config, config.get("user")]
     for listed in (config.get("users"), changes.get("users")):
-        users += listed.values() if isinstance(listed, dict) else ()
-        users += listed if isinstance(listed, list) else ()
+        if isinstance(listed, dict):
+            users += listed.values()
+        elif isinstance(listed, list):
+            users += listed
     return bool(changes.get("list")) or any(
         user.get(key) not in (None, "", "!", "*")
         for user in users
@@ -275,7 +279,8 @@ def _checked(value: str, *, is_template: bool) -> str:
     if is_snippet(value):
         raise invalid_value("malformed", "a Template can't use a snippet", hint)
     if "\n" not in value and not value.startswith(("#", "{")):
-        hint += "" if is_template else " or STORAGE:snippets/FILE"
+        if not is_template:
+            hint += " or STORAGE:snippets/FILE"
         raise invalid_value("malformed", "userData is not valid", hint)
     for one in problems(value, is_template=is_template):
         if one.is_error:

@@ -62,7 +62,8 @@ class Trials:
             return
         if judged.index == WHOLE_SERVICE:
             self.bad.pop(judged.service, None)
-            self.bad |= {judged.service: others} if others else {}
+            if others:
+                self.bad[judged.service] = others
             return
         ended = self.trials.pop(replica, None)
         self.lost.discard(replica)

@@ -117,11 +117,13 @@ def _text(deeds: Sequence[Deed]) -> str:
         details = [*dict.fromkeys(one.detail for one in found if one.detail)]
         times = len(found) // len(guests)
         is_listed = times <= len(details) <= DETAILS_SHOWN
-        who = f"{min(guests)} " if len(guests) == 1 else f"{len(guests)} guests "
-        parts.append(
-            who * (guests != everybody)
-            + what
-            + f" {times} times" * (times > 1 and not is_listed)
-            + f" ({'; '.join(details[-DETAILS_SHOWN:])})" * bool(details)
-        )
+        text = what
+        if guests != everybody:
+            who = min(guests) if len(guests) == 1 else f"{len(guests)} guests"
+            text = f"{who} {what}"
+        if times > 1 and not is_listed:
+            text += f" {times} times"
+        if details:
+            text += f" ({'; '.join(details[-DETAILS_SHOWN:])})"
+        parts.append(text)
     return "; ".join(parts)

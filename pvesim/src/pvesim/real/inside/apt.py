@@ -51,7 +51,10 @@ def apt_get(services: Services, arguments: Sequence[str]) -> Answer:
     new = [name for name in words[1:] if words[0] == "install" and name not in installed]
     if unknown := [name for name in new if name not in available]:
         return 100, "", "".join(f"E: Unable to locate package {name}\n" for name in unknown)
-    for name in () if {"-s", "--simulate", "--dry-run"} & set(arguments) else new:
+    summary = f"0 upgraded, {len(new)} newly installed, 0 to remove and 0 not upgraded.\n"
+    if {"-s", "--simulate", "--dry-run"} & set(arguments):
+        return 0, summary, ""
+    for name in new:
         with status.open("a", encoding="utf-8") as stream:
             stream.write(available[name])
         if name == "mariadb-server":
@@ -60,4 +63,4 @@ def apt_get(services: Services, arguments: Sequence[str]) -> Answer:
         services.systemctl(["enable", unit])
         if not os.access(_POLICY, os.X_OK) or subprocess.call([_POLICY, unit, "start"]) != 101:
             services.systemctl(["start", unit])
-    return 0, f"0 upgraded, {len(new)} newly installed, 0 to remove and 0 not upgraded.\n", ""
+    return 0, summary, ""

@@ -48,7 +48,10 @@ def _overlay(target: Path, lower: str, changes: Path) -> None:
         (changes / name).mkdir(parents=True, exist_ok=True)
     options = f"lowerdir={lower},upperdir={changes}/upper,workdir={changes}/work"
     is_real_root = b"4294967295" in Path("/proc/self/uid_map").read_bytes()
-    options += ",index=off" if is_real_root else ",userxattr"
+    if is_real_root:
+        options += ",index=off"
+    else:
+        options += ",userxattr"
     _mount("overlay", target, "overlay", options=options)
 
 

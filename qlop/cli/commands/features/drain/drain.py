@@ -271,10 +271,12 @@ def _show_end(last: NodeDrain | None, text: str, *, as_json: bool) -> None:
     if as_json:
         terminal.show_json(json_value(last))
         return
-    guests = (  # The id of an approval changes with the target of the move. The name stays.
-        replace(one, remedy=one.remedy.replace(one.approval, one.name))
-        if one.approval and one.is_managed
-        else one
-        for one in (last.guests if last is not None else ())
-    )
-    terminal.show([line(text), *(shown for guest in guests for shown in guest_lines(guest))])
+    lines = [line(text)]
+    if last is not None:
+        for guest in last.guests:
+            remedy = guest.remedy
+            if guest.approval and guest.is_managed:
+                # The id of an approval changes with the target of the move. The name stays.
+                remedy = remedy.replace(guest.approval, guest.name)
+            lines += guest_lines(replace(guest, remedy=remedy))
+    terminal.show(lines)

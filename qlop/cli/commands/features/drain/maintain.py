@@ -20,7 +20,7 @@ from qlop.features.drain.run.read_ceph import CephState
 from qlop.features.drain.show.drain import step_lines
 from qlop.model.guest.health import Condition
 from qlop.model.guest.purpose import purpose_of
-from qlop.model.ids import NodeName
+from qlop.model.ids import NodeName, VmId
 from qlop.model.orders.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.ports import ErrorKind, PortError
@@ -92,8 +92,13 @@ def maintain(
     names = sorted(
         {drain.checked_node(node, given) for node in nodes or ()} or source.observed.nodes
     )
+    site = _Site(given, _shells(names, source, given) if patch else {})
+    unmanaged: dict[VmId, str] = {}
+    if include_unmanaged:
+        for node in names:
+            unmanaged.update(drain.unmanaged_on(node, source, plan))
     run = Maintenance(
-        site=_Site(given, _shells(names, source, given) if patch else {}),
+        site=site,
         file=file,
         clock=SystemClock(),
         ids=SystemIds(),
@@ -102,11 +107,7 @@ def maintain(
         by=order_options.claimed_author(),
         reason=given.reason or "qlop maintain",
         needs_spare=not no_spare,
-        unmanaged={
-            vmid: hardware_id
-            for node in (names if include_unmanaged else ())
-            for vmid, hardware_id in drain.unmanaged_on(node, source, plan).items()
-        },
+        unmanaged=unmanaged,
         hand_over=None if patch else _hand_over,
     )
     flags = {"--all": everything, "--patch": patch, "--no-spare": no_spare}

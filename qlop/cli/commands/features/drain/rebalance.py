@@ -84,6 +84,7 @@ def _follow(order: str, given: OrderOptions) -> int:
     need = need_of(hold_in(text)) if text and not status.stalled else Need.PERSON
     word = end_word(Stage.DONE if is_done else Stage.HELD, need)
     lines = [line(word, ": ", text or "The order is not in force. See `qlop history`.")]
-    lines += [line(f"  The order stays. To end it: `qlop revoke {order}`.")] if is_in_force else []
+    if is_in_force:
+        lines.append(line(f"  The order stays. To end it: `qlop revoke {order}`."))
     terminal.show_on_stderr(lines)
     return options.CONVERGED if is_done else options.HELD

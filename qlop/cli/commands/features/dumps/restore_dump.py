@@ -148,7 +148,8 @@ def restore_dump(
         _confirm(request, confirm)
     note = dump_tasks.do(request, socket)
     text = f": {', '.join(new for _, new in request.databases)} in {into}, with all rows"
-    text += " of this dump, which has flaws" if chosen.get("flaws") else ""
+    if chosen.get("flaws"):
+        text += " of this dump, which has flaws"
     terminal.say(Span("restored", Tone.GOOD), text)
     if note:
         dump_tasks.warn(note)

@@ -63,10 +63,10 @@ def restart(
         )
     if stopped := [one for one in named if one not in chosen]:
         terminal.show_note(f"Not running, so not restarted: {', '.join(stopped)}.")
-    for one in sorted(running.keys() & state.with_restart) if not reset else ():
-        terminal.show_note(
-            f"The restart of {one} also applies a waiting change: {state.with_restart[one]}."
-        )
+    if not reset:
+        for guest in sorted(running.keys() & state.with_restart):
+            change = state.with_restart[guest]
+            terminal.show_note(f"The restart of {guest} also applies a waiting change: {change}.")
     orders = [
         Restart(
             **order_options.head(given, default=RESTART_WITHIN * len(chosen)),

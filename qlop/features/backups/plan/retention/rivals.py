@@ -120,7 +120,10 @@ def _runs(own: RetentionPolicy, rivals: list[Rival]) -> Iterator[tuple[datetime,
     has_weeks = own.keep.weekly or any(one.keep.weekly for one in rivals)
     crosses_months = has_weeks and (own.keep.monthly or own.keep.yearly)
     margin = 2 * max(steps_of(cron)[0] for cron in crons) + _MONTH_DAYS
-    end = _START + timedelta(min(reach + margin + _YEAR_DAYS * bool(crosses_months), _DAYS_MAX))
+    span_days = reach + margin
+    if crosses_months:
+        span_days += _YEAR_DAYS
+    end = _START + timedelta(min(span_days, _DAYS_MAX))
 
     def of(place: int, cron: str) -> Iterator[tuple[datetime, int]]:
         schedule = RetentionPolicy(keep=own.keep, cron=cron).schedule("UTC")

@@ -176,7 +176,7 @@ class Dumper:
         lost_history = await self._lost_history(tables)
         history = not lost_history and any(one.period for one in tables)
         plain = [one for one in tables if not one.is_in_snapshots]
-        options = ["--dump-history"] * history
+        options = ["--dump-history"] if history else []
         options += [f"--ignore-table={self.database}.{one}" for one in stale]
         # A TRUNCATE of one of these may have ended the first attempt.
         emptied = [one.bare_name for one in scratch if one.is_in_snapshots and self.attempt > 1]
@@ -403,7 +403,9 @@ def check_grants(
     found = [match for line in grants if (match := _GRANT.match(line))]
     # Routines and accounts are in the database mysql. No database has the empty name.
     wanted = [*((one, NEEDED) for one in databases), ("mysql", NEEDED[:1])]
-    for database, needed in [("", NEEDED[:1])] * are_all + wanted:
+    if are_all:
+        wanted.insert(0, ("", NEEDED[:1]))
+    for database, needed in wanted:
         missing = ", ".join(one for one in needed if not _is_granted(found, one, database))
         if missing:
             user, _, host = account.rpartition("@")

@@ -333,7 +333,8 @@ async def _add_new(steps: _Steps, session: SqlSession, swap: Swap, script: str) 
     code, views = mariadb_scripts.code_and_views(script)
     options = mariadb_scripts.database_options(swap.stored.properties, swap.stored.comment)
     steps.code += [f"ALTER DATABASE {name} {options};", f"USE {name}", code, *guards]
-    steps.views += [] if swap.is_copy else [f"USE {name}", views]
+    if not swap.is_copy:
+        steps.views += [f"USE {name}", views]
 
 
 async def _keys(session: SqlSession) -> list[_Key]:
@@ -362,7 +363,8 @@ def _add_keys(steps: _Steps, keys: Sequence[_Key], swaps: Sequence[Swap]) -> Non
         elif is_outer and {key.schema, key.target} & kept.keys():
             alter = f"ALTER TABLE {quoted(kept.get(key.schema, key.schema))}.{quoted(key.table)}"
             steps.code.append(f"{alter} DROP FOREIGN KEY {quoted(key.name)};")
-            steps.code += [] if key.schema in kept else [f"{alter} {key.added()};"]
+            if key.schema not in kept:
+                steps.code.append(f"{alter} {key.added()};")
         elif (name := final.get(key.schema)) and (name, key.name.lower()) in taken:
             if key.name.startswith(f"{key.table}_ibfk_"):
                 continue  # Such a name follows that of its table.
@@ -432,7 +434,8 @@ async def _definitions(server: DatabaseServer, name: str) -> str:
 async def _code(server: DatabaseServer, swap: Swap) -> str:
     """Return the dump of a database without its tables."""
     program = mariadb_scripts.without_tables(swap.load.original, swap.name)
-    program += mariadb_scripts.renaming(swap.load.original, swap.name) if swap.is_copy else ""
+    if swap.is_copy:
+        program += mariadb_scripts.renaming(swap.load.original, swap.name)
     script = f'{EXPAND} | LC_ALL=C sed -E "$1"'
     return checked("sed", await exchange(server.shell, script, program, feed=swap.load.feed))
 

@@ -115,13 +115,16 @@ async def tables(session: SqlSession) -> list[Table]:
     for table, engine, is_versioned, defined_at in await session.rows(_TABLES):
         period = {name: kind for name, kind, is_period in columns[table] if is_period}
         if engine.upper() not in _WITHOUT_ROWS:
+            period_columns: tuple[str, ...] = ()
+            if int(is_versioned):
+                period_columns = tuple(period) or ("row_start", "row_end")
             found.append(
                 Table(
                     name=quoted(unhex(table)),
                     engine=engine,
                     columns=tuple(name for name, _, _ in columns[table] if name not in period),
                     probes=tuple(probes[table]),
-                    period=(tuple(period) or ("row_start", "row_end")) * int(is_versioned),
+                    period=period_columns,
                     has_transaction_ids="bigint" in period.values(),
                     defined_at=int(defined_at),
                 )

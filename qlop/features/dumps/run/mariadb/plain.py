@@ -125,9 +125,14 @@ class Mysql(Mariadb):
             await session.rows("SET @none = 0 /*!80017 , print_identified_with_as_hex = ON */")
             for user, host, is_role in await session.rows(_ACCOUNTS):
                 name = account(unhex(user), unhex(host))
-                shown = [f"SHOW CREATE USER {name}"] * (shows_users and is_role == "0")
-                rows = await session.rows(*shown, f"SHOW GRANTS FOR {name}")
-                lines += [f"{_ACCOUNT}{name}", *[f"CREATE ROLE {name};"] * int(is_role)]
+                queries = []
+                if shows_users and is_role == "0":
+                    queries.append(f"SHOW CREATE USER {name}")
+                queries.append(f"SHOW GRANTS FOR {name}")
+                rows = await session.rows(*queries)
+                lines.append(f"{_ACCOUNT}{name}")
+                if int(is_role):
+                    lines.append(f"CREATE ROLE {name};")
                 lines += ["\t".join(row) + ";" for row in rows]
         script = "\n".join(one for one in lines if not one.startswith(mariadb_scripts.UNWANTED))
         script = re.sub(r"(?m)^CREATE (USER|ROLE) ", r"\g<0>IF NOT EXISTS ", script)
@@ -177,9 +182,13 @@ class Mysql(Mariadb):
     @override
     async def create(self, database: str, *, properties: str, comment: str) -> None:
         name, options = quoted(database), mariadb_scripts.database_options(properties)
-        mark = f"CREATE TABLE {name}.{_COMMENT} (a int PRIMARY KEY) COMMENT {literal(comment)}"
+        statements = [f"CREATE DATABASE {name} {options}"]
+        if comment:
+            statements.append(
+                f"CREATE TABLE {name}.{_COMMENT} (a int PRIMARY KEY) COMMENT {literal(comment)}"
+            )
         async with self._connected() as session:
-            await session.rows(f"CREATE DATABASE {name} {options}", *[mark] * bool(comment))
+            await session.rows(*statements)
 
     @override
     async def load(self, load: Load) -> None:
@@ -247,7 +256,8 @@ class Mysql(Mariadb):
                     f"{loaded}.{quoted(table)} TO {quoted(swap.name)}.{quoted(table)}"
                     for table in await _tables(session, swap.load.name)
                 ]
-            await session.rows(*[f"RENAME TABLE {', '.join(moves)}"] * bool(moves))
+            statements = [f"RENAME TABLE {', '.join(moves)}"] if moves else []
+            await session.rows(*statements)
         except DumpError as error:
             async with self._connected() as other:
                 for name in created:
@@ -264,7 +274,8 @@ class Mysql(Mariadb):
         for swap in swaps:
             is_test = swap.load.purpose is Purpose.TEST
             program = mariadb_scripts.without_tables(swap.name, swap.name) + _OLD_MODE
-            program += _NO_EVENTS if is_test else ""
+            if is_test:
+                program += _NO_EVENTS
             script = f'{EXPAND} | LC_ALL=C sed -E "$1"'
             text = checked("sed", await exchange(self.shell, script, program, feed=swap.load.feed))
             if is_test:  # The test guest lacks the accounts.

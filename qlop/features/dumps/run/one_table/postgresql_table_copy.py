@@ -108,10 +108,10 @@ async def restore(job: TableJob) -> TableCopy:
     if children:
         notes.append(f"The copy lacks the rows of tables that inherit: {', '.join(children)}.")
     shared = [one for one in live.values() if one.name in dumped]
-    value = {
-        one.name: f"dumped.{one.name}" + f"::{one.base_type}" * (one.name in as_text)
-        for one in shared
-    }
+    value = {}
+    for column in shared:
+        cast = f"::{column.base_type}" if column.name in as_text else ""
+        value[column.name] = f"dumped.{column.name}{cast}"
     key = [one.name for one in live.values() if one.is_key]
     changes = ", ".join(
         f"{one.name} = {value[one.name]}"
@@ -124,6 +124,7 @@ async def restore(job: TableJob) -> TableCopy:
         for one in shared
         if one.sequence
     ]
+    has_identity = any(column.is_identity for column in shared)
     return TableCopy(
         original=table,
         name=name,
@@ -134,7 +135,7 @@ async def restore(job: TableJob) -> TableCopy:
         update=changes and f"UPDATE {table} AS live\nSET {changes}\nFROM {name} AS dumped",
         definition=before,
         afterwards=[*numbers, *after],
-        overriding=" OVERRIDING SYSTEM VALUE" * any(one.is_identity for one in shared),
+        overriding=" OVERRIDING SYSTEM VALUE" if has_identity else "",
     )
 
 
@@ -193,7 +194,8 @@ async def _copy(
 ) -> tuple[str, int, list[str]]:
     """Create the copy, and compare it before the commit. Return its name, its rows and notes."""
     (schema, bare), work, notes = table_names.parts(table), job.load.name, []
-    source = await _source(job, table, [one + "::text" * (one in as_text) for one in columns])
+    selected = [f"{column}::text" if column in as_text else column for column in columns]
+    source = await _source(job, table, selected)
     types = ", ".join(
         f"{name} {'text' if name in as_text else one.type}" for name, one in columns.items()
     )

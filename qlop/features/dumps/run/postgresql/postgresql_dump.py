@@ -170,12 +170,12 @@ async def _attempt(  # noqa: PLR0917
     is_exact = (
         await session.value("SELECT has_table_privilege('pg_user_mapping', 'SELECT')") == "t"
     )
+    condition = _WITH_OPTIONS if is_exact else ""
+    hidden = await session.rows(_HIDDEN.format(condition))
     return DumpedDatabase(
         flaws=tuple(
-            [
-                f"The dump of database {database} lacks the {unhex(what)}. Run: ALTER ROLE {role} SUPERUSER;"
-                for what, role in await session.rows(_HIDDEN.format(_WITH_OPTIONS * is_exact))
-            ]
+            f"The dump of database {database} lacks the {unhex(what)}. Run: ALTER ROLE {role} SUPERUSER;"
+            for what, role in hidden
         ),
         rows={table: (one.rows, one.rows) for table, one in found.items()},
         checksums={table: one.checksum for table, one in found.items()},

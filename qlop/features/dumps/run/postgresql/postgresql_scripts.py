@@ -55,7 +55,8 @@ def accounts(script: str, server: Server, purpose: Purpose) -> list[str]:
             is_wanted = purpose is Purpose.USE and not creates and role[1] != server.own_role
         else:
             is_wanted = True
-            created += [role[1]] if creates else []
+            if creates:
+                created.append(role[1])
         if is_wanted:
             chosen.append(_for_version(statement, server.version))
     if purpose is Purpose.USE:

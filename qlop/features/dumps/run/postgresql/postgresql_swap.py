@@ -82,7 +82,9 @@ async def subscriptions(session: SqlSession, database: str, condition: str = "tr
 
 def closing(swap: Swap) -> str:
     """Return the statement that keeps all clients out of the loaded database, under any name."""
-    text = "qlop restores this database" + f". The old one is {swap.kept}" * bool(swap.kept)
+    text = "qlop restores this database"
+    if swap.kept:
+        text += f". The old one is {swap.kept}"
     return f"ALTER DATABASE {swap.load.name} SET {CLOSING} = {literal(text)}"
 
 

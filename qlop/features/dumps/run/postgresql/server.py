@@ -273,7 +273,9 @@ class Postgresql(DatabaseServer):
                 async with self._connected(outside) as session:
                     await session.rows(back)
             except (DumpError, PortError) as error:
-                old = f" If database {lent.kept} exists, it has the old data." * bool(lent.kept)
+                old = ""
+                if lent.kept:
+                    old = f" If database {lent.kept} exists, it has the old data."
                 raise UnsureError(
                     f"The restore was interrupted. Database {lent.name} may be incomplete and"
                     f" refuse clients.{old} Restore again with --replace. The cause: {error}"
