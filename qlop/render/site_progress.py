@@ -108,7 +108,9 @@ def _dumps(
     want: DesiredGuest, guest: SubjectStatus, status: Status, loads: Mapping[str, DumpTask | None]
 ) -> GuestProgress | None:
     """Return how far the dumps of a restored guest are, None if it waits for none."""
-    for order in status.orders if guest.power is Power.RUNNING else ():
+    if guest.power is not Power.RUNNING:
+        return None
+    for order in status.orders:
         if isinstance(order, Restore) and order.dumps and order.replica == want.replica:
             problem = (
                 f"The manifests don't have it. To go on without it: `qlop revoke {order.id}`."

@@ -44,10 +44,13 @@ def check_changes(
     origins: ValueOrigins, spec: ServiceSpec, cluster: ClusterSpec | None
 ) -> Iterator[Finding]:
     """Yield the errors in ``changes`` and ``windows``."""
-    for name in (spec.changes.fields or {}) if spec.changes is not None else ():
-        if not _is_field(name):
-            message = f"unknown field {name}"
-            yield origins.error(("changes", "fields", name), "unknown-field", message, _hint(name))
+    if spec.changes is not None and spec.changes.fields:
+        for name in spec.changes.fields:
+            if not _is_field(name):
+                message = f"unknown field {name}"
+                yield origins.error(
+                    ("changes", "fields", name), "unknown-field", message, _hint(name)
+                )
     yield from check_windows(origins, spec.windows or (), ("windows",), cluster)
     waiting = _waiting_for_window(spec)
     has_windows = bool(names_of(cluster) if spec.windows is None else spec.windows)
@@ -139,5 +142,6 @@ def check_window(
 
 def names_of(cluster: ClusterSpec | None) -> set[str]:
     """Return the names of the windows of the cluster."""
-    policy = cluster.policy if cluster is not None else None
-    return {str(window.name) for window in (policy.windows or () if policy is not None else ())}
+    if cluster is None or cluster.policy is None:
+        return set()
+    return {str(window.name) for window in cluster.policy.windows or ()}

@@ -166,7 +166,9 @@ def fixed_differences(kind: GuestKind, key: str, want: Properties, have: Propert
 def excluding(kind: GuestKind, key: str, properties: Properties) -> tuple[str, ...]:
     """Return two properties that PVE refuses together, or none."""
     rule = rule_for(kind, key)
-    for pair in rule.excludes if rule is not None else ():
+    if rule is None:
+        return ()
+    for pair in rule.excludes:
         if _has_both(properties, pair):
             return pair
     return ()

@@ -294,7 +294,8 @@ def _undoing(
     steps = [*config_actions.steps_for(part, guest, have, diff, builder.source.history, digest="")]
     steps += filter(None, [config_actions.pool_step(want, guest, have)] if POOL in keys else [])
     rebooting = reboot_writes.needing_reboot(diff, want.kind, have)
-    rebooting -= reboot_writes.in_effect_already(want, guest, have) if rebooting else set()
+    if rebooting:
+        rebooting -= reboot_writes.in_effect_already(want, guest, have)
     if POWER in keys:
         switch = power.plan_power(builder, want, guest, have).steps
         steps = [*steps, *switch] if switch else []

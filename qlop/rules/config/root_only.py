@@ -243,9 +243,12 @@ def _edit(guest: ObservedGuest, values: Mapping[str, str]) -> str:
     """
     lines, deletions = [], []
     for key, value in sorted(values.items()):
-        raw = [one.replace(" =", ":", 1) for one in value.splitlines()]
-        lines += raw if key == "lxc" else [f"{key}: {value}"]
-        deletions.append(_DELETE_RAW_LINES if key == "lxc" else f"/^{key}:/d")
+        if key == "lxc":
+            lines += [raw.replace(" =", ":", 1) for raw in value.splitlines()]
+            deletions.append(_DELETE_RAW_LINES)
+        else:
+            lines.append(f"{key}: {value}")
+            deletions.append(f"/^{key}:/d")
     scripts = ["1i " + one.replace("\\", "\\\\") for one in lines]
     scripts += [rf"1,/^\[/{{{deletion}}}" for deletion in deletions]
     lock, file = (path.format(guest.vmid) for path in _FILES[guest.kind])

@@ -19,10 +19,11 @@ class Starts:
 
     def is_awaited(self, stopped: set[str], drain: NodeDrain | None, now: float) -> bool:
         """Return whether a guest is off for its move, and may start without a person."""
-        for move in drain.guests if drain is not None else ():
-            if move.state is not MoveState.BLOCKED:
-                self._moved_at[move.name] = now
-            elif move.hold not in TEMPORARY_HOLDS:
-                self._moved_at.pop(move.name, None)
+        if drain is not None:
+            for move in drain.guests:
+                if move.state is not MoveState.BLOCKED:
+                    self._moved_at[move.name] = now
+                elif move.hold not in TEMPORARY_HOLDS:
+                    self._moved_at.pop(move.name, None)
         off = self.running & stopped
         return any(name in off and now - at < START_S for name, at in self._moved_at.items())

@@ -84,8 +84,10 @@ def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeD
     if node in builder.capacity.drained:
         state, warning = _state(builder, node, moves, guests)
     if state is DrainState.DRAINED:
-        ceph = "Ceph must be healthy before a reboot: `ceph status`." * has_ceph_storage(source)
-        warning = " ".join(filter(None, (homes.runner_note(builder, node), warning, ceph)))
+        notes = [homes.runner_note(builder, node), warning]
+        if has_ceph_storage(source):
+            notes.append("Ceph must be healthy before a reboot: `ceph status`.")
+        warning = " ".join(note for note in notes if note)
     return NodeDrain(
         node=node,
         state=state,

@@ -172,8 +172,10 @@ class TemplatePlan:
 
     def _unneeded_hold(self) -> Held | None:
         """Return the hold of the first build while all guests of the template stay missing."""
+        if self._current:
+            return None
         builder, first = self.builder, None
-        for want in () if self._current else builder.source.desired.guests.values():
+        for want in builder.source.desired.guests.values():
             source = want.source
             if not (isinstance(source, CloneSource) and source.is_built):
                 continue
