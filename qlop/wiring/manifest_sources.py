@@ -97,7 +97,9 @@ def add_git(
 ) -> "FleetMember | None":
     """Let ``watch`` request cycles. Return what exchanges reports with a fleet, if there is one."""
     parts.git = watch
-    parts.sources += (watch, comments) if comments is not None else (watch,)
+    parts.sources.append(watch)
+    if comments is not None:
+        parts.sources.append(comments)
     parts.cycle_runner.source_findings = parts.sources.findings
     watch.on_commit = partial(parts.triggers.request_read, "new commit")
     watch.on_problem = partial(parts.triggers.request_cycle, "state of git changed")
