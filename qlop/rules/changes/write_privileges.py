@@ -36,4 +36,4 @@ def _privilege_for(change: Change) -> str:
     rule = VM_RULES.get(option) or CONTAINER_RULES.get(option)
     if rule is None or rule.right in {Right.ROOT, Right.UNCHECKED}:
         return ""
-    return rule.right.value
+    return str(rule.right.value)

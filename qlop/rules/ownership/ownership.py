@@ -264,6 +264,7 @@ def unread_hold(ownership: Ownership, consequence: str) -> Held | None:
         )
 
     offline_nodes = [guest.node for guest in failed if guest.node in ownership.offline]
+    remedy: str
     if offline_nodes:
         remedy = offline_remedy(offline_nodes[0])
     else:

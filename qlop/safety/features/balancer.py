@@ -42,7 +42,7 @@ def _check_servers(
     configured_ports = _configured_ports(source, action)
 
     allowed_addresses = _addresses_of(source, published)
-    allowed_ports = {(route.service, route.port) for route in routes}
+    allowed_ports: set[tuple[str, int]] = {(route.service, route.port) for route in routes}
     allowed_ports.update(configured_ports)
     for server in balancer.servers:  # What the balancer has now may stay.
         allowed_addresses.add((server.replica, server.address))

@@ -127,4 +127,6 @@ def test_witnesses_read_all_routes() -> None:
     routes = {route for route in compatibility.listed() if route.startswith("GET ")}
     read = {" ".join(read.kind.split()[:2]) for name in WITNESSES for read in _reads(name)}
 
-    assert routes - read == IN_NO_STORY | OF_PROTECTIONS, "add a story with the new route to WITNESSES"
+    assert routes - read == IN_NO_STORY | OF_PROTECTIONS, (
+        "add a story with the new route to WITNESSES"
+    )
