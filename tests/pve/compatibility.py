@@ -378,22 +378,16 @@ If you update to 9.3, do these two things:
 From pve-manager 9.2.33, PVE gives each VM and container an *identity*: a random `uid` and a registration time `rtime`,
 in the option `meta` (`PVE/GuestIdentity.pm` in pve-guest-common).
 
-qlop neither reads nor writes this identity. qlop recognises its guests by the VMID, the owner mark in the notes, and a
-hardware id. The hardware id is the SMBIOS UUID of a VM, or the first MAC address of a container.
+qlop neither reads nor writes this identity. It [recognises its guests](guarantees.md#identity) in another way.
 
 | what PVE does | what this means for qlop |
 |---|---|
-| A guest without an identity gets one when its configuration is written the next time. | Nothing changes, because qlop does not compare `meta` with the manifest. Tests on the simulator add and change `meta` in a VM and a container, and restore both guests. |
-| A guest that is restored to a free VMID gets the `uid` of the backup, unless another guest has this `uid`. | Nothing changes. A test copy or a swapped guest has another `uid` than its original, and also has its own owner mark. |
 | A restore over a guest with another `uid` fails, unless it has the option `allow-identity-mismatch`. What a failed restore leaves behind accepts the same `uid` again. | qlop never sends this option. The only guest that qlop restores over is the empty VM from a failed restore. If PVE refuses that restore, delete the empty VM. |
 | A guest with an identity can't migrate to a node older than 9.2.33, because that node would delete the identity. | qlop does not check this before a migration. So the drain of an updated node can fail while other nodes are older. |
 
 ### MACs
 
-If a network card of a VM has no MAC address in the backup, a restore now adds one. Existing MAC addresses stay (see the
-tests of the restore in qemu-server). This does not affect qlop, because the hardware id of a VM is not a MAC address.
-
-There are reports that PVE also saves MAC addresses when a guest starts. The source code for this was not found, and
+There are reports that PVE saves MAC addresses when a guest starts. The source code for this was not found, and
 neither was the code for containers. If PVE only adds missing addresses, one kind of guest is affected: a container
 whose first network card had no MAC address. If the hardware id of a guest does change, qlop holds the guest, and
 changes nothing on it.
