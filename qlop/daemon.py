@@ -247,7 +247,7 @@ class Daemon:
             self._manifests.on_end = partial(
                 parts.triggers.request_read, "reader of manifests ended"
             )
-            self._manifests.on_result = partial(parts.triggers.request_cycle, "manifests changed")
+            self._manifests.on_result = partial(parts.triggers.request_cycle, "manifests read")
             if self._git is not None:
                 self._comments = comments_for(
                     parts, self.manifests_at, self.preview, lambda: self._last

@@ -52,7 +52,10 @@ class Strict(Enum):
 
 
 class Care(Enum):
-    """Whether the guest still gets its backups, healing and ordered restarts."""
+    """Whether the hold itself stops the guest's backups, healing and ordered restarts.
+
+    A freeze, a suspension, a lost quorum and a missing guest stop them by rules of their own.
+    """
 
     GOES_ON = auto()
     NO_ROUTINE = auto()

@@ -19,7 +19,9 @@ from qlop.system.tls import client_context
 
 HTTP = http_client.Client(timeout_s=3, bytes_max=64 * 1024)
 """If a member hangs, the others must be asked before the lease expires."""
-_COMPACT = "; compact it and set --auto-compaction-retention, see docs/standby.md#if-the-node-of-qlop-fails"
+_COMPACT = (
+    "; compact it and set --auto-compaction-retention, see docs/standby.md#the-lease-in-etcd"
+)
 
 
 class EtcdStore:

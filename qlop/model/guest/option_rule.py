@@ -44,7 +44,7 @@ class Right(Enum):
     ROOT = "root@pam"
     """No token can write the option, with any value."""
     UNCHECKED = ""
-    """qlop gives no warning. This is for options whose writes wait for no reboot."""
+    """qlop does not check the privilege, and gives no warning. Most such writes wait for no reboot."""
 
 
 class Shown(Enum):

@@ -63,4 +63,6 @@ def _kind_of_failure(error: BaseException | None) -> str | None:
         return "no-answer"
     if isinstance(error, PortError):
         return error.kind.value
+    if isinstance(error, Exception):  # Such as a download that does not fit on the disk.
+        return "local-error"
     return "cancelled"

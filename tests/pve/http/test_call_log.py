@@ -10,6 +10,7 @@ import pytest
 import structlog
 
 from qlop.ports import ErrorKind, Method, PortError, PveCall, Upload
+from qlop.pve.http import call_log
 from qlop.settings.reporting import LogLevel
 from tests.pve.http.https_server import Answer, make_certificate, serving
 from tests.pve.http.test_client import MUTATION, READ, always, ask, client, refusal, settings
@@ -141,3 +142,12 @@ def test_calls_are_not_logged_at_info_or_before_structlog_is_set_up(certificate,
         ask(server, READ)
 
     assert (stream.getvalue(), *capsys.readouterr()) == ("", "", "")
+
+
+def test_full_disk_is_no_cancelled_call():
+    stream = json_stream(LogLevel.DEBUG)
+
+    with pytest.raises(OSError, match="No space"), call_log.logged("127.0.0.1:8006", READ):
+        raise OSError(28, "No space left on device")
+
+    assert endings(stream) == [(None, "local-error")]
