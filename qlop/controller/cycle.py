@@ -176,6 +176,7 @@ class CycleRunner:
         now = self.clock.now()
         cycle = CycleId(self.ids.cycle_id())
         self.waiting_marks = None
+        # A qlop that only watches the cluster needs no manifests, and makes no plan.
         if self.watching is not None:
             return self._publish(await self._watch(self.watching, now, cycle))
 
@@ -189,7 +190,8 @@ class CycleRunner:
         executor = self.executor if act else None
         if executor is not None and self.is_leading():
             self._uptime.record(executor, self.history, now)
-        # The plan may miss the effect of an action that ends from here on, and so repeat it.
+        # The plan may miss the effect of an action that ends from here on. With this count, the
+        # executor notices that, and does not repeat the action.
         finished_before = executor.finished_count if executor is not None else 0
 
         source, plan = await self._observe_and_plan(active, active.desired, now, executor)
@@ -209,6 +211,8 @@ class CycleRunner:
         self, active: ActiveManifests, desired: Desired, now: datetime, executor: "Executor | None"
     ) -> tuple[PlanInput, Plan]:
         """Return the checked plan and its input. Observe again while the plan needs more data."""
+        # Questions name the extra data that a plan needs, such as backups. They rarely change, so
+        # those of the last plan usually save a second observation.
         questions = self._last_plan.questions if self._last_plan is not None else FIRST
         source = await self._observe(active, desired, now, questions, executor)
         plan = self._plan(source)
@@ -243,10 +247,12 @@ class CycleRunner:
                 limits=source.desired.cluster.policy.limits,
                 waiting=waiting_for_node(source.history, source.observed),
             )
+            # In a large adoption, the remaining owner marks follow without a new plan.
             self.waiting_marks = WaitingMarks.of(allowed, started, finished_before)
             result = replace(result, started=started, noted=noted)
+        # One of qlop's own restarts may block a reset that a person has ordered.
         await stop_overruled(executor, source, report)
-        self.features.follow(plan, report)
+        self.features.follow(plan, report)  # Starts or ends a load test.
         return result
 
     def _has_checked_journal(self, source: PlanInput, plan: Plan, report: Status) -> bool:
@@ -254,16 +260,17 @@ class CycleRunner:
         if report.stalled:
             return False
         if plan.questions.past_of and source.observed.past_tasks is None:
-            return False
+            return False  # The plan has asked for PVE's old tasks, and they were not read yet.
         return not self._is_absence_unchecked()
 
     async def _watch(self, statuses: WatchStatus, now: datetime, cycle: CycleId) -> CycleResult:
-        """Return the result of a cycle without manifests and without a plan."""
+        """Run the cycle of a qlop that only watches: it reads the cluster, and makes no plan."""
         observed = await self.observer.observe(self._reads_of_watcher(statuses.questions))
         source = site_without_manifests(observed, now, self._cluster_ahead())
         source = replace(source, orders=self.order_watch.read(), caller=self.caller)
         if self.watched_hardware is not None:
             source = self.watched_hardware.follow(replace(source, machine=self.machine))
+        # What is left to do after a dead node, and what the next cycle must read for that.
         failback_findings, next_questions = open_work(source)
         statuses.questions = next_questions
 
@@ -278,12 +285,14 @@ class CycleRunner:
             ),
             facts=status.facts(source, None, self.interval),
         )
+        # `proven` shows "unknown" in place of each good state that lacks fresh facts.
         report = self.features.with_risks(proven(report, now), source)
         report = replace(report, waits=self._waits.waits(report))
         return CycleResult(status=report, plan=None, source=source)
 
     def _reads_of_watcher(self, asked: Questions) -> WantedReads:
         history = self._last_source.history if self._last_source is not None else History()
+        # PVE may wrongly list a guest from a dead node as running, so its new node is asked.
         moved = relocation.unproven(self.order_watch.known, history)
         wanted = self.features.reads_of_watcher()
         return replace(wanted, questions=wanted.questions.joined(asked), power_of=frozenset(moved))
@@ -296,10 +305,12 @@ class CycleRunner:
         stalled = "there are no valid manifests"
         codes = {finding.code for finding in findings}
         if NOT_FETCHED in codes and COMMIT_WAITING in codes:
-            # People would look for a fault of git, although the first commit only waits.
+            # The first commit is there, and only waits. "Not fetched" would look like a git error.
             stalled = NO_COMMIT_YET
             findings = tuple(finding for finding in findings if finding.code != NOT_FETCHED)
-        blind = status.blind(
+
+        # This cycle has not read the cluster ("blind"), so its status repeats the last known data.
+        report = status.blind(
             at=now,
             cycle=cycle,
             leading=self.is_leading(),
@@ -307,11 +318,13 @@ class CycleRunner:
             findings=findings,
             before=self._last_status,
         )
-        blind = await self._with_survey(self.features.added_to_blind(blind))
-        return CycleResult(status=proven(blind, now), plan=None, source=None)
+        report = await self._with_survey(self.features.added_to_blind(report))
+        # Old data must not look healthy: `proven` shows "unknown" wherever fresh facts are
+        # missing.
+        return CycleResult(status=proven(report, now), plan=None, source=None)
 
     async def _with_survey(self, blind: Status) -> Status:
-        """Return the status with the risks of all guests, if the site has no manifests at all."""
+        """Read the cluster and add the risks of its guests, if the site has no manifests at all."""
         wanted = self.features.reads_without_manifests()
         if wanted is None or not blind.has_no_manifests:
             return blind
@@ -319,7 +332,10 @@ class CycleRunner:
         return self.features.with_survey(blind, observed, self._cluster_ahead())
 
     def start_more_marks(self) -> bool:
-        """Start the next ``waiting_marks``. Return False if a new plan is needed instead."""
+        """Write the next owner marks of the last plan. Return False if a new plan is needed instead.
+
+        An adoption of many guests would be slow if each batch needed a plan of its own.
+        """
         marks = self.waiting_marks
         executor = self.executor
         if marks is None or executor is None:
@@ -337,7 +353,11 @@ class CycleRunner:
         return any(subject in marks.subjects for subject in executor.inflight)
 
     def begin(self) -> None:
-        """Record where the journal ends, before an action of the last run adds its result."""
+        """Record the start of qlop, and with it where the journal ended.
+
+        This comes first, because the result of a resumed action would make an old journal look
+        new.
+        """
         if self.executor is not None and self.history().replicas and self.is_leading():
             self._uptime.record(self.executor, self.history, self.clock.now())
 
@@ -354,7 +374,8 @@ class CycleRunner:
         plan: Plan,
         report: Status,
     ) -> None:
-        """Record which commit is in force, and what the cycle saw. A standby only follows."""
+        """Record which commit is in force, and what the cycle saw."""
+        # A standby makes these calls too, to keep its own state current. It writes nothing.
         seen = (*self.features.records(source, plan, report), *self._offline.records(source))
         if not self.is_leading():
             return
@@ -376,10 +397,15 @@ class CycleRunner:
         questions: Questions,
         executor: "Executor | None",
     ) -> PlanInput:
-        """Return all data for a plan, also for ``questions``. Settle lost answers with it."""
+        """Read the cluster, and return all input for a plan, with the answers to ``questions``.
+
+        With an executor, also record the results of actions whose answer or node was lost.
+        """
         self.observer.note_named(self.order_watch.newly_named())
         asked = questions.joined(self.also_read).joined(self.for_previews)
         if executor is not None:
+            # The absence is the time between the end of the journal and qlop's start. Tasks of
+            # qlop in that time would be signs that the journal is an old copy.
             absence = self.history().absence
             if absence is not None and not absence.signs:
                 asked = asked.joined(lost_time.questions(self.history(), self.caller))
@@ -412,6 +438,7 @@ class CycleRunner:
     ) -> PlanInput:
         """Return an observation together with the orders, the history and the health of guests."""
         orders = self.order_watch.read()  # First, because a rename changes the history.
+        # PVE does not show that a VM still runs with its old address.
         observed = self._kept_addresses.added_to(observed, desired, self.history())
         if self.health_monitor is not None:
             health = self.health_monitor.health(desired, observed, orders.renames)
@@ -424,8 +451,10 @@ class CycleRunner:
         return PlanInput(
             desired=desired,
             observed=observed,
+            # The observation may lack the effect of an action that ended after it began.
             history=as_of_observation(history, observed.taken_at),
             now=now,
+            # A wrong clock must not prolong an approval, or shorten a freeze.
             orders=with_true_ends(orders, history.runs, ahead),
             caller=self.caller,
             machine=self.machine,
@@ -442,12 +471,17 @@ class CycleRunner:
         )
 
     def _is_absence_unchecked(self) -> bool:
-        """Return whether the journal was not compared with the lease and the cluster yet."""
+        """Return whether qlop has yet to check, after its start, that its journal is no old copy."""
         absence = self.history().absence
+        # `unread` is None until the lease and the cluster were read.
         return absence is not None and not absence.signs and absence.unread is None
 
     def journal_end(self) -> datetime | None:
-        """Return the end of the journal for the lease, None until the last end was compared with it."""
+        """Return the time of the journal's last record, which is stored in the lease.
+
+        None until qlop has compared its journal with the time that the lease has now. Overwriting
+        that time earlier would hide that the journal is an old copy.
+        """
         if not self._uptime.has_begun or self._is_absence_unchecked():
             return None
         return self.history().written_at
@@ -464,8 +498,10 @@ class CycleRunner:
             backups_of=backup_check.wanted(history.tombstones, desired.cluster.policy.prune, now),
             snapshots_of=wanted.snapshots_of | with_own_snapshots(history, self.order_watch.known),
             reread=reread,
+            # PVE may wrongly list a guest from a dead node as running.
             power_of=frozenset(relocation.unproven(self.order_watch.known, history)),
             rereads_objects=bool(history.objects_in_flight),
+            # Healing needs to know for how long their disks and network have been idle.
             silence_of=unhealthy_guests(self._last_source),
         )
 
@@ -509,8 +545,10 @@ class CycleRunner:
             ),
             facts=status.facts(source, self.health_monitor, self.interval),
         )
+        # Show "unknown" in place of each good state that lacks fresh facts.
         report = proven(report, source.now)
         report = self.features.with_risks(report, source, plan)
+        # The guests that should work, and have given no sign of life for too long.
         unseen = self._unseen.overdue(source, report.subjects, report.seen.interrupted)
         report = replace(report, unseen=unseen)
         return replace(report, waits=self._waits.waits(report))

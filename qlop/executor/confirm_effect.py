@@ -157,6 +157,7 @@ async def _wait_for_ha(api: PveApi, clock: Clock, intended: Intended) -> Missing
         if _is_ha_idle(intended.verb, state) and waited_s >= HA_BEGIN.total_seconds():
             message = f"{missing.message}. The tasks of the guest in PVE may show why"
             return replace(missing, message=message)
+        # A running migration has no time limit.
         if state not in HA_MOVING and waited_s >= HA_TIMEOUT.total_seconds():
             return missing
         await clock.sleep(timedelta(seconds=pause_s))

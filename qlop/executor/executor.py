@@ -165,6 +165,7 @@ class Executor:
             return ()
         started: list[ActionId] = []
         for planned in self._ready(plan, seen, limits, waiting):
+            # Several files for one guest are written in one step, with one entry in the journal.
             following = write_group.following(plan, planned)
             intended = intent.with_writes(self._intended(planned, cycle), planned, following)
             if not self._write(intended):
@@ -226,7 +227,7 @@ class Executor:
             return False
         intended = in_flight.intended
         if intended.subject in self._running and not in_flight.dispatched:
-            return False
+            return False  # The request is being sent, and its answer may still come.
 
         if upid is not None:
             if not self._write(self._records.dispatched(intended, upid)):
@@ -297,7 +298,10 @@ class Executor:
         return intent.intended_for(planned, cycle=cycle, attempt=attempt, at=self._clock.now())
 
     async def _continue_as(self, running: RunningAction, end: Finished, planned: Planned) -> None:
-        """Record the ``end`` of a running action, and let its task record a result for ``planned``."""
+        """Record the ``end`` of a running action, and go on with ``planned`` in the same asyncio task.
+
+        If one of several files fails, this gives the failure an entry of its own in the journal.
+        """
         before = running.intended
         await self._record(end)
         running.intended = self._intended(planned, before.cycle)
@@ -326,6 +330,7 @@ class Executor:
                 finished = self._records.failed(running.intended, error.kind, str(error))
             except Exception as error:  # One bug must not end the daemon.
                 log.exception("unexpected error", attempt=intended.attempt)
+                # A request that was sent may have worked, so an observation has to decide.
                 kind = ErrorKind.AMBIGUOUS if running.was_sent else ErrorKind.INVALID
                 finished = self._records.failed(
                     running.intended, kind, f"{BUG}: {type(error).__name__}: {error}"
@@ -354,8 +359,10 @@ class Executor:
         return True
 
     def _report(self, intended: AnyIntended, finished: Finished) -> None:
+        """Count and log the end of an action, and tell the listeners."""
         self.finished_count += 1
         self._last_end[intended.subject] = self.finished_count
+        # A superseded action was not sent, which is no failure.
         is_ok = finished.outcome in {Outcome.SUCCEEDED, Outcome.SUPERSEDED}
         if is_ok and isinstance(intended, Intended) and expect.OWNER.is_in(intended):
             self.marks_written += 1

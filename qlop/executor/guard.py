@@ -52,6 +52,7 @@ async def reason_not_to_send(api: PveApi, planned: Planned) -> str:
         return await _object_change(api, planned)
     action = planned.action
     precondition = planned.precondition
+    # This restore overwrites the empty VM that a failed one has left behind.
     if isinstance(action, RestoreGuest) and action.over_remains:
         return await _change_of_remains(api, action)
     if isinstance(action, Creation) or relies_on_digest(planned):
@@ -59,6 +60,8 @@ async def reason_not_to_send(api: PveApi, planned: Planned) -> str:
     assert precondition is not None, f"{planned.id} does not say which guest it changes"
     try:
         change = await _guest_change(api, action, precondition)
+        # Three kinds of action have one more check: a step of healing, the reset of a VM whose
+        # agent was silent, and the deletion of a snapshot that was taken for an order.
         if not change and expect.HEALING.is_in(planned):
             change = await _overload(api, action)
         if not change and expect.SILENT.is_in(planned):
@@ -148,7 +151,7 @@ async def _guest_change(api: PveApi, action: GuestAction, precondition: Precondi
 async def _has_unread_pending(
     api: PveApi, guest: GuestAction | RestartedGuest, config: GuestConfig, digest: str
 ) -> bool:
-    """Return whether a guest may have other pending changes than it had with ``digest``."""
+    """Return whether a guest has pending changes, and was edited since the plan saw ``digest``."""
     if config.digest == digest:
         return False
     config = await live_guest.with_pending(api, guest.kind, guest.node, guest.vmid, config)
@@ -156,11 +159,13 @@ async def _has_unread_pending(
 
 
 def _config_change(action: GuestAction, precondition: Precondition, config: GuestConfig) -> str:
+    """Return why the present configuration of a guest forbids an action, empty if it does not."""
     if config.mark != precondition.mark:
         return "the owner mark has changed"
     if config.hardware_id != precondition.hardware_id:
         return "another guest now has this VMID"
     lock = live_guest.lock_of(config)
+    # A hibernated VM keeps its lock until it is started.
     may_start = isinstance(action, StartGuest) and lock == live_guest.HIBERNATED
     if lock and not may_start:
         return f"the guest is locked ({lock})"

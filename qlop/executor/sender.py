@@ -146,6 +146,7 @@ class Sender:
             report_progress = self._progress(running.intended)
             async with self.channels.transfers.prepared(planned, report_progress) as call:
                 return await self._check_and_send(running, planned, call)
+        # `as_sent` adds the notes with the new value record to a write, if it has one.
         return await self._check_and_send(running, as_sent(planned))
 
     async def _refusal(self, intended: AnyIntended, planned: Planned) -> Finished | None:
@@ -189,6 +190,8 @@ class Sender:
         ``call`` is a request that is prepared already. Without it, the action gives the request.
         """
         action: Action | ObjectAction = planned.action
+        # PVE takes a container's variables only as a whole list, so the present ones are merged
+        # in.
         if isinstance(action, ConfigureGuest) and variables.OPTION in action.set:
             try:
                 present, digest = await live_guest.variables_of(self.api, action.node, action.vmid)
@@ -200,6 +203,8 @@ class Sender:
             call = config_writes.call_with_variables(write, present, self.secrets)
 
         if isinstance(action, ConfigureGuest):
+            # The notes of a VM record the addresses that it has booted with, which PVE does not
+            # show.
             if config_writes.concerns_boot_record(planned, action):
                 try:
                     action = await live_guest.with_boot_record(self.api, action)
@@ -228,6 +233,7 @@ class Sender:
             log.info("following task again", subject=left.intended.subject, upid=left.upid)
             return await self.follow(left.intended, left.upid)
         if left.dispatched:
+            # The request was accepted without a task, so it was complete with its answer.
             return self.records.finished(left.intended, Outcome.SUCCEEDED)
         message = "qlop was stopped while it was being sent"
         return self.records.failed(left.intended, ErrorKind.AMBIGUOUS, message)
@@ -235,6 +241,7 @@ class Sender:
     async def follow(self, intended: AnyIntended, upid: Upid) -> Finished:
         """Wait until the task has ended and its effect is visible, and return the result."""
         transfers = self.channels.transfers
+        # An object with a volume is a file on a storage, such as a downloaded image.
         if isinstance(intended, ObjectIntended) and source_file.VOLUME in intended.options:
             if transfers is not None:
                 return await self._follow_transfer(transfers, intended, upid)
@@ -242,6 +249,8 @@ class Sender:
         end = await self.watch.end_of(upid, intended.subject)
         if end.error is not None:
             return self.records.failed(intended, end.error, end.message)
+        # For a guest, a successful task is not enough: that of a reboot ends while the guest is
+        # down.
         if isinstance(intended, Intended):
             missing = await confirm_effect.wait_for_effect(self.api, self.clock, intended, upid)
             if missing is not None:
@@ -264,6 +273,7 @@ class Sender:
         return partial(self.emit, intended, EventKind.ACTION_PROGRESS)
 
     async def _call_api(self, running: RunningAction, planned: Planned, call: PveCall) -> Finished:
+        """Send a request to PVE, record that it was accepted, and follow its task if it has one."""
         intended = running.intended
         with running.sending(is_long=call.upload is not None):
             try:
@@ -272,6 +282,7 @@ class Sender:
             except PortError as error:
                 if error.is_unsent:
                     return self.records.not_sent(intended, str(error), error.kind)
+                # The guard has left this check to PVE, so the refusal only means an outdated plan.
                 if error.kind in _GUEST_CHANGED and guard.relies_on_digest(planned):
                     return self.records.not_sent(intended, str(error), ErrorKind.CONFLICT)
                 raise
@@ -301,6 +312,7 @@ class Sender:
     async def _change_access(
         self, running: RunningAction, action: ObjectAction, change: AccessChange
     ) -> Finished:
+        """Change firewall rules on trial. A failure notes whether they have blocked a connection."""
         with running.sending():
             try:
                 message = await self.trials.run(action, change)
@@ -336,6 +348,7 @@ class Sender:
         return await self._follow_run(intended)
 
     async def _follow_run(self, intended: Intended) -> Finished:
+        """Wait for the end of a playbook, script or update in a guest. A failure raises an error."""
         summary = await self.runner.follow(
             intended, lambda: self.write(self.records.dispatched(intended, None))
         )
@@ -393,6 +406,7 @@ class Sender:
 
     @asynccontextmanager
     async def _commands_in(self, action: RestartUnit) -> AsyncIterator[CommandRunner]:
+        """Provide what runs commands in a guest: its agent, or an SSH connection."""
         if not _uses_ssh(action):
             yield GuestAgent(self.api, self.clock, action)
             return

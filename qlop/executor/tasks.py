@@ -81,6 +81,7 @@ class TaskWatch:
             self._watched -= 1
 
     def _note(self, subject: SubjectId | None, error: str) -> None:
+        """Remember why the task of a subject can't be read. An empty ``error`` clears that."""
         if subject is None:
             return
         if error:
@@ -91,7 +92,10 @@ class TaskWatch:
     async def _end_of(
         self, node: NodeName, upid: Upid, subject: SubjectId | None, took_s: deque[float]
     ) -> TaskEnd:
-        """Poll a task until it has ended. Add its duration to ``took_s``, those of its type."""
+        """Poll a task until it has ended, and return its result.
+
+        ``took_s`` has the durations of the last tasks of this type, and gets this one too.
+        """
         waited_s = 0.0
         last_poll_s = 0.0
         unanswered_s = 0.0
@@ -100,6 +104,7 @@ class TaskWatch:
             await self._clock.sleep(timedelta(seconds=pause_s))
             waited_s += pause_s
 
+            # Save calls: while the task is unlikely to have ended, poll only every POLL_MAX_S.
             is_before_usual_end = waited_s < USUAL_SHARE * min(took_s)
             has_time_for_another_pause = waited_s < last_poll_s + POLL_MAX_S - pause_s
             if is_before_usual_end and has_time_for_another_pause:

@@ -31,7 +31,7 @@ class Unknown:
     """No read has failed: the guest was just started."""
 
     def remedy(self, after_failure: str) -> str:
-        """Return what a person does. That is nothing if no read has failed."""
+        """Return the advice for people: ``after_failure`` if a read has failed, otherwise to wait."""
         if self.is_early or self in {NOT_READ, CHANGED}:
             return "No action needed: qlop reads it in a moment."
         return after_failure

@@ -103,13 +103,13 @@ class Observer:
         return await self._answers.guest_files.have_changed(vmid, self._clock)
 
     def note_named(self, vmids: Collection[VmId]) -> None:
-        """Read guests again, because orders name their owners. The first observation reads all.
+        """Read guests again, because new orders say whose they are.
 
-        Of many guests, only the configurations are read. Their nodes would be asked for the power
-        in every cycle, and these calls would take all the time.
+        If there are many, only their configurations are read. Asking their nodes for the power
+        too would use up the time of every cycle.
         """
         if not self._reader.memory.guests:
-            return
+            return  # The first observation reads all guests anyway.
         is_few = len(vmids) <= self._options.status_reads
         for vmid in vmids:
             if is_few:
@@ -133,6 +133,7 @@ class Observer:
         if intended.verb is Verb.CONFIGURE and intended.impact is Impact.NONE:
             self._reader.memory.mark_due(intended.vmid)
             return
+        # Files in a guest, and the servers of a load balancer, are no part of PVE's configuration.
         if paths := expect.PATHS.get(intended):
             self._answers.guest_files.forget_written(intended.vmid, paths)
         if paths or intended.verb is Verb.SET_SERVERS:
@@ -149,15 +150,17 @@ class Observer:
             await self._read_privileges()
         now = self._clock.now()
         listings = await api_reads.listings(self._api, self._shell)
-        gaps: list[str] = []
+        gaps: list[str] = []  # What could not be read, for people. The steps below add to it.
         rows = _rows(listings, gaps)
         if rows is None:
             return self._without_guests(now, listings, wanted, gaps)
 
-        other_rows = self._reader.memory.take(rows)  # It keeps the rows of guests.
+        # The cache keeps the rows of guests, and returns the rest, such as nodes and storages.
+        other_rows = self._reader.memory.take(rows)
         overview = self._overview(now, listings, other_rows, gaps)
         self._reader.take_offline(frozenset(overview.nodes) - overview.online)
         self._take_events(listings, gaps)
+        # A node whose pvestatd reports nothing is asked directly.
         overview = await self._unreported.added_to(overview, now)
         overview = await self._ha_modes.added_to(overview, now, wanted, rows, other_rows)
 
@@ -166,6 +169,7 @@ class Observer:
 
         observed = self._with_guests(self._observed(now, overview, gaps), overview)
         observed = self._answers.added_to(observed)
+        # Some reads need the guests first, such as the search for their backups.
         observed = await self._answers.with_search(observed, wanted, overview)
         observed = self.usage.added_to(
             observed,
@@ -174,6 +178,7 @@ class Observer:
             node_rows=other_rows,
         )
         if wanted.silence_of:
+            # For how long the disks and the network of these guests have been idle.
             observed = replace(observed, silent_s=self._silence.take(rows, wanted.silence_of))
         return observed
 
@@ -206,6 +211,7 @@ class Observer:
         """Slowly read all configurations again, beginning with the oldest. Never returns."""
         async with asyncio.TaskGroup() as group:
             if self._shell is None:
+                # PVE logs no edits of containers, and only SSH would show their changed files.
                 group.create_task(container_watch.run(self._reader, self._clock))
             await self._refresh_all()
 
@@ -214,9 +220,9 @@ class Observer:
             await self._clock.sleep(self._refresh_pause())
             if self._privileges_due is not None and self._privileges_due <= self._clock.now():
                 await self._read_privileges()
-            seen = self._reader.stalest()
-            if seen is not None:
-                await self._reader.read_config(seen)
+            oldest = self._reader.stalest()
+            if oldest is not None:
+                await self._reader.read_config(oldest)
 
     def _without_guests(
         self, now: datetime, listings: Listings, wanted: WantedReads, gaps: list[str]
@@ -236,6 +242,7 @@ class Observer:
     ) -> Overview:
         """Return the nodes, storages and quorum. Add the faults of PVE's lists to ``gaps``."""
         overview = assemble.overview(other_rows, _status(listings))
+        # After a quick boot, PVE still lists the old uptime of a node.
         overview = self._old_uptimes.removed_from(overview, now)
         gaps.extend(overview.gaps)
         gaps.extend(self._reader.memory.gaps)
@@ -256,6 +263,7 @@ class Observer:
         await self._answers.read_protection(now, wanted.questions, overview, rows)
 
     def _take_events(self, listings: Listings, gaps: list[str]) -> None:
+        """Note which guests must be read again, according to PVE's tasks and the cluster log."""
         news = self._events.take(listings)
         gaps += news.gaps
         if not self._events.has_tasks:
@@ -266,7 +274,7 @@ class Observer:
             self._reader.note_ended(vmid)
             self._backups.note_ended(vmid)
         if news.missed:
-            self._reader.mark_all_stale()
+            self._reader.mark_all_stale()  # Any guest may have changed unnoticed.
 
     def _observed(self, now: datetime, overview: Overview, gaps: list[str]) -> Observed:
         """Return an observation that has no guests yet, and so is not complete."""
@@ -320,6 +328,7 @@ class Observer:
     def _refresh_pause(self) -> timedelta:
         """Return the pause with which every guest is read once in a period."""
         if self._reader.suspects:
+            # Some guests may have changed unnoticed, so read at the highest rate.
             return self._options.refresh_pause
         if not self._reader.memory.guests:
             return _UNLISTED_PAUSE

@@ -98,13 +98,17 @@ def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[D
     for want in wants:
         if not _plan_guest(builder, scratch, want):
             others.append(want)
+    # If a preview depends on free memory or space, the real plan does so too.
     if scratch.capacity.was_used:
         builder.capacity.was_used = True
     return others
 
 
 def _plan_guest(builder: PlanBuilder, scratch: PlanBuilder, want: DesiredGuest) -> bool:
-    """Plan the adoption of a guest; return False if it is not to be adopted."""
+    """Plan the adoption of a guest; return False if it is not to be adopted.
+
+    ``scratch`` is a second builder for previews, whose decisions are thrown away.
+    """
     if want.replica in builder.ownership.generations:
         return False  # Its guest in use is missing. `qlop claim` continues its line.
     guest = _existing(builder, want)
@@ -141,8 +145,9 @@ def _plan_candidate(
         if _hold_if_lost(builder, want, guest):
             return True
         if not isinstance(want.source, ExistingSource):
-            return False
+            return False  # Neither a person nor the manifest asks for an adoption.
 
+    # `step` writes the owner mark. It is None if the guest can't be adopted as it is.
     preview, step = _preview(scratch, want, guest)
     if step is None:
         assert preview.held is not None, "a guest that is not adopted is held"
@@ -183,11 +188,12 @@ def _hold_if_lost(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 
 
 def _hold_missing(builder: PlanBuilder, want: DesiredGuest, held: Held) -> None:
+    """Hold a missing guest, and name the guests under other VMIDs that may be the same one."""
     builder.set_verdict(want.name, None, possible_duplicate.with_lookalikes(builder, want, held))
 
 
 def prepare_claims(builder: PlanBuilder) -> None:
-    """Ask the observer what refers to VMIDs, if a hold offers to claim a guest under another VMID.
+    """Let the observer read what refers to the old VMID of a guest that may be back under a new one.
 
     A person must see these references before the claim.
     """
@@ -205,14 +211,15 @@ def prepare_claims(builder: PlanBuilder) -> None:
 def _shared_vmid_hold(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> Held | None:
-    """Return the hold of a manifest whose VMID is in another one too, which has the guest."""
+    """Return a hold if two manifests name the same VMID, and ``guest`` belongs to the other one."""
     replica = builder.replicas.get(guest.vmid)
     if replica is None or replica == want.replica:
         return None
     other = builder.wanted.get(replica)
     if other is None or other.vmid != want.vmid:
         return None
-    # Without the journal, only the backups show that this manifest has had a guest.
+    # If `want` once had a guest of its own, report that this guest is missing. Without the
+    # journal, its backups still show that.
     if held := missing_guest.why_not_recreated(builder, want):
         return held
     return not_possible(
@@ -234,6 +241,7 @@ def changes_owner(planned: PlannedAction) -> bool:
 
 def _existing(builder: PlanBuilder, want: DesiredGuest) -> ObservedGuest | None:
     """Return the existing guest with the VMID in the manifest of ``want``."""
+    # After a restore under a new VMID, the one in the manifest may belong to any other guest.
     if want.vmid is None or left_vmid.has_left(builder.ownership, builder.source.history, want):
         return None
     return builder.source.observed.guests.get(want.vmid)
@@ -258,6 +266,7 @@ def _preview(
     marked = _with_mark(builder.source.desired.cluster.name, want, guest, have)
     as_if_adopted = replace(guest, config=Known(marked))
     needed = existing_guest.needs(builder, _without_waits(want), as_if_adopted)
+    # A backup that is due is no difference between the guest and its manifest.
     if needed.held is None and all(_is_live_backup(step) for step in needed.steps):
         marking = _marking(want, guest, have, marked)
         return replace(preview, writes=marking.changes), marking
@@ -283,7 +292,7 @@ def _with_differences(
         reasons.append(needed.held.message)
 
     if needed.held is not None and needed.held.reason in _TEMPORARY and not needed.steps:
-        held = needed.held
+        held = needed.held  # A lock or an offline node is no difference from the manifest.
     elif mark_hold := lost_mark.hold(builder, want):
         held = mark_hold
         reasons.append(mark_hold.message)
@@ -409,6 +418,6 @@ def suggest_adoption(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> N
         elif preview.changes or preview.reasons:
             command = f"qlop adopt {want.name} --dry-run"
         else:
-            continue
+            continue  # Something else than a difference prevents the adoption.
         remedy = f"If that is this guest: `{command}`. If not: {after_colon(held.remedy)}"
         builder.reword_hold(want.name, replace(held, remedy=remedy))

@@ -81,7 +81,7 @@ def _owner_hold(builder: PlanBuilder, guest: ObservedGuest, have: GuestConfig) -
 def _missing_replica_hold(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> Held | None:
-    """Return the hold of a guest that is probably another missing one without its owner mark."""
+    """Return a hold if ``guest`` is probably the missing guest of another manifest."""
     lookalike = builder.lookalikes.of_missing.get(guest.vmid)
     if lookalike is None:
         return None

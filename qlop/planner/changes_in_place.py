@@ -64,16 +64,20 @@ def plan_changes(
     """
     if guest.power is Power.SUSPENDED:
         return _hibernated(builder, want, guest, have)
+    # A new VM that runs its user data gets no other change until that has ended.
     if end_of_first_boot := first_boot.plan_end(builder, want, guest):
         return end_of_first_boot
 
-    # `declared` stays as the manifest has it. `want` becomes what qlop aims at in this plan.
+    # `declared` stays as the manifest has it. `want` becomes what qlop aims at in this plan: a key
+    # that has left the manifest may get its earlier value back, and options whose earlier value a
+    # person still has to confirm are left out.
     declared = builder.wanted.get(want.replica, want)
     want = removed_keys.with_earlier(want, guest, have, builder.source.history, declared)
     want = unconfirmed_values.without_waiting(builder, want, declared, guest)
     is_new = interrupted_creation.never_started(builder, want, guest)
     root_hold = None
     if is_new:
+        # A new guest does not start without the options that only root@pam may write.
         root_hold = root_only.start_hold(want, have)
         want = _before_first_start(builder, want, guest, have)
     image_warning = old_tag.warning(want, guest)
@@ -81,6 +85,7 @@ def plan_changes(
         # The variables and the entry point in the manifest may not fit the container's image.
         want = environment.left_out(want)
 
+    # `parts` collects the steps, holds and warnings of all the following rules.
     parts = _configuration(builder, want, declared, guest, have, image_warning=image_warning)
     parts.add(migration.plan_migration(builder, want, guest, have))
     if _is_denied(parts):
@@ -97,6 +102,7 @@ def plan_changes(
 
     _make_trial(builder, want, guest, have, parts)
     if not parts.steps:
+        # Delete the snapshots that qlop took for a rollback, if they are no longer needed.
         parts.steps += rollback_snapshot.cleanup(builder, want, guest, have)
     record_update = _record_update(builder, declared, guest, parts)
     parts.steps = [*record_update, *parts.steps]
@@ -105,6 +111,7 @@ def plan_changes(
     if not parts.steps and not parts.holds:
         parts.add(snapshots.plan_snapshots(builder, want, guest, have))
     if not parts.steps and not parts.holds:
+        # A VM that stays stopped would show a missing cloud-init snippet only at its next start.
         parts.add(snippets.check(builder, want, guest, have, is_new=is_new))
     return _as_proposal(builder, want, guest, have, parts)
 
@@ -112,7 +119,10 @@ def plan_changes(
 def _hibernated(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> Proposal:
-    """Return the start of a hibernated VM. PVE refuses all other changes before."""
+    """Return the start of a hibernated VM, or a hold if it stays off and differs from its manifest.
+
+    PVE refuses all changes to such a VM until it has been started.
+    """
     if want.power is Power.RUNNING:
         return plan_power(builder, want, guest, have)
     want = allowed_changes.without_ignored(want, have)
@@ -142,6 +152,7 @@ def _before_first_start(
         return replace_guest.until_replaced(builder, want, guest, have)
     if changed_by_hand := builder.undecided.get(want.name):
         want = select_fields.without_fields(want, have, changed_by_hand)
+    # With this policy, reboots and other interruptions need no window and no approval.
     return replace(want, change_policy=UNUSED_GUEST_POLICY)
 
 
@@ -172,9 +183,11 @@ def _configuration(
         parts = allowed_changes.plan_writes(builder, want, guest, have)
 
     parts.warnings += kept_values.warnings(declared, guest, builder.source.history)
+    # A person must confirm an earlier value that is only in the notes, and not in the journal.
     parts.add(unconfirmed_values.plan_question(builder, declared, guest))
     if image_warning:
         parts.warnings.append(image_warning)
+    # The next reboot would also apply pending values that no manifest names.
     if pending_warning := pending_changes.warning(want, guest, have):
         builder.stray_changes[want.name] = pending_warning
         parts.warnings.append(pending_warning)
@@ -246,7 +259,7 @@ def _start_hold(
 def _lost_disk_hold(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, parts: AllowedWrites
 ) -> Held | None:
-    """Return the hold of a guest without a disk that had data, unless its policy ignores it."""
+    """Return the hold that keeps a guest from starting while a disk with data is missing."""
     written: set[str] = set()
     for step in parts.steps:
         written.update(change.field for change in step.changes)
@@ -271,7 +284,8 @@ def plan_power(
     if not proposal.steps:
         return proposal
     if held := device_check.start_hold(want, guest, builder.source.observed, builder.capacity):
-        return Proposal(held=held)
+        return Proposal(held=held)  # Another guest needs one of its devices.
+    # A start waits until the replaced guests of this replica are stopped.
     guarded = predecessor.guarded_start(builder, want, proposal.steps[0])
     if not guarded.steps:
         return guarded
@@ -299,7 +313,10 @@ def _reboot(
     have: GuestConfig,
     parts: AllowedWrites,
 ) -> Proposal:
-    """Return the reboot with its writes. If it waits, keep the writes for load tests and restarts."""
+    """Return the reboot that a guest needs, with the writes that it applies, or why it waits.
+
+    While it waits, the writes are kept in the builder for load tests and for ``qlop restart``.
+    """
     proposal = reboot.plan_reboot(builder, want, guest, have, parts)
     held = proposal.held
     if held is None or proposal.waiting is None:
@@ -318,6 +335,7 @@ def _reboot(
         return proposal
 
     builder.waiting_writes[want.name] = tuple(parts.with_reboot)
+    # The hold tells people which changes `qlop restart` would apply.
     change_texts = []
     for write in reboot.with_restart(parts.with_reboot):
         for change in write.changes:
@@ -357,6 +375,8 @@ def _record_update(
     # Neither a change of the pool nor a change by root writes the notes. So the earlier value
     # would be lost, unless it is recorded ahead.
     waits_for_root = _is_denied(parts)
+    # Only `changes.removed: restore` needs an exact record. With another policy, an existing
+    # record is updated in these two cases, and no new one is begun.
     if not want.change_policy.restores_removed:
         if not changes_pool_next and not waits_for_root:
             return ()
@@ -374,6 +394,7 @@ def _record_update(
         recorded_ahead += root_only.missing(want, have)
     if changes_pool_next:
         recorded_ahead.append(POOL)
+    # If the entries of a list may now mean other devices, their record stays as it is.
     shifted = shifted_lists.of_guest(want, have) if parts.holds else ()
     return recording.plan_update(builder, want, guest, recorded_ahead, shifted)
 

@@ -42,23 +42,35 @@ from qlop.rules.rollback import (
 
 
 def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> None:
-    """Plan the changes of an existing managed guest, or hold it with the reason."""
+    """Plan the changes of an existing managed guest, or hold it with the reason.
+
+    ``want`` is the guest as its manifest declares it, and ``guest`` is what PVE has now.
+    """
+    # A VM gets its user data on a CD, so the observer has to list the CDs that exist.
     first_boot.ask_for_cds(builder, want)
 
     # A change that a person has made in PVE must not be overwritten before somebody decides on it.
-    protected = question.protected(builder, want, guest)
-    proposal = needs(builder, protected, guest)
-    proposal = first_boot.with_cd(builder, protected, proposal)
+    # So the rules get a copy of the manifest that ignores such fields.
+    want_for_now = question.protected(builder, want, guest)
+    proposal = needs(builder, want_for_now, guest)
+    # A VM that still needs its user data gets the CD before its start.
+    proposal = first_boot.with_cd(builder, want_for_now, proposal)
+    # If a person may have shut the guest down on purpose, drop its start and all later steps.
     proposal = question.without_start(builder, want, proposal)
 
-    # A gate may hold a change that comes before the start. A guest with users must start anyway.
+    # A later check may hold a change, and with it the start that follows. A guest with users must
+    # not stay off for that, so its start is remembered for `start_as_they_are`. A new guest has no
+    # users yet, nor has a VM whose first boot with user data is unfinished (`is_pending`).
     is_new = interrupted_creation.never_started(builder, want, guest)
     if not is_new and not is_pending(config_of(guest)):
-        steps = late_rollback.with_start(builder, protected, guest, proposal.steps)
+        # A rollback may be held too. So the steps of a stopped guest get a start at their end.
+        steps = late_rollback.with_start(builder, want_for_now, guest, proposal.steps)
         plain_start.note(builder, want, guest, steps)
 
+    # An ordered backup comes before the changes, unless users wait for them, as for a start.
     proposal = ordered_backups.first(builder, want, guest, proposal)
     builder.add_actions(want.name, guest.vmid, want.replica, proposal)
+    # If a restore of this guest has failed, its hold suggests the next best backup.
     missing.offer_earlier(builder, want)
 
 
@@ -67,12 +79,15 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
 
     The first rule that has an answer decides. The later rules get their turn in a later plan.
     """
+    # If a container may have another image on purpose, its replacement needs an approval.
     want = old_tag.with_question(want, guest)
+    # An ordered restore is planned as a replacement whose source is the backup.
     want = swap.with_ordered_backup(builder, want, guest)
     if held := _why_unchangeable(builder, want, guest):
         return Proposal(held=held)
     have = config_of(guest)
 
+    # An outdated owner mark comes first, for instance after a replacement.
     if mark_update := handover.update_active(builder, want, guest):
         return Proposal(steps=(mark_update,))
 
@@ -83,6 +98,7 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     if ejection := missing_cds.ejection(builder, want, guest):
         return Proposal(steps=(ejection,))
 
+    # With `qlop restore --undo`, a person returns to the guest from before the restore.
     if undoing := undo.plan_undo(builder, want, guest, have):
         return _until_replaced(builder, want, guest, have, undoing)
     if trial_step := _continue_trial(builder, want, guest, have):
@@ -99,9 +115,9 @@ def _why_unchangeable(
 ) -> Held | None:
     """Return the first reason why nothing may be done to the guest now, None if there is none."""
     if held := converted_guest.hold(builder, want, guest):
-        return held
+        return held  # Somebody has converted it to a template.
     if held := lost_volumes.hold(builder, want, guest):
-        return held
+        return held  # A failed rollback may have deleted one of its volumes.
     if held := availability.why_unwritable(builder, want.name, guest):
         return held
     if held := interrupted_creation.incomplete_hold(builder, guest):
@@ -118,12 +134,13 @@ def _replacement_after_dead_node(
     """
     stays_off = Proposal(held=held)
     if moved_guest.twin_hold(builder, guest):
-        return stays_off
+        return stays_off  # The node is back, and may still run this guest.
     if moved_guest.awaits_root(builder, guest):
-        return stays_off
+        return stays_off  # Root still has to take the guest out of PVE HA.
 
     have = config_of(guest)
     successor = moved_guest.successor_of(builder, want, guest)
+    # A person can order a new guest from a backup, or one from the manifest.
     if swapped_guest.is_ordered(want) or moved_guest.is_rebuilt(builder, guest):
         replacement = replace_guest.continue_replacement(builder, successor, guest, have)
         if replacement is None:
@@ -131,19 +148,24 @@ def _replacement_after_dead_node(
         if replacement is None:
             return stays_off
         return first_boot.with_cd(builder, successor, replacement)
+    # The only other replacement is an ordered return to the previous guest.
     return undo.plan_undo(builder, want, guest, have) or stays_off
 
 
 def _continue_trial(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> Proposal | None:
-    """Return what the trial of the last change needs, such as a rollback. None if it needs nothing."""
+    """Return what the trial of the last change needs, such as a rollback. None if it needs nothing.
+
+    A trial is the time after a risky change in which qlop watches the guest, and can undo it.
+    """
     if swapped_guest.is_ordered(want):
         return None  # A restore that a person has ordered waits for no trial.
     if interrupted_watch.is_paused(builder, want, guest):
         return None  # The guest is off for another reason, which says nothing about its change.
     if software_trial := run_trial.plan_trial(builder, want, guest):
         return software_trial
+    # The change may have removed a key, whose earlier value is then the desired one.
     want = removed_keys.with_earlier(want, guest, have, builder.source.history)
     return trial.plan_trial(builder, want, guest, have)
 
@@ -190,8 +212,10 @@ def _until_replaced(
 
     has_begun = bool(mark_of(guest).next_build)
     if why_waiting is not None and has_begun:
+        # The old guest may have been shut down already. It should run while the replacement waits.
         return replace_guest.with_old_guest_running(builder, want, guest, why_waiting)
 
+    # Leave out the options that only the new guest can have.
     want_meanwhile = replace_guest.until_replaced(builder, want, guest, have)
     changes = changes_in_place.plan_changes(builder, want_meanwhile, guest, have)
     return replace(
@@ -204,7 +228,7 @@ def _until_replaced(
 def _with_start(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, proposal: Proposal
 ) -> Proposal:
-    """Return the proposal for a guest that can't get its manifest, with a start if one is due."""
+    """Add a start, if one is due, to the proposal for a guest that can't be changed as declared."""
     has_rival = _has_rival(builder, want, guest)
     is_new = interrupted_creation.never_started(builder, want, guest)
     if proposal.steps:
@@ -238,9 +262,9 @@ def _start_as_it_is(
     if _is_restore_due(builder, want, guest):
         return None  # The guest may be stopped because of the damage that the restore repairs.
     if want.replica in builder.ownership.successors:
-        return None
+        return None  # Its successor exists already, and is about to take over.
     if DiskData(builder, want).lost(guest):
-        return None
+        return None  # It would run without a disk that had data.
 
     start = changes_in_place.plan_power(builder, want, guest, have)
     if not start.steps:
@@ -258,7 +282,7 @@ def _is_restore_due(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGue
     if order.generation != mark_of(guest).generation:
         return False  # The order was carried out already.
     if isinstance(order, Restore) and order.replaces != guest.vmid:
-        return False
+        return False  # The order is about another guest.
     if builder.source.cluster_ahead:
         return False  # While the clocks differ, a gate holds even an ordered loss of data.
     return True

@@ -14,7 +14,8 @@ from qlop.rules.removal import waiting_for_deletion
 
 
 def plan_releases(builder: PlanBuilder) -> bool:
-    """Plan the ordered releases, and hold all else. Return False if the team has not left."""
+    """After ``qlop release --all``, plan only the releases. Return False without such an order."""
+    # That command stores a freeze with `is_leaving`, which forbids everything except releases.
     freezes = builder.orders.freezes
     orders_to_leave = [freeze for freeze in freezes if freeze.is_leaving]
     if not orders_to_leave:

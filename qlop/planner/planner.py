@@ -99,12 +99,14 @@ def plan(source: PlanInput) -> Plan:
     the input.
     """
     builder = PlanBuilder(source)
+    # A node whose guests are being stopped or moved away gets no new ones.
     builder.capacity.emptied_nodes = node_tasks.nodes_being_emptied(source.observed, source.now)
     held = _cluster_hold(source) or renaming.other_cluster_name_hold(builder)
     if held is not None:
         return _all_held(builder, held)
+    # After `qlop release --all`, nothing else is planned.
     if leaving.plan_releases(builder):
-        builder.ask(FIRST)
+        builder.ask(FIRST)  # Keep reading all kinds of objects, as before the first plan.
         return _built(builder)
     proposed = _propose(builder)
     _gate(builder, proposed)
@@ -144,13 +146,17 @@ def _propose(builder: PlanBuilder) -> _Proposed:
     access = plan_firewall.plan_access(builder)
     templates, builder.awaited_sources = plan_templates(builder)
     _plan_guests(builder)
+    # The guests come first, because their plans say which files have to be fetched.
     plan_images(builder, needed=builder.needed_files)
+    # If a guest does not shut down, ask a person whether to stop it by force.
     forced_stop.offer(builder)
     # Software goes into guests that need no other change. Playbooks create the folders of files.
     software = SoftwarePlan(builder)
     software.plan_provision()
     differing_files = guest_files.plan_files(builder)
+    # A service that may only have been renamed keeps its firewall rules and routes.
     pending_rename.hold_rules_and_routes(builder)
+    # Changes that need a load test wait for its result.
     load_tests = gate.plan_tests(builder)
     software.hold_waiting()
     return _Proposed(
@@ -164,20 +170,23 @@ def _propose(builder: PlanBuilder) -> _Proposed:
 
 
 def _gate(builder: PlanBuilder, proposed: _Proposed) -> None:
-    """Remove the actions that must wait. Those that have passed before keep their places."""
+    """Remove the actions that must wait, and hold their guests with the reason.
+
+    This runs again when care has added actions. Those that have passed before keep their places.
+    """
     builder.phase = Phase.GATE
     # What must not happen at all now. The fuse does not count it.
     interruption.hold_interruptions(builder)
     suspend.hold_suspended(builder)
-    old_state.hold_changes(builder)
+    old_state.hold_changes(builder)  # The journal and the manifests may be old copies.
     wrong_clock.hold_destructive(builder)
-    restore_proof.hold_unproven(builder)
+    restore_proof.hold_unproven(builder)  # A loss of data may need a passed restore test.
     fuse.note_disruptions(builder, proposed.shorter_retentions)
     # What has to wait for another guest.
     address_conflicts.hold_conflicts(builder)
     dependency.hold_dependents(builder)
     restore_order.hold_later(builder)
-    first_start.hold_unfiltered(builder)
+    first_start.hold_unfiltered(builder)  # A new guest needs its firewall rule.
     rollout.hold_rollout(builder)
     # What is too much at once.
     budgets.hold_over_budget(builder)
@@ -185,12 +194,16 @@ def _gate(builder: PlanBuilder, proposed: _Proposed) -> None:
     fuse.trip(builder, proposed.shorter_retentions)
     # What depends on the actions that are left.
     start_order.hold_later(builder)
-    second_look.hold_rollbacks(builder)
+    second_look.hold_rollbacks(builder)  # Check the health once more before disks go back.
     builder.passed = frozenset(builder.actions)
 
 
 def _care(builder: PlanBuilder, proposed: _Proposed) -> _Cared:
-    """Give each guest without an action the first of these that is due."""
+    """Plan starts, snapshots, restarts, healing, backups and moves for guests without an action.
+
+    A guest gets the first of these that is due. The gates run after each block, so a guest whose
+    action they hold can still get one from the next block.
+    """
     with _gated(builder, proposed):
         stopped_guest.start_as_they_are(builder)
     with _gated(builder, proposed):
@@ -200,12 +213,13 @@ def _care(builder: PlanBuilder, proposed: _Proposed) -> _Cared:
         heal_guests.heal_guests(builder)
         predecessor.hold_unhealthy(builder)
         busy = routine_copies.plan_copies(builder)
-        proposed.software.plan_routine()
+        proposed.software.plan_routine()  # Checks of the software, and updates of packages.
     with _gated(builder, proposed):
         moves = plan_moves.plan_moves(builder)
     proposed.software.hold_blocked()
     move_order.hold_later_moves(builder, moves)
     drains = progress.drains(builder, moves)
+    # Rebalancing must not use the memory that guests need after the failure of a node.
     with failover_memory.kept_free(builder):
         balance, rebalanced = rebalance.plan_move(builder)
     return _Cared(
@@ -215,7 +229,7 @@ def _care(builder: PlanBuilder, proposed: _Proposed) -> _Cared:
 
 @contextmanager
 def _gated(builder: PlanBuilder, proposed: _Proposed) -> Iterator[None]:
-    """Let the actions that are added in this block pass the gates."""
+    """Run the gates at the end of this block, if it has added actions."""
     builder.phase = Phase.CARE
     yield
     new_actions = builder.actions.keys() - builder.passed
@@ -237,21 +251,34 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
         built_at.update(template.set_verdict())
     guest_files.conclude(builder, proposed.differing_files)
     plan_survive(builder)  # PVE HA gets a guest only between two changes.
+
+    # Take a guest out of PVE HA if its next action requires that.
     ha_manager.release_guests(builder)
+    # Report restored guests that lack their former HA or replication, or that fail to start.
     ha_and_replication.hold_unprotected(builder)
     undo.recommend_undo(builder)
+
+    # A guest gets its backup after all, if the action that came before it was held.
     routine_copies.plan_left_over(builder, cared.busy)
+    # Backup jobs of other people may delete backups that qlop relies on.
     foreign_jobs.hold_deleting_jobs(builder)
     restored_backup.protect_before_swaps(builder)
+
+    # If the journal may be an old copy, the actions of this phase also wait for a confirmation.
     old_state.hold_changes(builder)
     old_state.ask(builder)
+    # Tell people what still refers to the old VMID of a guest that gets, or has got, a new one.
     announce.add_hints(builder)
-    without_backups = left_behind.findings(builder)
+    at_old_vmids = left_behind.findings(builder)
+    # Let the observer read the backups that the status needs.
     own_backups.ask_for_proofs(builder)
+    # Follow the guests of a dead node, and report their old disks when it returns.
     moved_guest.watch(builder)
     after_return = old_disks.findings(builder)
+    # Ask people whether to keep or to undo what they have changed in PVE.
     question.ask(builder)
 
+    # One record tells the journal what is new: guests, signs of a gap, and values of options.
     seen = last_seen.changes(builder)
     seen = journal_gap.noted(builder, seen)
     builder.seen = detection.noted(builder, seen)
@@ -265,24 +292,31 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
         access=proposed.access,
         built_at=built_at,
         patching=patching,
-        left_behind=without_backups,
+        left_behind=at_old_vmids,
         old_disks=after_return,
     )
 
 
 def _plan_guests(builder: PlanBuilder) -> None:
-    """Plan existing, missing and removed guests, and copies. Each group gets the room that is left."""
+    """Plan existing, missing and removed guests, and temporary copies.
+
+    The order matters: each group gets the memory and space that the earlier ones have left.
+    """
     missing = _plan_existing_guests(builder)
     _plan_missing_guests(builder, missing)
     adopt_guest.prepare_claims(builder)
+    # If a revision has just failed on one guest, the other replicas must not get it.
     bad_revision.hold_same_revision(builder)
     removed_guest.plan_removed_guests(builder)
+    # A guest that looks removed may only have been renamed, and must not be shut down.
     rename_check.hold_renamed(builder)
     last_backup.plan_last_backups(builder)
     plan_copies.plan_copies(builder)
+    # Busy and unreadable guests need a verdict too, even if no manifest names them.
     in_flight.hold_rest(builder)
     unreadable_guest.hold_orphans(builder)
     unreadable_guest.hold_replaced(builder)
+    # With an incomplete journal, creations, replacements and destructions wait.
     journal_gap.hold_final_actions(builder)
 
 
@@ -300,6 +334,7 @@ def _plan_existing_guests(builder: PlanBuilder) -> list[DesiredGuest]:
         if guest is None:
             missing.append(want)
             continue
+        # An ordered release or rename changes the owner mark, and comes before all other changes.
         if release.plan_guest(builder, want.name, want.replica, guest):
             continue
         if renaming.plan_replica(builder, want.name, want.replica, guest):
@@ -316,11 +351,13 @@ def _plan_missing_guests(builder: PlanBuilder, missing: list[DesiredGuest]) -> N
     """
     remaining = []
     for want in missing:
+        # A guest that a person is restoring in PVE is left alone.
         if not restore_by_hand.hold(builder, want):
             remaining.append(want)
     if not remaining:
         return
     remaining = claim.plan_guests(builder, remaining)
+    # This only sorts: ordered restores get the free room first.
     remaining = restore_order.ordered_first(builder, remaining)
     remaining = restore_missing.plan_guests(builder, remaining)
     remaining = undo.plan_returns(builder, remaining)
@@ -335,6 +372,7 @@ def _plan_missing_guests(builder: PlanBuilder, missing: list[DesiredGuest]) -> N
     largest_first = sorted(
         remaining, key=lambda want: (-want.memory_bytes, want.service, want.index)
     )
+    # New guests must not use the memory that others need after the failure of a node.
     with failover_memory.kept_free(builder):
         for want in largest_first:
             create_guest.plan_guest(builder, following.with_version(builder, want))
@@ -349,7 +387,8 @@ def _all_held(builder: PlanBuilder, held: Held) -> Plan:
         builder.set_verdict(name, vmid, held)
     for subject in cluster_objects.declared(builder.source.desired):
         builder.set_object_verdict(subject, held)
-    builder.ask(FIRST)  # Otherwise objects that only the cluster still names would be forgotten.
+    # Keep reading all kinds of objects, or those that no manifest names would be forgotten.
+    builder.ask(FIRST)
     return replace(_built(builder), drains=progress.unknown(builder, held))
 
 

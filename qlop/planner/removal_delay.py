@@ -9,7 +9,7 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 
 
 def removal_delay_hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:
-    """Return why a removed guest is not changed yet, None if its removal counts.
+    """Return why a removed guest is not changed yet, None once its removal has lasted long enough.
 
     A file can be missing for a moment, and so can the removal policy in the Cluster document.
     """

@@ -108,6 +108,7 @@ def _plan_out_of_use(builder: PlanBuilder) -> list[_Deletion]:
     for replica in sorted(owners.predecessors.keys() | owners.successors.keys()):
         want = builder.wanted.get(replica)
         guests = list(owners.predecessors.get(replica, ()))
+        # If the manifest was removed during a replacement, the new guest is orphaned too.
         if want is None and replica in owners.successors:
             guests.append(owners.successors[replica])
         for guest in guests:
@@ -130,6 +131,7 @@ def _plan_orphan(
 
     ``replacing`` is the desired guest if another guest has replaced this one.
     """
+    # An ordered release or rename changes the owner mark, and comes before all other steps.
     if release.plan_guest(builder, name, replica, guest):
         return []
     if renaming.plan_guest(builder, name, replica, guest):
@@ -160,6 +162,7 @@ def _plan_orphan(
         may_start=builder.ownership.owned.get(replica) is guest,
     )
     if replacing is not None:
+        # A replaced guest is first taken out of use, and kept until its successor is healthy.
         if retirement := predecessor.retire(builder, name, replacing, guest):
             builder.add_actions(name, guest.vmid, replica, retirement)
             return []
@@ -173,7 +176,7 @@ def _plan_orphan(
 def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     """Return the next action for an orphaned guest, why there is none, or its deletion."""
     if kept := old_disks.kept_hold(builder, orphan.guest):
-        return Proposal(held=kept)
+        return Proposal(held=kept)  # Its disks on a dead node may have the newest data.
     undelete = builder.orders.undeleted.get(orphan.replica)
     if undelete is not None:
         return _undeleted(builder, orphan, undelete)
@@ -187,6 +190,7 @@ def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
 
     stays_as_it_is = mode is Prune.NEVER or (mode is Prune.STOP and is_stopped)
     if stays_as_it_is:
+        # The guest is retired only if somebody has chosen to keep it. The default is no choice.
         if pruning.keeps(orphan.service):
             return _retired(orphan)
         return _undecided(orphan)
@@ -216,7 +220,7 @@ def _stop_booting(builder: PlanBuilder, orphan: _Orphan) -> ProposedAction | Non
     Otherwise the guest would start with its node, when another guest may have its address.
     """
     if not orphan.may_start:
-        return None
+        return None  # The rules of its replacement take care of `onboot`.
     write = handover.stop_booting(orphan.name, orphan.guest)
     if write is None:
         return None
@@ -227,14 +231,17 @@ def _stop_booting(builder: PlanBuilder, orphan: _Orphan) -> ProposedAction | Non
     if waiting_for_deletion.valid_tombstone(builder, orphan.replica, orphan.guest, orphan.have):
         return None  # The write would restart the grace period.
     if removal_delay_hold(builder, orphan.replica):
-        return None
+        return None  # The manifest may be missing only for a moment.
     if builder.backoff_hold(action_id(write.action)):
         return None  # A write that has failed must not delay the last backup.
     return write
 
 
 def _deletion(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
-    """Return the deletion of a stopped guest, or why it is still kept."""
+    """Return the deletion of a stopped guest, or why it is still kept.
+
+    The first step is a tombstone: the record in the journal with which the grace period begins.
+    """
     guest = orphan.guest
     pruning = builder.source.desired.cluster.policy.prune
     tombstone = waiting_for_deletion.valid_tombstone(builder, orphan.replica, guest, orphan.have)
@@ -274,6 +281,8 @@ def _destroy(builder: PlanBuilder, deletion: _Deletion) -> None:
     orphan = deletion.orphan
     backup = deletion.backup
     guest = orphan.guest
+    # A deletion waits for other work. It must not take a volume that a manifest names, or leave
+    # replicated disks behind on other nodes.
     held = (
         waiting_for_deletion.removal_hold(builder, guest)
         or existing_volumes.removal_hold(builder.source.desired, guest)
@@ -305,6 +314,7 @@ def _undeleted(builder: PlanBuilder, orphan: _Orphan, order: Undelete) -> Propos
         )
         return Proposal(steps=(start,))
     if orphan.may_start:
+        # If qlop has turned `onboot` off after the removal, it turns it on again.
         if write := handover.boot_again(builder, orphan.name, guest):
             return Proposal(steps=(write,))
     return Proposal(

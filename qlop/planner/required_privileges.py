@@ -187,7 +187,7 @@ def setup_grants(features: Iterable[Feature], desired: Desired | None) -> tuple[
 
 
 def _paths(path: str, desired: Desired | None) -> list[str]:
-    """Return the paths of this site for which a placeholder stands. Any other path stays as it is."""
+    """Return the real paths for a placeholder such as ``STORAGE_PATH``, or else ``path`` itself."""
     if path == RUNNER_PATH:
         if desired is None or desired.cluster.test_network is None:
             return []
@@ -232,7 +232,11 @@ def check_features(
     *,
     before_9: bool,
 ) -> tuple[PrivilegeCheck, ...]:
-    """Return the result for each of ``features``. ``desired`` is None without manifests."""
+    """Return which privileges the token lacks for each of ``features``.
+
+    ``listed`` are its privileges by path. ``desired`` is None without manifests, and ``before_9``
+    means a PVE older than version 9.
+    """
     features = frozenset(features)
     if before_9:
         features -= {Feature.CPU_MODELS}
@@ -278,7 +282,10 @@ def names_for(names: Iterable[str], *, before_9: bool) -> tuple[str, ...]:
 
 
 def _narrower_paths(path: str, desired: Desired | None) -> frozenset[str]:
-    """Return the paths that are enough together, if a site limits the token to them."""
+    """Return the paths of the declared pools or storages, which together can replace ``path``.
+
+    A site may limit its token to these, instead of granting all of ``/vms`` or ``/storage``.
+    """
     guests = desired.guests.values() if desired is not None else ()
     if path == "/vms" and all(guest.pool is not None for guest in guests):
         return frozenset(f"/pool/{guest.pool}" for guest in guests)

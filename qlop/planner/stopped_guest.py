@@ -37,7 +37,7 @@ _JUST_COMMITTED = timedelta(minutes=2)
 def plan_writes(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> AllowedWrites:
-    """Return the writes to a stopped guest that has run, without those that its users must agree to."""
+    """Return the writes to a stopped guest that has users, except those that still have to wait."""
     writes = _agreed_writes(builder, want, guest, have)
     if builder.since_last_start(want.name, Verb.RESTORE) or builder.was_stopped(want.name):
         # If PVE refuses another option, the guest must still get the network that its start needs.
@@ -50,13 +50,16 @@ def _agreed_writes(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> AllowedWrites:
     """Return the writes that may come before the start, and the holds of the delayed fields."""
+    # For each change: whether it would need a window or an approval if the guest were running.
     modes = waiting_changes.modes(want, guest)
     if not modes or needs_hardware_id(have):
+        # Nothing differs, or the guest is a new clone without users.
         return allowed_changes.plan_writes(builder, want, guest, have)
 
     delayed = {change.field for change, mode in modes.items() if mode is not ChangeMode.DO}
     takes_whole_manifest = _takes_whole_manifest(builder, want, guest)
     if takes_whole_manifest:
+        # The manifest was written for the stopped guest, so only refused values stay out.
         delayed = delayed.intersection(waiting_changes.refused(builder, want, guest))
 
     # A field that has its approval or its window by now is not delayed.
@@ -151,6 +154,7 @@ def _takes_whole_manifest(builder: PlanBuilder, want: DesiredGuest, guest: Obser
     if failure := _failed_start(builder, want, guest):
         if failure.error in {"", "ambiguous", "transient"}:
             return False  # Perhaps only the request was lost, and the guest needs no repair.
+        # A manifest that was edited since the failure may be the repair.
         return failure.revision != revision
     if builder.since_last_start(want.name, Verb.REPLACE):
         return False  # A swap, or a replacement that was cancelled.
@@ -195,11 +199,12 @@ def _start_id(want: DesiredGuest, guest: ObservedGuest) -> ActionId:
 
 
 def start_as_they_are(builder: PlanBuilder) -> None:
-    """Start each guest unchanged whose start was held together with the changes before it."""
+    """Start stopped guests without their changes, if these changes are held and block the start."""
     for name, steps in sorted(builder.plain_starts.items()):
         changes = steps[:-1]
         start = steps[-1]
         want = builder.source.desired.guests[name]
         is_idle = idle_guest(builder, want, STOPS_CARE) is not None
+        # The start may wait a moment, for instance for the second attempt of a failed change.
         if changes and is_idle and not plain_start.waits_briefly(builder, name):
             builder.add_care(want, [start])

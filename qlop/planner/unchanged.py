@@ -97,9 +97,10 @@ _objects = _all_but(ObservedObjects, "read_at")  # Only for lost answers, which 
 def is_unchanged(before: PlanInput, plan: Plan, now: PlanInput) -> bool:
     """Return whether ``plan``, made for ``before``, is also valid for ``now``."""
     if any(_work(plan)):
-        return False
+        return False  # The plan has actions, records for the journal, or other work.
     if before.orders.relocations:
-        return False  # They depend on the boot of a node, and on ended tasks.
+        # The moves from a dead node depend on its boot and on ended tasks, which are not compared.
+        return False
     if plan.load_tests.measurement is not None:
         return False
     if plan.reconsider_at is not None and now.now >= plan.reconsider_at:
@@ -141,7 +142,7 @@ def _has_same_jobs(before: PlanInput, plan: Plan, now: PlanInput) -> bool:
 
 
 def _parts(observed: Observed) -> tuple[object, ...]:
-    """Return what counts of an observation, besides its guests."""
+    """Return the parts of an observation that a plan depends on, except guests and replication."""
     return (
         _observed(observed),
         {task.upid for task in observed.tasks if not task.exit_status},

@@ -76,6 +76,7 @@ def settle(in_flight: Inflight, observed: Observed, now: datetime) -> FollowTask
     intended = in_flight.intended
     if observed.quorate != Known(True) or not observed.complete:
         return None  # A guest that is only hidden would count as destroyed, or as never created.
+    # A playbook, script or update leaves a record in the guest, and has no task in PVE.
     if TRAITS[intended.verb].effect is Effect.RUN:
         return _settle_run(in_flight, observed, now)
     return _settle_call(in_flight, observed, now)
@@ -84,7 +85,7 @@ def settle(in_flight: Inflight, observed: Observed, now: datetime) -> FollowTask
 def _settle_call(
     in_flight: Inflight, observed: Observed, now: datetime
 ) -> FollowTask | Settled | None:
-    """Return the result of an action that is no run: by its effect, its task, or the time."""
+    """Return the result of a request, judged by its effect, its task, or the time that has passed."""
     intended = in_flight.intended
     tasks = _tasks_of(intended, observed)
     running = [task for task in tasks if not task.exit_status]
@@ -96,9 +97,10 @@ def _settle_call(
     if len(tasks) == 1:
         return FollowTask(upid=tasks[0].upid)
     if _waited(in_flight, observed.taken_at, now) < SETTLE:
-        return None
+        return None  # The request may still take effect.
 
     guest = observed.guests.get(intended.vmid)
+    # A guest has the new VMID, but it is not the finished guest that qlop asked for.
     if TRAITS[intended.verb].is_creation and guest is not None:
         if running:
             return None
@@ -159,7 +161,10 @@ def _settle_run(in_flight: Inflight, observed: Observed, now: datetime) -> Settl
 
 
 def _failed_creation(guest: ObservedGuest, observed: Observed) -> Settled | None:
-    """Return the result of a creation whose VMID another or an incomplete guest has."""
+    """Return why a creation has failed although a guest has its VMID, None if that is not certain.
+
+    The caller has found that this is not the finished guest that qlop asked for.
+    """
     if not isinstance(guest.config, Known):
         return None
     if not guest.lock:
@@ -168,7 +173,7 @@ def _failed_creation(guest: ObservedGuest, observed: Observed) -> Settled | None
         )
     is_busy = any(task.vmid == guest.vmid and not task.exit_status for task in observed.tasks)
     if not observed.is_online(guest.node) or is_busy:
-        return None
+        return None  # The lock may be that of a creation that still runs.
     return Settled(
         outcome=Outcome.FAILED,
         message=f"it was interrupted: guest {guest.vmid} is still locked ({guest.lock}),"
@@ -177,7 +182,7 @@ def _failed_creation(guest: ObservedGuest, observed: Observed) -> Settled | None
 
 
 def _tasks_of(intended: Intended, observed: Observed) -> list[ObservedTask]:
-    """Return the tasks that may belong to an action. Requests to PVE HA hide the others."""
+    """Return the tasks that may belong to an action. If some are requests to PVE HA, only those."""
     tasks = [task for task in observed.tasks if _may_be_task_of(intended, task)]
     # PVE HA carries out a request with a second task, which would make the match ambiguous.
     ha_requests = [task for task in tasks if task.verb.startswith("ha")]
@@ -220,7 +225,7 @@ def settle_object(
     if objects is None or not isinstance(objects.found, Known):
         return None
     if objects.read_at < _lost_at(in_flight):
-        return None
+        return None  # This list may be from before the request.
     if _is_as_intended(objects.found.value.get(intended.subject), intended):
         return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
     if _waited(in_flight, objects.read_at, now) < SETTLE:
@@ -255,7 +260,7 @@ def _settle_ha_mode(
 def _settle_image(
     intended: ObjectIntended, observed: Observed, lost_at: datetime
 ) -> Settled | None:
-    """Return the result of adding or removing a file, when no task can be writing it."""
+    """Return the result of adding or removing a file on a storage, None if it is not known yet."""
     node = NodeName(intended.options[source_file.NODE])
     volume = intended.options[source_file.VOLUME]
     images = observed.images
@@ -265,7 +270,7 @@ def _settle_image(
     recent_tasks = [task for task in observed.tasks if task.started_at >= intended.at - SKEW]
     writers = [task for task in recent_tasks if source_file.may_write(task.upid, volume)]
     if any(not task.exit_status for task in writers):
-        return None
+        return None  # The file may still be incomplete.
     if volume.partition(":")[0] != images.storage:
         # The former storage is no longer read, so the action would stay in flight for ever.
         return Settled(outcome=Outcome.FAILED, message="imageStorage has changed")
@@ -273,7 +278,7 @@ def _settle_image(
     if not isinstance(files, Known):
         return None
     if images.read_at - lost_at < SETTLE:
-        return None
+        return None  # The request may have taken effect after this list was read.
 
     is_listed = planned_id(volume) in files.value
     if intended.verb is Verb.ADD:

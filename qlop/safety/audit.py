@@ -117,6 +117,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_balancers(source, plan),
         *check_drains(source, plan),
         *_check_order(plan),
+        # A manifest that follows a template has agreed to the replacement for a new version.
         *check_orders(with_followers_consent(source, plan), plan),
         *check_retentions(source, plan),
         *check_fuse(source, plan),
@@ -175,7 +176,7 @@ def _holds_of_refused(plan: Plan, findings: tuple[Finding, ...]) -> dict[Subject
 
 
 def _without_load(plan: Plan, held: Held) -> Plan:
-    """Return ``plan`` without its measurement, and with the hold of that load test."""
+    """Return ``plan`` with its load test held, so that no load is generated."""
     tests = plan.load_tests
     if tests.measurement is None:
         return plan
@@ -228,11 +229,13 @@ def _check_evidence(source: PlanInput, plan: Plan) -> Iterator[Finding]:
 
 
 def _check_new_vmids(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield a finding for each new guest whose VMID is not free, or that has no hardware id."""
     used: set[VmId] = set()
     for planned in plan.on_guests:
         action = planned.action
         if not isinstance(action, Creation):
             continue
+        # A restore may overwrite the empty VM that its failed attempt has left behind.
         if action.vmid in source.observed.guests and not overwrites_nothing(source, planned):
             yield refused(planned, "vmid-taken", f"would use VMID {action.vmid}, which exists")
         if action.vmid in used:

@@ -55,6 +55,8 @@ def known_snapshots(guest: ObservedGuest) -> tuple[ObservedSnapshot, ...]:
 
 def is_data(want: DesiredGuest, slot: str = "") -> bool:
     """Return whether a disk of a guest that has run holds data. Without ``slot``: any disk."""
+    # In a guest that may be recreated, only persistent disks hold data. In any other guest, all
+    # disks do except the one with the settings of the firmware.
     if want.when_missing is not WhenMissing.RECREATE:
         return slot != "efidisk0"
     persistent_slots = [disk.slot for disk in want.disks if disk.persistent]

@@ -61,7 +61,7 @@ def check_removals(source: PlanInput, plan: Plan) -> Iterator[Finding]:
 
 
 def _check_data_loss(source: PlanInput, planned: PlannedAction) -> Iterator[Finding]:
-    """Yield why an action that loses data must not do so."""
+    """Yield a finding if an action loses data without permission, or while the clocks disagree."""
     if not traits_of(planned.action).may_lose_data and not is_approved_loss(source, planned):
         yield refused(planned, "data-loss", "would lose data")
     # With a wrong clock, a grace period could end too early.
@@ -81,6 +81,7 @@ def _check_grace(source: PlanInput, planned: PlannedAction) -> Iterator[Finding]
         yield refused(
             planned, "other-tombstone", "destroys another guest than the one marked for deletion"
         )
+    # Time in which qlop did not run is no part of the grace period.
     grace_end = protection_end(source.history.runs, tombstone.at, tombstone.at + pruning.grace)
     if source.now < grace_end:
         yield refused(planned, "grace", "destroys a guest before its grace period has ended")

@@ -92,7 +92,11 @@ class PlanInput:
 
     @property
     def absence(self) -> Absence | None:
-        """Return the time that the journal may have lost, unless a person has confirmed it."""
+        """Return the time that the journal may have lost, unless a person has confirmed it.
+
+        If qlop's VM was restored, the journal is an old copy. The time between its end and qlop's
+        start is suspect until it is checked, and stays so with ``signs`` that qlop worked in it.
+        """
         absence = self.history.absence
         if absence is None:
             return None
@@ -137,7 +141,8 @@ class PlanInput:
         return booted_at > at
 
     def is_future(self, at: datetime) -> bool:
-        """Return whether a date is from a wrong clock. A long cycle can see a new backup."""
+        """Return whether a time is so far ahead that it must come from a wrong clock."""
+        # The margin is for a backup that was made while a long cycle ran.
         return at > max(self.now, self.cluster_now) + timedelta(minutes=15)
 
 

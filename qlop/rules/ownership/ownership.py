@@ -124,6 +124,7 @@ def _assign_roles(managed: Mapping[ReplicaId, list[ObservedGuest]], history: His
             owned[replica] = guests[0]
             continue
 
+        # The line says which guest was in use when. It is None if the owner marks disagree.
         line = generations_of(guests, in_journal.get(replica, ()), history)
         if line is None:
             duplicates[replica] = tuple(guest.vmid for guest in guests)
@@ -178,7 +179,7 @@ def _copies(
 
 
 def has_false_copy_mark(guest: ObservedGuest, history: History) -> bool:
-    """Return whether a guest that the journal knows as a real one has the mark of a temporary one.
+    """Return whether a guest is marked as temporary, although the journal knows it as a real one.
 
     qlop deletes temporary guests unasked, and everybody who may edit the notes can write that mark.
     """
@@ -220,7 +221,7 @@ def _replaced_in_journal(history: History) -> Mapping[ReplicaId, list[KnownGuest
 
 
 def generations(ownership: Ownership, replica: ReplicaId, guest: ObservedGuest) -> Generations:
-    """Return the line of a replica whose guest in use is ``guest``, also if it is the first."""
+    """Return which guests a replica has had. If it was never replaced, that is only ``guest``."""
     if replica in ownership.generations:
         return ownership.generations[replica]
     first = Turn(generation=0, vmid=guest.vmid)

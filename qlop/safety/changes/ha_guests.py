@@ -65,7 +65,10 @@ def has_own_resource(source: PlanInput, guest: ObservedGuest) -> bool:
 
 
 def _needs_ownership(planned: PlannedAction) -> bool:
-    """Return whether an action changes the power of a guest for longer than a restart."""
+    """Return whether an action changes the power of a guest for longer than a restart.
+
+    qlop may do that to a guest in PVE HA only if it also manages the HA resource.
+    """
     if isinstance(planned.action, act.StartGuest):
         completes_replacement = expect.COMPLETION.is_in(planned)
         return not completes_replacement
@@ -78,9 +81,9 @@ def _objection(source: PlanInput, planned: PlannedAction, guest: ObservedGuest) 
     if isinstance(action, _NEEDS_STOPPED_GUEST) or _ends_turn(planned, guest):
         return "relies on a stopped guest that PVE HA could start"
     if not isinstance(action, _THROUGH_HA | _RESTARTS):
-        return ""
+        return ""  # The action neither starts, stops, restarts nor moves the guest.
     if source.observed.ha_ignores_guests and not isinstance(action, act.MigrateGuest):
-        return ""
+        return ""  # At present, PVE HA leaves starts and stops to PVE.
 
     state = guest.ha_state
     is_about_to_start = state == "started" and guest.power is Power.STOPPED
@@ -102,6 +105,7 @@ def _ends_turn(planned: PlannedAction, guest: ObservedGuest) -> bool:
     new_mark = parse_mark(planned.action.set.get("description", ""))
     if new_mark is None or not new_mark.line:
         return False
+    # The last entry of the line names the guest in use.
     return new_mark.line[-1].vmid != guest.vmid
 
 

@@ -47,6 +47,7 @@ def _check_drives(source: PlanInput, start: PlannedAction) -> Iterator[Finding]:
         if any(is_cloud_init_drive(disk) for disk in disks):
             yield refused(start, "premise", "starts a VM with PVE's drive beside qlop's CD")
     elif config.mark.login == "after-user-data":
+        # This value in the owner mark says that the user data still has to run.
         yield refused(start, "premise", "starts a new VM without its user data")
 
 

@@ -51,15 +51,18 @@ def left_pending(write: ConfigureGuest, have: GuestConfig, key: str) -> bool:
     ``key`` is an option that the write changes, and that needs a reboot.
     """
     if key not in have.pending:
-        return True
-    if have.running is None or key == "env":  # The running value is not known exactly.
+        return True  # Nothing was pending, so this write is what makes the option pending.
+    if have.running is None or key == "env":
+        # The value in effect is not known exactly, so the write may only return to it.
         return False
     written = _properties(as_written(write.kind, have, write.set, write.delete), key)
     running = _properties(as_running(have), key)
     pending = _properties(have, key)
     if written == running:
-        return False
+        return False  # The write only takes back the pending change.
 
+    # A write may take back one property of an option, and keep another one pending. That adds
+    # nothing new, so each property is compared by itself.
     for name in written.keys() | pending.keys():
         value = written.get(name, "")
         is_in_effect = _has_value(write.kind, key, running, name, value)

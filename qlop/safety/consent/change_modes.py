@@ -103,7 +103,10 @@ def _mode_of_write(
     planned: PlannedAction,
     reboot: PlannedAction | None,
 ) -> ChangeMode:
-    """Return the mode for writing options. ``reboot`` follows the write in this plan."""
+    """Return what a write of options needs, such as a window or an approval.
+
+    ``reboot`` is the reboot that follows the write in this plan, if there is one.
+    """
     write = planned.action
     assert isinstance(write, ConfigureGuest)
     mode = _mode_of_changes(policy, planned)
@@ -111,7 +114,8 @@ def _mode_of_write(
     if config is None:
         return mode
 
-    # Any start applies a pending value, also one after a crash. So it needs the mode of a reboot.
+    # Any start applies a pending value, also one after a crash. So a write that leaves one needs
+    # the same consent as a reboot, unless the policy allows writing ahead.
     if reboot is None and not policy.writes_ahead:
         for change in planned.changes:
             if change.impact is Impact.REBOOT and writes.left_pending(write, config, change.field):
@@ -122,9 +126,12 @@ def _mode_of_write(
         if _includes_write(reboot, planned) and is_approved(source, orders, reboot):
             mode = ChangeMode.DO
 
+    # A cut lowers a limit, such as memory, below what the running guest needs, or by very much.
+    # That can take the guest down, so it needs an approval unless the policy allows downtime.
     for fields, is_cut in limit_cuts.lowered_fields(source, write):
         if is_approved(source, orders, planned):
-            # It may have been a cut when it was approved. The approval then replaces the window.
+            # The guest's use varies, so this may have been a cut when it was approved. ASK lets the
+            # approved write pass now, where WINDOW would refuse it outside a window.
             return strictest(mode, ChangeMode.ASK)
         allows_downtime = any(
             policy.of(field, Impact.DOWNTIME) is ChangeMode.DO for field in fields
@@ -150,7 +157,10 @@ def _applied_fields(reboot: PlannedAction) -> list[str]:
 
 
 def _mode_of_reboot(policy: ChangePolicy, planned: PlannedAction) -> ChangeMode:
-    """Return the strictest mode of the fields of a reboot, without those that qlop never writes."""
+    """Return the strictest mode of the fields that a reboot applies.
+
+    WARN and IGNORE are left out, because they would forbid the reboot for the other fields too.
+    """
     modes = [policy.of(field, Impact.REBOOT) for field in _applied_fields(planned)]
     for change in planned.changes:
         modes.append(policy.of(change.field, change.impact))
@@ -222,11 +232,15 @@ def _was_shut_down(source: PlanInput, planned: PlannedAction) -> bool:
 def _needs_new_approval(
     source: PlanInput, policy: ChangePolicy, marking: MarkForReplacement
 ) -> bool:
-    """Return whether a begun replacement relies on an approval that is not valid at this time."""
+    """Return whether a replacement that has begun must be approved again before its shutdown.
+
+    ``marking`` is the action that began it. Its approval covers the shutdown until it expires.
+    """
     mode_of_downtime = policy.of(REPLACE, Impact.DOWNTIME)
     if mode_of_downtime is ChangeMode.WINDOW:
-        return False  # The window decides about the time.
+        return False  # The shutdown waits for a maintenance window instead.
     if policy.of(REPLACE, Impact.DATA_LOSS) is not ChangeMode.ASK:
+        # The policy asks nobody, even if the replacement loses data. So no approval has to last.
         return False
 
     # Unlike the orders in force, `source.orders` also has approvals that have ended.
@@ -234,7 +248,8 @@ def _needs_new_approval(
     if approval is None:
         approval = next(source.orders.approvals_before_rename(marking), None)
     if approval is None:
-        # If only a loss of data asks, this replacement may never have needed an approval.
+        # If the policy asks before any downtime, the approval is missing. If it asks only before a
+        # loss of data, this replacement may never have needed one.
         return mode_of_downtime is ChangeMode.ASK
     return not has_begun(approval, source.now) or approval.until <= source.now
 

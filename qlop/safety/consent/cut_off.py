@@ -42,7 +42,7 @@ def rules_cut_off(change: AccessChange) -> bool:
     if content is None:
         return False  # The rules of the group stay as they are.
     if all(rule["action"] == "ACCEPT" for rule in content.rules):
-        return False
+        return False  # The new rules refuse nobody.
     if not old.is_enforced:
         return True  # Until now, everybody could connect.
     if new.digest == old.digest:
@@ -57,12 +57,12 @@ def rules_cut_off(change: AccessChange) -> bool:
 
 
 def _cuts_off_joining_guest(change: AccessChange, version: Version) -> bool:
-    """Return whether a guest that gets the rule for the group may lose clients by that."""
+    """Return whether a guest may lose clients when the security group first applies to it."""
     group = group_name(change.question.service)
     for edit in change.guests:
         firewall = change.found.guests[edit.place.vmid]
         if any(includes(rule, group) for rule in firewall.rules):
-            continue
+            continue  # It has the rule for the group already.
         is_adopted = edit.mark is None or not edit.mark.build
         if is_adopted and version.is_enforced:
             return True  # The guest may have clients that no manifest names.
@@ -103,10 +103,13 @@ def write_cuts_off(source: PlanInput, service: ServiceName, action: WriteFile) -
     if balancer is not None and route_settings.are_stricter(source, service, action, old):
         return True
     if is_balancer_config:
+        # A service that stays published may lose one of its endpoints.
         return bool(ended(old.endpoints, content))
     if old.peers is not None:
+        # The file lists the peers of a VPN.
         return gateways.needs_approval(old.peers, gateways.parse_list(content), source.cluster_now)
     if old.routing is not None:
+        # The file has the rules of a VPN gateway.
         return bool(gateways.risk_of(old.routing, content))
     return any(_loses_clients(source, route, old, content) for route in routes)
 
@@ -124,7 +127,7 @@ def _drops_working_backend(source: PlanInput, action: WriteFile, routes: Iterabl
 
 
 def _loses_clients(source: PlanInput, route: Route, old: ObservedFile, content: str) -> bool:
-    """Return whether a new list lacks a client that may use the ports of the old list."""
+    """Return whether a route's new list of allowed clients lacks one that can connect now."""
     if old.ports is None or old.marked_path != route.allow_file:
         return False  # The file is not the list of this route.
     firewall = known_firewall(source, route.service)
@@ -159,7 +162,7 @@ def known_firewall(source: PlanInput, service: ServiceName) -> ServiceFirewall |
 
 
 def admitted(group: ServiceFirewall | GroupContent) -> Iterator[Allowed]:
-    """Yield the sources in the rules that qlop has written for the version of a group."""
+    """Yield the clients that a security group allows, by qlop's rules for its present version."""
     version = group.version or Version()
     for rule in group.rules:
         comment = re.fullmatch(

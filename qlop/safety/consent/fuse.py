@@ -38,7 +38,10 @@ def check_fuse(source: PlanInput, plan: Plan) -> Iterator[Finding]:
 
 
 def _exceeds_a_limit(fuse: Fuse, disrupted: Mapping[Disruption, set[VmId]], total: int) -> bool:
-    """Return whether a kind exceeds its own limit, or the other kinds together the common one."""
+    """Return whether too many of the ``total`` managed guests are disrupted.
+
+    A kind of disruption may have a limit of its own. All other kinds share one limit.
+    """
     for kind, own_limit in fuse.kinds.items():
         if len(disrupted.get(kind, ())) > own_limit.of(total):
             return True
@@ -122,7 +125,8 @@ def _was_counted_at_approval(
             continue
         if planned.impact is not Impact.DATA_LOSS:
             return True
-        # A script may have approved without an answer to that question, which must lose no data.
+        # A script can approve without answering that question. For a loss of data, that is not
+        # enough.
         only_answered = replace(orders, approvals=_approvals_that_pass_the_fuse(orders))
         if is_approved(source, only_answered, approved):
             return True

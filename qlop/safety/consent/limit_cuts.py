@@ -76,6 +76,7 @@ def _stored_options(config: GuestConfig) -> Options:
 
 
 def _is_cut(limit: _Limit) -> bool:
+    """Return whether a new limit is so low that the guest may stop working."""
     if limit.after < limit.needed:
         return True
     if limit.before == inf:

@@ -29,7 +29,7 @@ def is_approved(source: PlanInput, orders: Orders, planned: Planned) -> bool:
 
 
 def has_begun(approval: Approve, now: datetime) -> bool:
-    """Return whether the time of an approval has come. That of a refusal never does."""
+    """Return whether an approval has begun. A refusal is stored as one that never begins."""
     return approval.since is None or approval.since <= now
 
 

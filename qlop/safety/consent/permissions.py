@@ -105,7 +105,7 @@ def _watched_guests(source: PlanInput, plan: Plan) -> dict[VmId, Watched]:
 def _check_suspensions(orders: Orders, planned: PlannedAction) -> Iterator[Finding]:
     """Yield a refusal for each suspension that forbids an action."""
     if orders.passes_suspension(planned.action):
-        return
+        return  # A person has ordered exactly this snapshot, its deletion, or this reset.
     nodes = nodes_of(planned.action)
     for order in orders.suspensions:
         if order.scope.covers(planned.action.subject, planned.service, nodes):
@@ -128,6 +128,7 @@ def _is_run_allowed(source: PlanInput, orders: Orders, planned: PlannedAction) -
     """Return whether a run in a guest, or the reboot after an update, may begin."""
     want = source.desired.guests.get(planned.action.subject)
     if want is None or planned.undoes:
+        # Such a run is allowed only to undo a change that has failed.
         return _has_failed_trial(source, planned)
     if planned.impact is Impact.NONE:
         return True  # `check_runs` makes sure that only checks and new guests lack an impact.
@@ -141,11 +142,12 @@ def _is_run_allowed(source: PlanInput, orders: Orders, planned: PlannedAction) -
 def _may_provision_unasked(
     source: PlanInput, orders: Orders, want: DesiredGuest, planned: PlannedAction
 ) -> bool:
+    """Return whether a playbook or script may run now without an approval."""
     mode = want.change_policy.of(PROVISION, planned.impact)
     if mode is ChangeMode.DO:
         return True
     if mode not in {ChangeMode.WINDOW, ChangeMode.ASK}:
-        return False
+        return False  # WARN and IGNORE mean never, not even in an emergency.
     if is_emergency(orders, planned):
         return True
     if mode is ChangeMode.ASK:
@@ -234,7 +236,7 @@ def _is_allowed(
 
 
 def _is_for_new_guest(source: PlanInput, planned: PlannedAction) -> bool:
-    """Return whether qlop is still creating the guest, or is only making it its own."""
+    """Return whether qlop is still creating the guest, or is only adopting or claiming it."""
     guest = source.observed.guests.get(planned.action.vmid)
     if guest is None or isinstance(planned.action, Creation):
         return True
@@ -276,7 +278,7 @@ def _has_consent(
     if mode is ChangeMode.DO:
         return True
     if mode not in {ChangeMode.WINDOW, ChangeMode.ASK}:
-        return False
+        return False  # WARN and IGNORE mean never, not even in an emergency.
     if planned.impact is not Impact.DATA_LOSS and is_emergency(orders, planned):
         return True
     if mode is ChangeMode.WINDOW:

@@ -84,7 +84,7 @@ def _late_rollbacks(source: PlanInput, plan: Plan) -> Iterator[Finding]:
 
 
 def _is_approved_since(source: PlanInput, planned: PlannedAction, since: datetime) -> bool:
-    """Return whether a step has an approval that was given at a time, or later."""
+    """Return whether a step has an approval that was not given before ``since``."""
     orders = in_force(source.orders, source.now)
     recent = {key: approval for key, approval in orders.approvals.items() if approval.at >= since}
     return is_approved(source, replace(orders, approvals=recent), planned)
@@ -112,6 +112,7 @@ def _is_late(source: PlanInput, planned: PlannedAction, trial: Trial) -> bool:
     guest = source.observed.guests.get(planned.action.vmid)
     if service is None or guest is None:
         return False  # Other rules refuse this.
+    # `trial.bad` is the verdict that the change has failed.
     is_verdict_old = source.now - trial.bad.at >= PROMPT
 
     # Disks that go back lose all newer data.

@@ -108,7 +108,11 @@ def _is_waf_harmless(source: PlanInput, balancer: ServiceName, service: str) -> 
 
 
 def _may_be_proved(source: PlanInput, action: WriteFile, service: ServiceName, port: int) -> bool:
-    """Return whether a server works at a port, or an unused one has a health check there."""
+    """Return whether qlop can know that a service answers on its new port.
+
+    Either a server gets requests there already, or a server without requests has a health check
+    there.
+    """
     checks = source.desired.services[service].checks
     checked_ports = {check.port for check in checks if isinstance(check, NetworkCheck)}
     running = source.observed.load_balancers.get(action.vmid)

@@ -59,7 +59,7 @@ def _why_kept(source: PlanInput, action: DeleteSnapshot) -> str:
     if order.snapshot not in made_for_order:
         return "which qlop did not make"
     if order.deletes:
-        return ""
+        return ""  # A person wants it deleted now.
     if source.now < order.ends_at:
         return "before its end"
     # The snapshot may be the only way back for a guest that does not work.

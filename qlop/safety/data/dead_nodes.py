@@ -33,6 +33,7 @@ def check_relocations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
 
 
 def _may_destroy(relocation: Relocation) -> bool:
+    """Return False if a guest that has left a dead node is still needed for its disks there."""
     if relocation.is_moved or relocation.is_replaced:
         return not _is_data_left_on_old_node(relocation)
     return True
@@ -57,5 +58,6 @@ def _may_start(relocation: Relocation) -> bool:
     if not relocation.is_confirmed:
         return False
     if relocation.local_volumes:
+        # Its local disks are on the dead node, so it can only start from their replicated copies.
         return relocation.order.means is Means.REPLICA
     return True

@@ -47,6 +47,7 @@ def _why_kept(source: PlanInput, planned: PlannedAction, volume: str) -> str:
     if backup is None:
         return "which is not known"
 
+    # A backup from before a rename of the cluster has the old name.
     renames = in_force(source.orders, source.now).renames
     cluster_names = {order.old for order in renames if isinstance(order, RenameCluster)}
     cluster_names.add(source.desired.cluster.name)
@@ -62,6 +63,7 @@ def _why_kept(source: PlanInput, planned: PlannedAction, volume: str) -> str:
     approval = source.history.retentions.get(Kept.BACKUP.of(backup.vmid))
     if approval is None or approval.policy.place != backup.storage:
         return "although no retention is approved"
+    # Protected backups, and those of other people, use up no place in the retention.
     counted_times = []
     for other in usable:
         if other.is_protected or other.kind is not backup.kind:
@@ -106,11 +108,12 @@ def _is_kept_snapshot(source: PlanInput, planned: PlannedAction, name: str) -> b
 
     approval = source.history.retentions.get(Kept.SNAPSHOT.of(planned.action.vmid))
     if approval is None:
-        return True
+        return True  # Without an approved retention, all snapshots are kept.
     times = set(times_by_name.values())
     kept_now = kept(times, approval.policy.keep, schedule.zone)
     if taken_at not in kept_now:
         return False
+    # A snapshot may go already if one that is taken now would push it out.
     times.add(source.cluster_now)
     kept_after_next = kept(times, approval.policy.keep, schedule.zone)
     return taken_at in kept_after_next

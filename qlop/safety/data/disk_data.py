@@ -111,7 +111,7 @@ def _loss_by_disks(
     # A replaced guest may have given its data to the successor that has now vanished.
     if missing and _returns_to_use(action, mark) and want.replica in source.history.vanished:
         if action.vmid in in_force(source.orders, source.now).claims:
-            return ""
+            return ""  # A person has chosen this guest with `qlop claim`.
         return f"returns to a guest that no longer has {min(missing)}"
 
     for slot, value in sorted(action.set.items()):
@@ -140,7 +140,7 @@ def _missing_data_disks(
     missing = set()
     for disk in want.disks:
         if disk.volume is not None:
-            continue
+            continue  # The manifest names an existing volume, so no empty one is created.
         is_gone = disk.slot in former_slots and disk.slot not in config.disks
         if is_gone and is_data(want, disk.slot):
             missing.add(disk.slot)
@@ -200,7 +200,7 @@ def _loss_by_paths(
 
     for slot, path in written.items():
         if path in {mounted.get(slot), stored.get(slot)}:
-            continue
+            continue  # The path is not new.
 
         # PVE mounts a new volume at once. All other volumes move together, at the next start.
         taken = list(after_next_start.items())
@@ -274,6 +274,7 @@ def _loss_by_deletion(source: PlanInput, action: DeleteBackup) -> str:
     last_known = source.history.last_known.get(action.vmid)
     if last_known is None:
         return ""
+    # `cuts` has each disk that new backups lack, until its last backup is protected.
     for _, left_at in last_known.disks.cuts:
         for backup in _listed_backups(source, action.vmid):
             if backup.volume == action.volume and backup.taken_at <= left_at:

@@ -21,7 +21,7 @@ from qlop.safety.managed_guests import ManagedGuest, known_config, managed_guest
 
 
 def with_followers_consent(source: PlanInput, plan: Plan) -> PlanInput:
-    """Return the input in which guests that get a new version have the change policy for that.
+    """Return the input with the change policy for a new template version, in guests that get one.
 
     ``follow`` is the consent to these replacements, and ``check_followers`` checks its limits.
     """

@@ -105,7 +105,7 @@ def is_predecessor(source: PlanInput, vmid: VmId) -> bool:
 
 
 def _own_guests(source: PlanInput) -> Managed:
-    """Return the managed guests, except those with another hardware id that a person disowned."""
+    """Return the managed guests, except copies that a person has excluded with ``qlop not-ours``."""
     disowned = source.orders.not_ours
     own = {}
     for vmid, guest in managed_guests(source).items():
@@ -135,6 +135,7 @@ def _check_creation(
             yield refused(planned, "doubled", "creates a guest that does not continue the line")
         return
 
+    # A second guest is allowed only as a successor. `next_build` marks a guest for replacement.
     is_awaited = all(other.mark.next_build for other in others)
     is_newer = new_mark is not None and new_mark.generation > in_use.mark.generation
     if not is_awaited or not is_newer:

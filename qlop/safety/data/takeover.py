@@ -42,6 +42,7 @@ def _active_predecessor(managed: Managed, vmid: VmId) -> ManagedGuest | None:
     if not older:
         return None
 
+    # The last turn in the owner marks names the guest in use. Without one, disks and power decide.
     turn = last_turn([successor, *older])
     if turn is None:
         previous = max(older, key=lambda old: old.mark.generation)

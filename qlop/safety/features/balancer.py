@@ -115,7 +115,7 @@ def _leaves_working_port(balancer: ObservedBalancer, server: Server) -> bool:
 
 
 def _interrupts_server(source: PlanInput, plan: Plan, planned: PlannedAction) -> bool:
-    """Return whether a working guest goes down while a working balancer could do without it."""
+    """Return whether an action takes down a guest that a load balancer should have drained first."""
     action = planned.action
     if not takes_down(action, planned.impact):
         return False

@@ -101,7 +101,7 @@ def _follows_firewall(source: PlanInput, route: Route, content: str) -> bool:
     if firewall is None or firewall.version is None:
         return False
     if not firewall.version.is_enforced:
-        return True
+        return True  # The firewall only logs, so it admits everybody.
     admitted: tuple[str, ...] = ()
     for allowed in cut_off.admitted(firewall):
         admitted += allowed.addresses

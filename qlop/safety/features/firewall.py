@@ -114,7 +114,7 @@ def _locks_qlop_out(source: PlanInput, content: GroupContent) -> bool:
         return True
     first_rule = content.rules[0]
     if first_rule["action"] != "ACCEPT" or "proto" in first_rule:
-        return True
+        return True  # A rule with a protocol admits only a part of qlop's traffic.
     ip_set = first_rule.get("source", "").removeprefix("+dc/")
     return content.sets.get(ip_set) != own_network.addresses
 

@@ -78,6 +78,7 @@ def _check_declared(
     *,
     is_declared: bool,
 ) -> Iterator[Finding]:
+    """Yield what is unsafe about an action on a pool or a backup job."""
     subject = planned.action.subject
     if have is not None and not is_ours(have, names):
         yield broken("not-ours", f"{planned.id} changes {subject}, which qlop does not manage")

@@ -61,7 +61,7 @@ def check_load_test(source: PlanInput, plan: Plan) -> Iterator[Finding]:
 
 
 def _may_load(source: PlanInput, measurement: Measurement) -> bool:
-    """Return whether k6 runs on the closed network, or between managed guests in a window."""
+    """Return whether a load test runs on the closed network, or between managed guests in a window."""
     service = source.desired.services.get(measurement.record.service)
     if service is None or service.load_test is None:
         return False

@@ -45,7 +45,7 @@ def check_templates(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             continue
         config = known_config(source.observed.guests.get(action.vmid))
         if config is not None and only_marks(source, planned, config):
-            continue
+            continue  # A claim or a rename changes only the owner mark.
         if action.vmid in builds and managed[action.vmid].mark.service == planned.service:
             yield from _check_change(source, plan, planned, builds)
         else:
@@ -114,7 +114,7 @@ def _is_needed(source: PlanInput, plan: Plan, deletion: PlannedAction, builds: _
     vmid = deletion.action.vmid
     name, build = builds[vmid]
     if not source.observed.guests[vmid].template:
-        return False
+        return False  # The VM was never converted to a template.
     if _has_clones(source, plan, vmid):
         return True
 

@@ -24,6 +24,8 @@ def check_addresses(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     users = _users_of_addresses(source, plan)
     for planned in starts:
         guest = source.observed.guests.get(planned.action.vmid)
+        # A claim is an address or MAC with its bridge and VLAN. Other networks may use the same
+        # one.
         claims = set(guest_addresses.observed_addresses(guest))
         for claim in sorted(claims):
             user = users.get(claim)

@@ -54,7 +54,7 @@ def _second_copies(source: PlanInput, creations: list[PlannedAction]) -> Iterato
         if known_config(guest) is not None or source.observed.is_online(guest.node):
             continue
         if is_retired(source, guest):
-            continue
+            continue  # It was replaced earlier, and never starts again.
         # The node may only be cut off from the cluster, and still run the guest.
         for planned in creations:
             if (planned.service, planned.index) == remembered.replica:
@@ -95,14 +95,14 @@ def _existing_replicas(source: PlanInput) -> set[ReplicaId]:
 
 
 def _is_unchecked(source: PlanInput, orders: Orders, planned: PlannedAction) -> bool:
-    """Return whether a new guest could inherit backups. Those of its own replica do not count."""
+    """Return whether the VMID of a new guest may still have backups or disks of another guest."""
     vmid = planned.action.vmid
     replica = (planned.service, planned.index)
     if _is_own_vmid(source.history, replica, vmid):
         return False
     uses = source.observed.vmid_uses
     if uses is None:
-        return True
+        return True  # The storages were not searched.
     if uses.unread and not orders.ignore_unreadable(replica):
         return True
     if uses.checked is None:

@@ -58,7 +58,11 @@ def check_duplicates(source: PlanInput, plan: Plan) -> Iterator[Finding]:
 def _unidentified_guests(
     source: PlanInput, orders: Orders, identified: Collection[VmId]
 ) -> Iterator[tuple[ObservedGuest, GuestConfig]]:
-    """Yield the readable guests of which nothing says whose they are, without templates."""
+    """Yield the guests whose owner is unknown, except templates and unreadable guests.
+
+    ``identified`` are the VMIDs that the caller has assigned already, for instance by an owner
+    mark.
+    """
     for guest in source.observed.guests.values():
         if guest.template or guest.vmid in identified:
             continue
@@ -66,7 +70,8 @@ def _unidentified_guests(
         if config is None:
             continue
         not_ours = orders.not_ours.get(guest.vmid)
-        # The order says nothing about a later guest with the same VMID.
+        # A person has excluded this guest with `qlop not-ours`. The hardware id must match,
+        # because another guest may have got the VMID since.
         if not_ours is not None and not_ours.hardware_id == config.hardware_id:
             continue
         yield guest, config

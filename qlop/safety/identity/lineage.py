@@ -20,7 +20,10 @@ from qlop.safety.managed_guests import ManagedGuest, managed_guests, remembered_
 
 
 def last_turn(guests: Iterable[ManagedGuest]) -> Turn | None:
-    """Return the newest turn in the marks of a replica, None if they have no lineage."""
+    """Return the newest turn in the marks of a replica, None if they have no lineage.
+
+    A turn is the time in which one guest is in use, so the newest one names the present guest.
+    """
     turns = [guest.mark.line[-1] for guest in guests if guest.mark.line]
     return max(turns, key=lambda turn: turn.generation, default=None)
 
@@ -83,7 +86,7 @@ def _may_start(own: ManagedGuest, guests: list[ManagedGuest]) -> bool:
 
 
 def _is_new_guest(new: ManagedGuest, guests: list[ManagedGuest], last: Turn) -> bool:
-    """Return whether the manifest replaces the guest in use by this one, which may run beside it."""
+    """Return whether ``new`` is the successor of the guest in use, and may run beside it."""
     in_use = _with_vmid(guests, last.vmid)
     if in_use is None or not in_use.mark.next_build:
         return False
@@ -99,7 +102,11 @@ def _refusal(
     new_mark: OwnerMark,
     guests: list[ManagedGuest],
 ) -> str:
-    """Return why ``own`` must not get a mark, empty if it may. ``guests`` are those of its replica."""
+    """Return why ``own`` must not get a mark, empty if it may. ``guests`` are those of its replica.
+
+    The line in an owner mark lists which guest was in use when. Each entry is a turn, and a new
+    turn puts its guest into use.
+    """
     if not new_mark.line:
         if own.mark.line:
             return "removes the line from an owner mark"
