@@ -100,12 +100,18 @@ def plan_changes(
         parts.add(Proposal(held=start_hold))
     parts.add(_reboot(builder, want, guest, have, parts))
 
-    _make_trial(builder, want, guest, have, parts)
+    # Risky steps become a trial, so that qlop can roll them back.
+    parts.steps, trial_hold = trial.as_trial(builder, want, guest, have, parts.steps)
+    # Nobody should be asked to approve a revision that has failed already.
+    revision_hold = bad_revision.withdraw_requests(builder, want, guest, parts)
     if not parts.steps:
         # Delete the snapshots that qlop took for a rollback, if they are no longer needed.
         parts.steps += rollback_snapshot.cleanup(builder, want, guest, have)
     record_update = _record_update(builder, declared, guest, parts)
     parts.steps = [*record_update, *parts.steps]
+    # This hold comes after the update of the record, because it says nothing about a list.
+    if first_hold := revision_hold or trial_hold:
+        parts.holds.insert(0, first_hold)
 
     # Declared snapshots come last, so that they contain all changes.
     if not parts.steps and not parts.holds:
@@ -345,24 +351,8 @@ def _reboot(
     return replace(proposal, held=held)
 
 
-def _make_trial(
-    builder: PlanBuilder,
-    want: DesiredGuest,
-    guest: ObservedGuest,
-    have: GuestConfig,
-    parts: AllowedWrites,
-) -> None:
-    """Change ``parts``, so that risky steps can be rolled back, and no failed revision is applied."""
-    parts.steps, trial_hold = trial.as_trial(builder, want, guest, have, parts.steps)
-    # Nobody should be asked to approve a revision that has failed already.
-    revision_hold = bad_revision.withdraw_requests(builder, want, guest, parts)
-    first_hold = revision_hold or trial_hold
-    if first_hold is not None:
-        parts.holds.insert(0, first_hold)
-
-
 def _record_update(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, parts: AllowedWrites
+    builder: PlanBuilder, declared: DesiredGuest, guest: ObservedGuest, parts: AllowedWrites
 ) -> tuple[ProposedAction, ...]:
     """Return a separate write of the value record, if one is due before the steps in ``parts``.
 
@@ -377,26 +367,27 @@ def _record_update(
     waits_for_root = _is_denied(parts)
     # Only `changes.removed: restore` needs an exact record. With another policy, an existing
     # record is updated in these two cases, and no new one is begun.
-    if not want.change_policy.restores_removed:
+    if not declared.change_policy.restores_removed:
         if not changes_pool_next and not waits_for_root:
             return ()
         if not mark_of(guest).record:
             return ()
-    if want.replica not in builder.ownership.owned:
+    if declared.replica not in builder.ownership.owned:
         return ()  # This is only the preview of an adoption.
-    open_trial = builder.trial(want, guest)
+    open_trial = builder.trial(declared, guest)
     if open_trial is not None and open_trial.applied_at is not None:
         return ()  # A rollback may still need the entry of a restored value.
 
     have = config_of(guest)
     recorded_ahead: list[str] = []
     if waits_for_root:
-        recorded_ahead += root_only.missing(want, have)
+        recorded_ahead += root_only.missing(declared, have)
     if changes_pool_next:
         recorded_ahead.append(POOL)
     # If the entries of a list may now mean other devices, their record stays as it is.
-    shifted = shifted_lists.of_guest(want, have) if parts.holds else ()
-    return recording.plan_update(builder, want, guest, recorded_ahead, shifted)
+    # Such a list is held, unless the manifest ignores it.
+    shifted = shifted_lists.of_guest(declared, have) if parts.holds else ()
+    return recording.plan_update(builder, declared, guest, recorded_ahead, shifted)
 
 
 def _as_proposal(

@@ -78,6 +78,7 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     """Return the actions that a managed guest needs to match its manifest, or why it is held.
 
     The first rule that has an answer decides. The later rules get their turn in a later plan.
+    While a replacement waits, changes in place may go on.
     """
     # If a container may have another image on purpose, its replacement needs an approval.
     want = old_tag.with_question(want, guest)
@@ -162,7 +163,8 @@ def _continue_trial(
     if swapped_guest.is_ordered(want):
         return None  # A restore that a person has ordered waits for no trial.
     if interrupted_watch.is_paused(builder, want, guest):
-        return None  # The guest is off for another reason, which says nothing about its change.
+        # The guest is off, or should be, for a reason that says nothing about its change.
+        return None
     if software_trial := run_trial.plan_trial(builder, want, guest):
         return software_trial
     # The change may have removed a key, whose earlier value is then the desired one.

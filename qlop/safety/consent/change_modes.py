@@ -142,7 +142,7 @@ def _mode_of_write(
 
 
 def _includes_write(reboot: PlannedAction, write: PlannedAction) -> bool:
-    """Return whether a reboot names each field of a write that at most disconnects users."""
+    """Return whether a write at most disconnects users, and the reboot names all its fields."""
     if write.impact > Impact.DISCONNECT:
         return False
     applied = _applied_fields(reboot)

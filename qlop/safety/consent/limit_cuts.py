@@ -1,6 +1,7 @@
 """Find the limits that a write cuts, from its values. The impact in the plan does not count.
 
 A *cut* leaves less than the guest needs, or less than a quarter of the present limit.
+Where there was no limit, a fixed minimum takes the place of the quarter.
 """
 
 from collections.abc import Iterator, Mapping

@@ -1,6 +1,6 @@
 """Check that a plan respects orders, approvals and maintenance windows.
 
-This uses only the orders, the manifests and the clock, not the results of ``planner.gates``.
+This uses only the orders, the manifests and the clock, not the results of ``rules.gates``.
 """
 
 from collections.abc import Collection, Iterator

@@ -137,7 +137,10 @@ def _is_on(value: str, bridge: str) -> bool:
 
 
 def _is_closed(config: GuestConfig | None, network: TestNetwork | None) -> bool:
-    """Return whether a guest is known to reach only the test network, and nothing of its node."""
+    """Return whether all NICs of a guest are known to be on the test network.
+
+    A guest with a PCI or USB device, a virtiofs share or a hook script is not closed.
+    """
     if config is None or network is None:
         return False
     if any(nic.properties.get("bridge") != network.bridge for nic in config.nics.values()):

@@ -148,7 +148,7 @@ class Changes(ManifestModel):
         " sets, or to shut the guest down. `keep`: qlop writes the change into the manifest, if"
         " the setting `keep.write` allows that. It still asks about some changes, such as a"
         " shutdown. `ask`: the change stays until a person keeps it"
-        " (`qlop import NAME`) or undoes it (`qlop approve NAME`). `undo` (default): qlop"
+        " (`qlop keep NAME`) or undoes it (`qlop undo NAME`). `undo` (default): qlop"
         " undoes the change like any other difference, and reports that it did.",
     )
     write_ahead: bool | None = Field(
