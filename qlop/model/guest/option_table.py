@@ -297,7 +297,7 @@ VM_RULES: Mapping[str, OptionRule] = {
     ),
     "virtiofs": _properties(
         Impact.REBOOT,
-        Right.UNCHECKED,
+        Right.DISK,  # ``check_dir_perm`` in PVE/API2/Qemu.pm
         Shown.ALWAYS,
         "dirid",
         bools="direct-io expose-acl expose-xattr",

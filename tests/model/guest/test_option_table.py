@@ -10,8 +10,6 @@ from qlop.model.guest.option import base_of
 from qlop.model.guest.option_rule import Right
 from qlop.model.guest.option_table import CONTAINER_RULES, RULES, VM_RULES
 
-WITHOUT_WARNING = {GuestKind.VM: {"virtiofs"}, GuestKind.CONTAINER: set()}
-"""qlop does not check the privileges for a shared directory while its write waits."""
 WITHOUT_DEFAULT = {GuestKind.VM: {"localTime", "spice.folderSharing"}, GuestKind.CONTAINER: set()}
 """The default of the first depends on the operating system. Only root can write the second."""
 
@@ -25,7 +23,7 @@ def test_option_of_a_manifest_that_waits_for_a_reboot_has_its_privilege(kind):
         if name in declared and waits and rule.right is Right.UNCHECKED:
             unchecked.add(name)
 
-    assert unchecked == WITHOUT_WARNING[kind], "give the option its Right in option_table.py"
+    assert not unchecked, "give the option its Right in option_table.py"
 
 
 @pytest.mark.parametrize("kind", GuestKind)
