@@ -27,23 +27,21 @@ def lookalike(builder: PlanBuilder, want: DesiredGuest) -> VanishedGuest | None:
     source, vanished = builder.source, last_seen.vanished(builder)
     if not want.has_data or want.replica in vanished:
         return None
+    similar = []
+    for (service, _), gone in sorted(vanished.items()):
+        if service in source.desired.services or not gone.guest.has_run or gone.guest.is_removed:
+            continue
+        if _likeness(builder, want, gone.guest):
+            similar.append(gone)
+    if not similar or builder.lookalikes.of(want, generation=0):
+        return None
+
+    # Guests that vanish together have the same time, so only the order for this replica counts.
     # The answer of a person stays valid after the end of the order.
-    answers = {
-        (order.index, order.missing_since)
-        for order in source.orders.recreations.values()
-        if order.replica not in vanished
-    }
-    for (service, index), gone in sorted(vanished.items()):
-        if (
-            service not in source.desired.services
-            and (index, gone.since) not in answers
-            and gone.guest.has_run
-            and not gone.guest.is_removed
-            and _likeness(builder, want, gone.guest)
-            and not builder.lookalikes.of(want, generation=0)
-        ):
-            return gone
-    return None
+    order = source.orders.recreations.get(want.replica)
+    if order is not None and any(gone.since == order.missing_since for gone in similar):
+        return None
+    return similar[0]
 
 
 def _likeness(builder: PlanBuilder, want: DesiredGuest, guest: KnownGuest) -> str:

@@ -239,7 +239,7 @@ def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         if want is None or not isinstance(planned.action, Creation):
             continue
         is_known = (want.service, want.index) in source.history.replicas
-        if is_known or not is_data(want):
+        if is_known or not is_data(want) or _may_start_empty(source, want):
             continue
         # A service that is renamed while its guest is missing looks new, and would start empty.
         for guest in missing:
@@ -249,18 +249,25 @@ def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
 
 
 def _missing_without_manifest(source: PlanInput) -> Iterator[KnownGuest]:
-    """Yield the lost guests whose service is in no manifest, unless a person lets qlop recreate them."""
-    answered = {order.missing_since for order in source.orders.recreations.values()}
+    """Yield the lost guests whose service is in no manifest."""
     for (service, _), missing in source.history.vanished.items():
         guest = missing.guest
         if service_now(source, service) in source.desired.services:
             continue
         if not guest.has_run or guest.is_removed:
             continue
-        if guest.vmid in source.observed.guests:
-            continue
-        if missing.since not in answered:
+        if guest.vmid not in source.observed.guests:
             yield guest
+
+
+def _may_start_empty(source: PlanInput, want: DesiredGuest) -> bool:
+    """Return whether a person has ordered to create this very guest in place of a missing one."""
+    order = source.orders.recreations.get(want.replica)
+    if order is None:
+        return False
+    return any(
+        missing.since == order.missing_since for missing in source.history.vanished.values()
+    )
 
 
 def _takes_place_of(want: DesiredGuest, guest: KnownGuest) -> bool:

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
@@ -248,6 +248,36 @@ def test_new_service_is_created_unless_it_may_be_the_missing_guest() -> None:
     assert planning.plan_of(shop(), b.observed(), missing()).on_guests
     assert planning.plan_of(want, b.observed(), missing(is_removed=True)).on_guests
     assert planning.plan_of(want, b.observed(), missing(has_run=False)).on_guests
+
+
+def missing_db(at: datetime, name: str = "db") -> GuestsSeen:
+    guest = KnownGuest(
+        vmid=VmId(10001), kind=GuestKind.VM, name=name, node=b.PVE1, replica=(ServiceName("db"), 1)
+    )
+    return GuestsSeen(at=at, gone=(guest.vmid,), vanished=(guest,))
+
+
+def test_recreation_does_not_cover_another_guest_that_vanished_at_the_same_time() -> None:
+    wants = b.desired(
+        replace(b.desired_guest("shop"), vmid=b.WEB_VMID),
+        replace(b.desired_guest("ledger"), vmid=VmId(10001)),
+    )
+    source = planning.source_of(wants, b.observed(), [*missing(), missing_db(b.NOW)])
+    answer = Recreate(**planning.ORDER, service=NEW, index=1, missing_since=b.NOW)
+
+    plan = planning.audited(planning.ordered(source, answer))
+
+    assert {planned.service for planned in plan.on_guests} == {NEW}
+    assert "`qlop rename db ledger`" in planning.held(plan, "ledger").remedy
+
+
+def test_one_recreation_is_enough_for_a_guest_that_looks_like_two_missing_ones() -> None:
+    earlier = b.NOW - timedelta(hours=1)
+    want = shop(vmid=b.WEB_VMID, options=KEPT_NAME)
+    source = planning.source_of(want, b.observed(), [missing_db(earlier, "web"), *missing()])
+    answer = Recreate(**planning.ORDER, service=NEW, index=1, missing_since=earlier)
+
+    assert "clone" in planning.verbs(planning.audited(planning.ordered(source, answer)))
 
 
 def test_approval_from_before_a_rename_is_valid_for_one_attempt() -> None:

@@ -106,6 +106,12 @@ def test_new_service_does_not_take_the_place_of_a_missing_guest():
             wants=[want(vmid=A), want("shop")], orders=renames("shop=db")
         ),
         recreation_is_ordered=SAME_VMID.but(orders=[order(Recreate, missing_since=EARLIER)]),
+        recreation_of_another_guest=SAME_VMID.but(
+            "missing", orders=[order(Recreate, service="db", missing_since=EARLIER)]
+        ),
+        recreation_after_another_loss=SAME_VMID.but(
+            "missing", orders=[order(Recreate, missing_since=b.NOW)]
+        ),
         manifest_recreates=SAME_VMID.but(wants=[want(vmid=A, when_missing=WhenMissing.RECREATE)]),
         replica_is_known=SAME_VMID.but(history=gone() | {"replicas": frozenset({WEB})}),
         no_manifest=SAME_VMID.but(wants=[]),
