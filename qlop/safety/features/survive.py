@@ -17,7 +17,7 @@ from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import PlanInput, PlannedObject
-from qlop.model.reading import Known
+from qlop.model.reading import Known, Unknown
 from qlop.model.subject import Subject, SubjectKind
 from qlop.safety.changes.ha_guests import node_of_copy
 from qlop.safety.finding import broken, refused
@@ -142,8 +142,12 @@ def _gives_control_to_ha(planned: PlannedObject) -> bool:
 def _check_removal(
     source: PlanInput, planned: PlannedObject, guest: ObservedGuest
 ) -> Iterator[Finding]:
-    """Yield what is unsafe about the removal of an object, if its guest has an HA resource."""
+    """Yield what is unsafe about the removal of an object, if its guest may be in PVE HA."""
     observed = source.observed
+    listing = observed.objects.get(SubjectKind.HA_RESOURCE)
+    if listing is None or isinstance(listing.found, Unknown):
+        yield refused(planned, "no-evidence", "removes an object that PVE HA may rely on")
+        return
     resources = ha_objects.objects_of(observed, SubjectKind.HA_RESOURCE)
     resource = resources.get(ha_objects.resource_of(guest).object_id)
     if resource is None:

@@ -209,3 +209,17 @@ def test_audit_refuses_a_second_node_while_the_jobs_are_unknown():
 
     assert added(BOTH) == "no-data"
     assert added(rule("pve1")) == ""
+
+
+def test_rule_stays_while_the_ha_resources_are_unread():
+    source = listed(with_guests(WEB, VM), BOTH, kind=BOTH.subject.kind)
+    removal = on_object(RemoveObject, BOTH.subject, BOTH)
+
+    def removed(resources):
+        listing = ObservedObjects(read_at=b.NOW, found=resources)
+        objects = {**source.observed.objects, STARTED.subject.kind: listing}
+        return one_action.codes(one_action.seen(source, objects=objects), removal)
+
+    assert one_action.codes(source, removal) == "no-evidence"
+    assert removed(UNREAD) == "no-evidence"
+    assert removed(Known({})) == ""
