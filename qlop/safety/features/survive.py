@@ -6,7 +6,6 @@ PVE HA must never be allowed to start a guest on a node without its disks.
 from collections.abc import Iterable, Iterator, Mapping
 
 from qlop.model.action.action import AddObject, RemoveObject
-from qlop.model.action.action_id import action_id, approval_key
 from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, is_ours
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import is_ours as is_managed
@@ -20,6 +19,7 @@ from qlop.model.plan.plan import PlanInput, PlannedObject
 from qlop.model.reading import Known, Unknown
 from qlop.model.subject import Subject, SubjectKind
 from qlop.safety.changes.ha_guests import node_of_copy
+from qlop.safety.consent.orders import is_approved
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config
 
@@ -53,11 +53,7 @@ def check_survive(
 
 
 def _has_approval(source: PlanInput, planned: PlannedObject) -> bool:
-    approvals = in_force(source.orders, source.now).approvals
-    for key in (approval_key(planned.action), action_id(planned.action)):
-        if key in approvals and not approvals[key].is_refusal:
-            return True
-    return False
+    return is_approved(source, in_force(source.orders, source.now), planned)
 
 
 def _guest_of(

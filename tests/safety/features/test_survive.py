@@ -17,7 +17,7 @@ from qlop.safety.features.survive import check_survive
 from tests import builders as b
 from tests.safety import one_action
 from tests.safety.backups import listed
-from tests.safety.cases import UNREAD, A, B, order, vm
+from tests.safety.cases import SECOND, UNREAD, A, B, order, vm
 from tests.safety.one_action import WEB, on_object, with_guests
 
 
@@ -223,3 +223,17 @@ def test_rule_stays_while_the_ha_resources_are_unread():
     assert one_action.codes(source, removal) == "no-evidence"
     assert removed(UNREAD) == "no-evidence"
     assert removed(Known({})) == ""
+
+
+def test_approval_counts_from_its_time_and_for_one_attempt():
+    source = listed(with_guests(WEB, VM), STARTED, kind=STARTED.subject.kind)
+    removal = on_object(RemoveObject, STARTED.subject, STARTED)
+
+    def removed(since, tried):
+        approved = one_action.ordered(source, Approve, action=removal.id, since=since)
+        history = replace(source.history, tried=tried)
+        return one_action.codes(replace(approved, history=history), removal)
+
+    assert removed(b.NOW, tried={}) == ""
+    assert removed(b.NOW + SECOND, tried={}) == "unapproved"
+    assert removed(b.NOW, tried={removal.id: b.NOW}) == "unapproved"
