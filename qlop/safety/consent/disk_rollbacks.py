@@ -53,7 +53,7 @@ def storage_risk(source: PlanInput, guest: ObservedGuest, snapshot: str) -> str:
         if storage is None:
             return f"rolls back on storage {name}, which is unknown"
         # On ZFS, PVE rolls back only to the newest snapshot.
-        if storage.is_zfs and _has_newer_snapshot(guest, snapshot):
+        if storage.is_zfs and _may_have_newer_snapshot(guest, snapshot):
             return f"rolls back past a newer snapshot on {name}"
         is_full = 100 * storage.used_bytes >= DATA_PERCENT_MAX * max(1, storage.total_bytes)
         if storage.is_zfs and is_full:
@@ -72,12 +72,13 @@ def _storages_of_disks(guest: ObservedGuest) -> list[StorageId]:
     return sorted({disk.storage for disk in disks if disk.storage})
 
 
-def _has_newer_snapshot(guest: ObservedGuest, snapshot: str) -> bool:
+def _may_have_newer_snapshot(guest: ObservedGuest, snapshot: str) -> bool:
     times = _snapshot_times(guest)
     taken_at = times.get(snapshot)
+    other_times = [time for name, time in times.items() if name != snapshot]
     if taken_at is None:
-        return False
-    return any(time > taken_at for time in times.values() if time is not None)
+        return bool(other_times)
+    return any(time is None or time > taken_at for time in other_times)
 
 
 def _snapshot_times(guest: ObservedGuest) -> dict[str, datetime | None]:

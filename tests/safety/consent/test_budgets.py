@@ -150,7 +150,10 @@ def test_no_approval_allows_a_rollback_on_a_pool_that_may_be_full():
         unread=APPROVED.but("data-loss", **on("lvmthin")),
         zfs=APPROVED.but(**on("zfspool", used=89)),
         snapshot_without_a_time=APPROVED.but(
-            **on("zfspool", snapshots=[replace(newer, name="before", taken_at=None)])
+            "data-loss", **on("zfspool", snapshots=[replace(newer, name="before", taken_at=None)])
+        ),
+        other_snapshot_without_a_time=APPROVED.but(
+            "data-loss", **on("zfspool", snapshots=[replace(newer, taken_at=None)])
         ),
         full_zfs=APPROVED.but("data-loss", **on("zfspool", used=90)),
         newer_snapshot=APPROVED.but("data-loss", **on("zfspool", snapshots=[newer])),
