@@ -108,7 +108,11 @@ def has_successor(
 
 
 def _is_out_of_use(source: PlanInput, vmid: VmId) -> bool:
-    """Return whether a guest with an owner mark is not seen running, or is being replaced."""
+    """Return whether a guest with an owner mark is not seen running, or is being replaced.
+
+    The planner keeps the backups of a guest in use that is paused, or whose power is unknown. This
+    check can't demand a stopped guest: an old guest, or one in a disabled job, rightly leaves anyway.
+    """
     guest = source.observed.guests.get(vmid)
     config = known_config(guest)
     if guest is None or config is None or config.mark is None:
