@@ -165,7 +165,11 @@ def _check_removal(
 
 
 def _is_in_lineage(observed: Observed, guest: ObservedGuest) -> bool:
-    """Return whether a guest is or was part of a replacement, by its own mark or by another one."""
+    """Return whether a guest is or was part of a replacement, by its own mark or by another one.
+
+    This includes a guest whose mark says that it is in use. An old guest that a person has restored
+    has such a mark too, and must leave PVE HA. Only the planner tells them apart, with the journal.
+    """
     config = known_config(guest)
     if config is None or config.mark is None:
         return False
