@@ -82,7 +82,10 @@ async def settle_dead_nodes(executor: "Executor", observed: Observed, history: H
 
 
 async def stop_overruled(executor: "Executor", source: PlanInput, status: Status) -> None:
-    """Stop qlop's own restarts that block a reset. The end of each task is recorded as its result."""
+    """Stop qlop's own restarts that block a reset.
+
+    Each is recorded as failed, and not as superseded: it was sent, and has used up its approval.
+    """
     if status.stops_orders:  # No reset could follow.
         return
     for restart in urgent_reset.overruled_restarts(source):
