@@ -238,14 +238,17 @@ def _nodes_with_disks(
     if config is None:
         return {guest.node}
     nodes_with_copy = {node_of_copy(job, guest) for job in jobs}
+    storages = {storage.storage: storage for storage in observed.storages.values()}
 
     nodes = set(observed.nodes)
     for disk in config.disks.values():
         if not disk.storage:
             continue
-        storage = observed.storages.get((disk.storage, guest.node))
-        if storage is None:
+        storage = storages.get(disk.storage)
+        if storage is None and disk.is_cdrom:
             continue
+        if storage is None:
+            return {guest.node}  # It is disabled or hidden from the token, and may be local.
         nodes = {node for node in nodes if (storage.storage, node) in observed.storages}
         # PVE creates a cloud-init drive again at the start, so that needs no copy.
         if storage.shared or "cloudinit" in disk.volume:

@@ -174,6 +174,8 @@ def test_groups_and_negative_rules_limit_the_nodes_too():
     ("disk", "expected"),
     [
         pytest.param(b.disk(volume=f"{b.LOCAL}:disk", replicate="0"), "no-data", id="not-copied"),
+        pytest.param(replace(b.disk(), storage="hidden"), "no-data", id="storage-not-listed"),
+        pytest.param(replace(b.disk(media="cdrom"), storage="hidden"), "", id="iso-not-listed"),
         pytest.param(b.disk(volume=f"{b.NAS}:disk", replicate="0"), "", id="shared"),
         pytest.param(b.disk(volume=f"{b.LOCAL}:cloudinit", replicate="0"), "", id="cloud-init"),
         pytest.param(replace(b.disk(volume="none", media="cdrom"), storage=None), "", id="no-cd"),

@@ -91,6 +91,25 @@ def too_short(wanted: Survival, needs: Needs) -> Held | None:
     )
 
 
+def unlisted_storage(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
+    """Return a hold if no node lists the storage of a disk.
+
+    The disk would seem to need no copy. So its jobs would be removed, and PVE HA would get all nodes.
+    """
+    listed = {name for name, _ in builder.source.observed.storages}
+    for slot, disk in sorted(config_of(guest).disks.items()):
+        if disk.is_cdrom or not disk.storage or disk.storage in listed:
+            continue
+        return Held(
+            reason=Hold.NO_STORAGE,
+            message=f"Disk {slot} is on storage {disk.storage}, which PVE does not list. So qlop"
+            " does not change the replication or the HA settings of the guest.",
+            remedy="Enable the storage in PVE: Datacenter > Storage. If it is enabled, give the"
+            " token Datastore.Audit on it.",
+        )
+    return None
+
+
 def needs_of(
     builder: PlanBuilder,
     want: DesiredGuest,

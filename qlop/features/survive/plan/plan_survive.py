@@ -142,6 +142,8 @@ def _plan_guest(
             "qlop checks the replication and the HA settings after the"
             " current change of the guest."
         )
+    if held := obstacles.unlisted_storage(builder, guest):
+        return held
     needs = obstacles.needs_of(builder, want, guest)
     found = jobs.jobs_of(builder, guest, have, needs)
     if found is None:

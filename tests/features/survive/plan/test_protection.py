@@ -293,3 +293,18 @@ async def test_move_back_after_a_failover_keeps_the_cloud_init_drive_on_pve_8(si
     await site.until(lambda: site.guest(10000).node == "pve1")
 
     assert site.guest(10000).config["ide2"] == drive
+
+
+@on_site()
+async def test_copies_stay_while_pve_does_not_list_the_storage(site):
+    await site.protected()
+    before = len(site.sent)
+
+    await site.do(hand="PUT /storage/tank disable=1")
+    await asyncio.sleep(120)
+
+    assert site.sent[before:] == []
+    assert "storage tank" in (await site.holds("no-storage")).message
+    await site.do(hand="PUT /storage/tank disable=0")
+    await site.green()
+    assert site.targets() == ["pve2", "pve3"]
