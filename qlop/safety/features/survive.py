@@ -6,7 +6,6 @@ PVE HA must never be allowed to start a guest on a node without its disks.
 from collections.abc import Iterable, Iterator, Mapping
 
 from qlop.model.action.action import AddObject, RemoveObject
-from qlop.model.action.action_id import action_id, approval_key
 from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, is_ours
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import is_ours as is_managed
@@ -17,9 +16,10 @@ from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import PlanInput, PlannedObject
-from qlop.model.reading import Known
+from qlop.model.reading import Known, Unknown
 from qlop.model.subject import Subject, SubjectKind
 from qlop.safety.changes.ha_guests import node_of_copy
+from qlop.safety.consent.orders import is_approved
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config
 
@@ -53,11 +53,7 @@ def check_survive(
 
 
 def _has_approval(source: PlanInput, planned: PlannedObject) -> bool:
-    approvals = in_force(source.orders, source.now).approvals
-    for key in (approval_key(planned.action), action_id(planned.action)):
-        if key in approvals and not approvals[key].is_refusal:
-            return True
-    return False
+    return is_approved(source, in_force(source.orders, source.now), planned)
 
 
 def _guest_of(
@@ -142,8 +138,12 @@ def _gives_control_to_ha(planned: PlannedObject) -> bool:
 def _check_removal(
     source: PlanInput, planned: PlannedObject, guest: ObservedGuest
 ) -> Iterator[Finding]:
-    """Yield what is unsafe about the removal of an object, if its guest has an HA resource."""
+    """Yield what is unsafe about the removal of an object, if its guest may be in PVE HA."""
     observed = source.observed
+    listing = observed.objects.get(SubjectKind.HA_RESOURCE)
+    if listing is None or isinstance(listing.found, Unknown):
+        yield refused(planned, "no-evidence", "removes an object that PVE HA may rely on")
+        return
     resources = ha_objects.objects_of(observed, SubjectKind.HA_RESOURCE)
     resource = resources.get(ha_objects.resource_of(guest).object_id)
     if resource is None:
@@ -165,7 +165,11 @@ def _check_removal(
 
 
 def _is_in_lineage(observed: Observed, guest: ObservedGuest) -> bool:
-    """Return whether a guest is or was part of a replacement, by its own mark or by another one."""
+    """Return whether a guest is or was part of a replacement, by its own mark or by another one.
+
+    This includes a guest whose mark says that it is in use. An old guest that a person has restored
+    has such a mark too, and must leave PVE HA. Only the planner tells them apart, with the journal.
+    """
     config = known_config(guest)
     if config is None or config.mark is None:
         return False
@@ -234,14 +238,17 @@ def _nodes_with_disks(
     if config is None:
         return {guest.node}
     nodes_with_copy = {node_of_copy(job, guest) for job in jobs}
+    storages = {storage.storage: storage for storage in observed.storages.values()}
 
     nodes = set(observed.nodes)
     for disk in config.disks.values():
         if not disk.storage:
             continue
-        storage = observed.storages.get((disk.storage, guest.node))
-        if storage is None:
+        storage = storages.get(disk.storage)
+        if storage is None and disk.is_cdrom:
             continue
+        if storage is None:
+            return {guest.node}  # It is disabled or hidden from the token, and may be local.
         nodes = {node for node in nodes if (storage.storage, node) in observed.storages}
         # PVE creates a cloud-init drive again at the start, so that needs no copy.
         if storage.shared or "cloudinit" in disk.volume:

@@ -17,7 +17,7 @@ from qlop.safety.features.survive import check_survive
 from tests import builders as b
 from tests.safety import one_action
 from tests.safety.backups import listed
-from tests.safety.cases import UNREAD, A, B, order, vm
+from tests.safety.cases import SECOND, UNREAD, A, B, order, vm
 from tests.safety.one_action import WEB, on_object, with_guests
 
 
@@ -174,6 +174,8 @@ def test_groups_and_negative_rules_limit_the_nodes_too():
     ("disk", "expected"),
     [
         pytest.param(b.disk(volume=f"{b.LOCAL}:disk", replicate="0"), "no-data", id="not-copied"),
+        pytest.param(replace(b.disk(), storage="hidden"), "no-data", id="storage-not-listed"),
+        pytest.param(replace(b.disk(media="cdrom"), storage="hidden"), "", id="iso-not-listed"),
         pytest.param(b.disk(volume=f"{b.NAS}:disk", replicate="0"), "", id="shared"),
         pytest.param(b.disk(volume=f"{b.LOCAL}:cloudinit", replicate="0"), "", id="cloud-init"),
         pytest.param(replace(b.disk(volume="none", media="cdrom"), storage=None), "", id="no-cd"),
@@ -209,3 +211,31 @@ def test_audit_refuses_a_second_node_while_the_jobs_are_unknown():
 
     assert added(BOTH) == "no-data"
     assert added(rule("pve1")) == ""
+
+
+def test_rule_stays_while_the_ha_resources_are_unread():
+    source = listed(with_guests(WEB, VM), BOTH, kind=BOTH.subject.kind)
+    removal = on_object(RemoveObject, BOTH.subject, BOTH)
+
+    def removed(resources):
+        listing = ObservedObjects(read_at=b.NOW, found=resources)
+        objects = {**source.observed.objects, STARTED.subject.kind: listing}
+        return one_action.codes(one_action.seen(source, objects=objects), removal)
+
+    assert one_action.codes(source, removal) == "no-evidence"
+    assert removed(UNREAD) == "no-evidence"
+    assert removed(Known({})) == ""
+
+
+def test_approval_counts_from_its_time_and_for_one_attempt():
+    source = listed(with_guests(WEB, VM), STARTED, kind=STARTED.subject.kind)
+    removal = on_object(RemoveObject, STARTED.subject, STARTED)
+
+    def removed(since, tried):
+        approved = one_action.ordered(source, Approve, action=removal.id, since=since)
+        history = replace(source.history, tried=tried)
+        return one_action.codes(replace(approved, history=history), removal)
+
+    assert removed(b.NOW, tried={}) == ""
+    assert removed(b.NOW + SECOND, tried={}) == "unapproved"
+    assert removed(b.NOW, tried={removal.id: b.NOW}) == "unapproved"
