@@ -70,7 +70,7 @@ def _owner_hold(builder: PlanBuilder, guest: ObservedGuest, have: GuestConfig) -
     if mark.cluster != builder.source.desired.cluster.name:
         return not_possible(
             f"{guest_text(guest)} is managed by the qlop of cluster {mark.cluster} ({owner}).",
-            "Release it there, or remove the owner mark (the last line) from its notes.",
+            "Release it there, or remove the owner mark (the line with qlop/v1) from its notes.",
         )
     return not_possible(
         f"{guest_text(guest)} is already managed, as {owner}.",

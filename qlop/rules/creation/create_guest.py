@@ -172,7 +172,7 @@ def existence_hold(builder: PlanBuilder, want: DesiredGuest, generation: int) ->
         return Held(
             reason=Hold.DUPLICATE_MARK,
             message=f"Guests {', '.join(map(str, duplicates))} have the same identity, {want.name}.",
-            remedy="Remove the owner mark (the last line of the notes) from all but one of them.",
+            remedy="Remove the owner mark (the line with qlop/v1) from the notes of all but one of them.",
         )
     unrecorded = unrecorded_creation.why_it_may_appear(builder, want)
     if unrecorded is not None:

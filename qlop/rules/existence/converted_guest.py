@@ -14,7 +14,7 @@ def hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held
     if not guest.template:
         return None
     remedy: str = (
-        "Remove the owner mark (the last line) from its notes. Then create an empty guest with"
+        "Remove the owner mark (the line with qlop/v1) from its notes. Then create an empty guest with"
         f" `qlop recreate {want.name}`."
     )
     if isinstance(want.source, ExistingSource):

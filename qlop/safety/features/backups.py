@@ -96,7 +96,7 @@ def has_successor(
     """
     listed = backup_job.vmids_in(planned.found)
     taken_over = set()
-    for job in own_jobs(source):
+    for job in all_jobs(source):
         if job == planned.found or not is_ours(job, names):
             continue
         for vmid in listed:
@@ -162,10 +162,10 @@ def _present_jobs(source: PlanInput, planned: PlannedObject, vmid: VmId) -> list
     """Return the changed job if it lists a guest already, and otherwise all jobs that list it."""
     if planned.found is not None and vmid in backup_job.vmids_in(planned.found):
         return [planned.found]
-    return [job for job in own_jobs(source) if vmid in backup_job.vmids_in(job)]
+    return [job for job in all_jobs(source) if vmid in backup_job.vmids_in(job)]
 
 
-def own_jobs(source: PlanInput) -> Collection[ObservedObject]:
+def all_jobs(source: PlanInput) -> Collection[ObservedObject]:
     """Return all backup jobs, also unmanaged ones. There are none if they could not be read."""
     listing = source.observed.objects.get(SubjectKind.BACKUP_JOB)
     if listing is None or not isinstance(listing.found, Known):

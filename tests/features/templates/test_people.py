@@ -65,7 +65,7 @@ async def test_protected_version_stays_until_its_protection_is_off(site):
 async def test_template_that_is_a_vm_again_is_left_to_its_user(site):
     await site.do(hand="PUT /nodes/pve1/qemu/10000/config template=0")
     held = await site.held("identity-mismatch")
-    assert "remove the last line of its notes" in held.remedy
+    assert "remove the line with qlop/v1 from its notes" in held.remedy
 
     await site.do(hand="PUT /nodes/pve1/qemu/10000/config description=mine")
     await site.green()

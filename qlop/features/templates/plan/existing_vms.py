@@ -66,7 +66,7 @@ def _why_untouched(builder: PlanBuilder, vm: TemplateVm) -> Proposal | None:
         return Proposal.hold(
             Hold.IDENTITY_MISMATCH,
             f"Somebody has turned template {guest.vmid} into a VM. It may have data now.",
-            "Delete the VM in PVE. To keep it, remove the last line of its notes.",
+            "Delete the VM in PVE. To keep it, remove the line with qlop/v1 from its notes.",
         )
     if guest.power is Power.UNKNOWN and not guest.template:
         builder.replan_at(builder.source.now)
