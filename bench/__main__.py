@@ -65,6 +65,7 @@ def main() -> None:
             "adoption"
             | "commands"
             | "crash"
+            | "edited_plan"
             | "first_cycle"
             | "makespan"
             | "peers"
@@ -96,7 +97,7 @@ def main() -> None:
         case []:
             _all()
         case _:
-            sized = "adoption GUESTS... | makespan GUESTS... | commands GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | plan_profile GUESTS ROUNDS | status GUESTS ROUNDS | idle GUESTS | images MIB | against CHECKOUT [GUESTS] | old_journal CHECKOUT"
+            sized = "adoption GUESTS... | makespan GUESTS... | commands GUESTS ROUNDS | edited_plan GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | plan_profile GUESTS ROUNDS | status GUESTS ROUNDS | idle GUESTS | images MIB | against CHECKOUT [GUESTS] | old_journal CHECKOUT"
             raise SystemExit(f"usage: scripts/bench [{' | '.join(PARTS)} | {sized}]")
 
 

@@ -62,6 +62,7 @@ _REAL_WORK = (
     (GitMirror, "ask"),
     (ManifestProcess, "refresh"),
     (ManifestProcess, "await_read"),
+    (ManifestProcess, "preview"),
     (GitWriter, "write"),
     (process, "patch_of"),
     (process, "desired_in"),

@@ -12,6 +12,12 @@ from qlop.model.messages.finding import Finding
 BATCH = 100
 """Services in one message. It is read in a few milliseconds, so other tasks run in between."""
 
+READ = b"r"
+"""The request to read the manifests again."""
+
+COPY = b"c"
+"""The request for a copy of the reader. The socket of the copy comes with it."""
+
 WithGuests = tuple[DesiredService, tuple[DesiredGuest, ...]]
 
 
@@ -42,7 +48,15 @@ class ReadResult:
     """The commit of the files, None if they are in a directory."""
 
 
-Message = SomeServices | ReadResult
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Copied:
+    """The answer to ``COPY``. The copy knows what the reader has sent before this message."""
+
+    pid: int | None
+    """None if the system has refused another process."""
+
+
+Message = SomeServices | ReadResult | Copied
 
 
 def without_services(desired: Desired) -> Desired:
@@ -73,6 +87,10 @@ class ReceivedState:
     desired: Desired | None = None
     _services: dict[ServiceName, WithGuests] = field(default_factory=dict)
     _pending: list[WithGuests] = field(default_factory=list)
+
+    def copy(self) -> "ReceivedState":
+        """Return the state after the last result. Messages to one do not change the other."""
+        return ReceivedState(self.desired, dict(self._services))
 
     def take_services(self, message: SomeServices) -> None:
         """Keep services until the result of their read arrives."""

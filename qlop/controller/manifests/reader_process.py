@@ -2,13 +2,23 @@
 
 import asyncio
 import contextlib
+import socket
 import subprocess
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from qlop.controller.manifests.active import ActiveManifests, LastGoodManifests
-from qlop.controller.manifests.delta import Message, ReadResult, ReceivedState, SomeServices
+from qlop.controller.manifests.delta import (
+    COPY,
+    READ,
+    Copied,
+    Message,
+    ReadResult,
+    ReceivedState,
+    SomeServices,
+)
+from qlop.controller.manifests.reader_copy import ReaderCopy
 from qlop.controller.manifests.reader_source import Source, crashed, name_of
 from qlop.model.desired.manifest_files import SINGLE_READ, SourceTree, digest_of_tree
 from qlop.ports import Clock
@@ -27,9 +37,6 @@ TIMEOUT_S = 1.0
 RESTART_PAUSE_S = 5.0
 """The pause before a new process is started, if the last one ended by itself."""
 
-PREVIEW_KEPT_S = 600.0
-"""How long the process of a preview stays. For the next one, it checks only the changed files."""
-
 MODULE = "qlop.controller.manifests.reader_worker"
 
 
@@ -38,17 +45,33 @@ class _Worker:
     """The process that reads the manifests, with the numbers of requests and answers."""
 
     process: subprocess.Popen[bytes]
+    channel: socket.socket
     writer: asyncio.StreamWriter
     listening: asyncio.Task[None] | None = None
     requests: int = 0
     answered: int = 0
     deadline: asyncio.TimerHandle | None = None
     """When the current read will be cancelled."""
+    awaited_copies: list[ReaderCopy] = field(default_factory=list)
+    """The requests for a copy that have no answer yet, the oldest first."""
 
     @property
     def is_reading(self) -> bool:
         """Return whether a request has no answer yet."""
         return self.requests > self.answered
+
+    def request_copy(self) -> ReaderCopy | None:
+        """Ask the process for a copy of itself. Return None if it takes no more requests."""
+        ours, theirs = socket.socketpair()
+        with theirs:
+            try:
+                socket.send_fds(self.channel, [COPY], [theirs.fileno()])
+            except OSError:
+                ours.close()
+                return None
+        copy = ReaderCopy(ours)
+        self.awaited_copies.append(copy)
+        return copy
 
 
 async def read_once(root: Path) -> ActiveManifests:
@@ -71,20 +94,21 @@ class ManifestProcess:
         """Prepare. The first read starts the process. For ``clock`` see ``LastGoodManifests``."""
         self.on_end: Callable[[], None] = lambda: None
         self.on_result: Callable[[], None] = lambda: None
-        self._source, self._deadline_s = source, deadline_s
+        self._source = source
+        self._deadline_s = deadline_s
         self._worker: _Worker | None = None
         self._killed: subprocess.Popen[bytes] | None = None
         """A killed process that has not ended yet, because it waits for a network mount."""
-        self._state, self._kept = ReceivedState(), LastGoodManifests(clock)
+        self._state = ReceivedState()
+        self._kept = LastGoodManifests(clock)
         self._digest = b""
         """The digest of the active files, empty if the last read failed."""
         self._arrived = asyncio.Event()
         self._waiting = 0
         self._restart: asyncio.TimerHandle | None = None
         self._closed = False
-        self._previewing: ManifestProcess | None = None
-        """The process that reads other manifests for ``preview``."""
-        self._preview_end: asyncio.TimerHandle | None = None
+        self._previewing: ReaderCopy | ManifestProcess | None = None
+        """The process that checks the files of a ``preview`` at the moment."""
 
     def in_force(self) -> ActiveManifests:
         """Return the active manifests without reading anything."""
@@ -105,11 +129,10 @@ class ManifestProcess:
             self._end(worker)
         if worker is None or self._closed:
             return self._kept.in_force
-        files = self._source if isinstance(self._source, SourceTree) else None
-        is_first = self._kept.in_force.desired is None or files is not None
+        is_first = self._kept.in_force.desired is None
         is_late = worker.is_reading and not is_first
         worker.requests += 1
-        worker.writer.write(b"r" if files is None else workers.packed(files))
+        worker.writer.write(READ)
         if worker.deadline is None:
             self._set_deadline(worker)
         if not is_late:
@@ -138,37 +161,51 @@ class ManifestProcess:
     async def preview(self, tree: SourceTree) -> ActiveManifests:
         """Return the desired state for the files in ``tree``.
 
-        If they differ from the active files, another process reads them, with its own limits for
-        memory and time.
+        If they differ from the active files, another process checks them, with its own limits for
+        memory and time. Only one call may run at a time.
         """
         if self._digest and not tree.findings and digest_of_tree(tree) == self._digest:
             return replace(self._kept.in_force, reads=SINGLE_READ, commit=tree.commit)
-        other = self._previewing or ManifestProcess(tree, deadline_s=COMMAND_DEADLINE_S)
-        self._previewing, other._source = other, tree  # noqa: SLF001 - our own class
-        if self._preview_end is not None:
-            self._preview_end.cancel()
         try:
-            found = await other.refresh()
+            async with asyncio.timeout(COMMAND_DEADLINE_S):
+                checked = await self._check_in_copy(tree)
+                if checked is None:
+                    checked = await self._check_in_new_process(tree)
+        except TimeoutError:
+            too_slow = hanging(tree.root, COMMAND_DEADLINE_S)
+            checked = ActiveManifests(desired=None, findings=(too_slow,), is_current=False)
         finally:
-            loop = asyncio.get_running_loop()
-            self._preview_end = loop.call_later(PREVIEW_KEPT_S, self._end_previews)
-        if not found.is_current:  # The process may be full of something that is no manifest.
-            self._end_previews()
+            self._previewing = None
         active = self._kept.in_force.desired
-        is_new = found.is_current and found.desired != active
-        return replace(found, desired=found.desired if is_new else active, commit=tree.commit)
+        if not checked.is_current or checked.desired == active:
+            checked = replace(checked, desired=active)
+        return replace(checked, commit=tree.commit)
 
-    def _end_previews(self) -> None:
-        if self._preview_end is not None:
-            self._preview_end.cancel()
-        if self._previewing is not None:
-            self._previewing.close()
-        self._previewing = self._preview_end = None
+    async def _check_in_copy(self, tree: SourceTree) -> ActiveManifests | None:
+        """Return the manifests in ``tree``, None if no copy of the reader could check them."""
+        worker = self._worker
+        # Before its first answer, the reader has checked nothing that a copy could use.
+        if worker is None or not worker.answered:
+            return None
+        copy = worker.request_copy()
+        if copy is None:
+            return None
+        self._previewing = copy
+        with contextlib.closing(copy):
+            return await copy.check(tree)
+
+    async def _check_in_new_process(self, tree: SourceTree) -> ActiveManifests:
+        if self._closed:
+            return ActiveManifests(desired=None, findings=(), is_current=False)
+        with contextlib.closing(ManifestProcess(tree)) as process:
+            self._previewing = process
+            return await process.refresh()
 
     def close(self) -> None:
         """End the process. All callers that wait for a read return."""
         self._closed = True
-        self._end_previews()
+        if self._previewing is not None:
+            self._previewing.close()
         if self._restart is not None:
             self._restart.cancel()
         if self._worker is not None:
@@ -183,9 +220,8 @@ class ManifestProcess:
         self._killed = None
         process, ours = workers.spawn(MODULE)
         reader, writer = await asyncio.open_connection(sock=ours)
-        is_tree = isinstance(self._source, SourceTree)  # Then each request has the files.
-        writer.write(workers.packed(SourceTree(root="", files=()) if is_tree else self._source))
-        worker = self._worker = _Worker(process, writer)
+        writer.write(workers.packed(self._source))
+        worker = self._worker = _Worker(process, ours, writer)
         # The new process sends all services again, not only changes.
         self._state = ReceivedState()
         worker.listening = asyncio.create_task(self._listen(worker, reader), name="manifests")
@@ -200,11 +236,15 @@ class ManifestProcess:
 
     def _receive(self, worker: _Worker, message: Message) -> None:
         match message:
+            case Copied():
+                copy = worker.awaited_copies.pop(0)
+                copy.note_start(message.pid, self._state.copy())
             case SomeServices():
                 self._state.take_services(message)
             case ReadResult():
                 worker.answered += message.requests
-                before, self._digest = self._kept.in_force, message.digest
+                before = self._kept.in_force
+                self._digest = message.digest
                 self._set_deadline(worker)
                 self._kept.take(
                     self._state.take_result(message),
@@ -254,6 +294,8 @@ class ManifestProcess:
     def _end(self, worker: _Worker) -> None:
         self._worker = None
         worker.writer.close()
+        for copy in worker.awaited_copies:
+            copy.close()
         if worker.deadline is not None:
             worker.deadline.cancel()
         if worker.listening is not None:

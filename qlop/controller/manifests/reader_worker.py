@@ -4,8 +4,10 @@ A read from a dead network mount never returns, and threads can't be ended. A pr
 abandoned. It also has its own memory limit, so manifests can't fill the memory of the daemon.
 
 The first message on its socket says what to read: a directory, a commit, or files that somebody
-sends. The process reads when a file changes, and when it receives a request: a byte, or the files.
+sends. The process reads when a file changes, and when it receives the request ``READ``.
 It answers with the messages of ``delta``, and ends when the socket is closed.
+
+After the request ``COPY`` it forks. Only the copy sees the files of a preview: see ``reader_copy``.
 """
 
 import asyncio
@@ -20,11 +22,13 @@ import socket
 import sys
 import threading
 import time
+import warnings
 from dataclasses import replace
 from pathlib import Path
+from typing import NoReturn
 
 from qlop.controller.manifests import delta
-from qlop.controller.manifests.delta import Message, ReadResult
+from qlop.controller.manifests.delta import Copied, Message, ReadResult
 from qlop.controller.manifests.reader_source import MEMORY_BYTES_MAX, Source, name_of, too_large
 from qlop.manifest.load import Loaded, load
 from qlop.model.desired.manifest_files import SourceTree, digest_of_tree
@@ -33,7 +37,8 @@ from qlop.sources import files, git, git_tree, watch
 from qlop.sources.git_tree import GitSource
 from qlop.system import workers
 
-GIT_WAIT_S, GIT_POLL_S = 10.0, 0.05
+GIT_POLL_S = 0.05
+GIT_WAIT_S = 10.0
 """How long a read waits for a git command. A checkout takes less. After that time the manifests
 are read, but removals still wait for git."""
 
@@ -52,10 +57,7 @@ def main() -> None:
         source = _receive_source(channel)
         if isinstance(source, Path):
             threading.Thread(target=_watch, args=(source, noticed), daemon=True).start()
-        if isinstance(source, SourceTree):
-            _serve_trees(channel)
-        else:
-            _serve(source, channel, changes)
+        _serve(source, channel, changes)
     os._exit(0)  # The watching thread may wait for a network mount.
 
 
@@ -73,26 +75,25 @@ def _receive_source(channel: socket.socket) -> Source:
     return source
 
 
-def _serve_trees(channel: socket.socket) -> None:
-    """Read the files that each request brings, until ``channel`` is closed."""
-    reader = _Reader(channel)
-    while True:
-        reader.answer(_receive_source(channel), requests=1)
-
-
 def _serve(source: Source, channel: socket.socket, changes: int) -> None:
     """Read after every change and request, until ``channel`` is closed."""
-    reader, watched = _Reader(channel), [channel.fileno(), changes]
+    reader = _Reader(channel)
     while True:
-        ready, _, _ = select.select(watched, [], [])
+        ready, _, _ = select.select([channel.fileno(), changes], [], [])
+        reader.collect_ended_copies()
         if changes in ready:
             os.read(changes, _REQUESTS_MAX)
         requests = 0
         if channel.fileno() in ready:
-            requests = len(channel.recv(_REQUESTS_MAX))
-            if not requests:
+            # One call returns at most one COPY: the kernel stops at a byte that brings a socket.
+            received, descriptors, _, _ = socket.recv_fds(channel, _REQUESTS_MAX, 1)
+            if not received:
                 return
-        reader.answer(source, requests)
+            for descriptor in descriptors:
+                reader.start_copy(descriptor)
+            requests = received.count(delta.READ)
+        if requests or changes in ready:
+            reader.answer(source, requests)
 
 
 def _watch(root: Path, noticed: int) -> None:
@@ -111,6 +112,7 @@ class _Reader:
         self._channel = channel
         self._loaded: Loaded | None = None
         self._sent: Desired | None = None
+        self._copy_pids: list[int] = []
 
     def send(self, value: Message) -> None:
         """Send one message."""
@@ -125,16 +127,53 @@ class _Reader:
             refused = (too_large(name_of(source)),)
             self.send(ReadResult(requests=requests, findings=refused, busy="", is_changed=True))
 
+    def start_copy(self, descriptor: int) -> None:
+        """Fork a process that checks the files which arrive on the socket ``descriptor``."""
+        try:
+            # Python warns of the watching thread. The copy needs none of its locks.
+            with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+                pid = os.fork()
+        except OSError:  # A limit on processes must not end the daemon's reader.
+            pid = None
+        if pid == 0:
+            self._answer_as_copy(descriptor)
+        os.close(descriptor)
+        if pid is not None:
+            self._copy_pids.append(pid)
+        self.send(Copied(pid=pid))
+
+    def _answer_as_copy(self, descriptor: int) -> NoReturn:
+        try:
+            gc.freeze()  # A collection would write to all shared memory, and so duplicate it.
+            # While a copy holds the reader's socket, the daemon does not see the reader's end.
+            self._channel.close()
+            os.closerange(3, descriptor)
+            os.closerange(descriptor + 1, os.sysconf("SC_OPEN_MAX"))
+            self._channel = socket.socket(fileno=descriptor)
+            with contextlib.suppress(OSError):  # The daemon no longer waits.
+                self.answer(_receive_source(self._channel), requests=1)
+        finally:
+            os._exit(0)  # After a bug, a new process checks the files and logs the traceback.
+
+    def collect_ended_copies(self) -> None:
+        """Remove ended copies from the table of processes, where they count for ``TasksMax``."""
+        for pid in tuple(self._copy_pids):
+            ended_pid, _ = os.waitpid(pid, os.WNOHANG)
+            if ended_pid:
+                self._copy_pids.remove(pid)
+
     def _read(self, source: Source, requests: int) -> None:
         tree = _tree_of(source)
-        before, self._loaded = self._loaded, load(tree, self._loaded)
+        before = self._loaded
+        self._loaded = load(tree, before)
         if self._loaded.desired is None and self._sent is None and isinstance(source, GitSource):
             self._begin_with_last_valid(source)
         self._send_loaded(before, tree, requests)
 
     def _begin_with_last_valid(self, source: GitSource) -> None:
         """Send the manifests that were active before the start, because the newest have errors."""
-        newest, tree = self._loaded, git_tree.load(replace(source, revision=git_tree.ACTIVE))
+        newest = self._loaded
+        tree = git_tree.load(replace(source, revision=git_tree.ACTIVE))
         self._loaded = load(tree, None)
         if self._loaded.desired is not None:
             self._send_loaded(None, tree, requests=0)

@@ -5,15 +5,13 @@ import os
 import resource
 import signal
 import time
-from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
 
-from qlop.controller.manifests.active import ActiveManifests
-from qlop.controller.manifests.reader_process import ManifestProcess
+from qlop.controller.manifests.reader_process import DEADLINE_S, ManifestProcess
 from qlop.sources import files
-from qlop.telemetry.clock import SystemClock
+from tests.controller.manifests.reading import TIMEOUT_S, reading, service, skip, until, write_site
 from tests.local_manifests import Manifests
 from tests.sources.dead_mount import hanging
 
@@ -22,50 +20,11 @@ pytestmark = [
     pytest.mark.slow,  # a process is started
     pytest.mark.timeout(180),
 ]
-TIMEOUT_S = 90.0
-CLUSTER = "apiVersion: qlop/v1\nkind: Cluster\nmetadata: {name: h}\nspec: {nodes: [pve1]}\n"
-
-
-def service(name: str, memory: str = "1GiB") -> str:
-    return (
-        f"apiVersion: qlop/v1\nkind: Service\nmetadata: {{name: {name}}}\n"
-        f"spec:\n  type: vm\n  source: {{empty: true}}\n  memory: {memory}\n"
-        "  disks: [{slot: scsi0, storage: nas, size: 1GiB}]\n"
-    )
 
 
 @pytest.fixture
 def root(tmp_path: Path) -> Path:
-    (tmp_path / "cluster.yaml").write_text(CLUSTER)
-    for name in ("db", "web"):
-        (tmp_path / f"{name}.yaml").write_text(service(name))
-    return tmp_path
-
-
-def reading(
-    root: Path, story: Callable[[ManifestProcess], Awaitable[None]], deadline_s: float = 60.0
-) -> None:
-    """Run ``story`` while a process reads ``root``."""
-
-    async def run() -> None:
-        manifests = ManifestProcess(root, SystemClock(), deadline_s=deadline_s)
-        try:
-            await story(manifests)
-        finally:
-            manifests.close()
-            await asyncio.sleep(0)
-
-    asyncio.run(run())
-
-
-async def until(
-    manifests: ManifestProcess, is_so: Callable[[ActiveManifests], bool]
-) -> ActiveManifests:
-    deadline = time.monotonic() + TIMEOUT_S
-    while not is_so(found := await manifests.refresh()):
-        assert time.monotonic() < deadline, found
-        await asyncio.sleep(0.05)
-    return found
+    return write_site(tmp_path)
 
 
 def test_other_process_returns_every_kind_of_document() -> None:
@@ -123,20 +82,25 @@ def test_last_valid_revision_stays_active_if_a_read_takes_too_long(root: Path) -
         assert manifests.pid is not None
         os.kill(manifests.pid, signal.SIGSTOP)
 
-        began = time.monotonic()
-        for _ in range(20):
-            assert (await manifests.refresh()).desired is good.desired
-        assert time.monotonic() - began < TIMEOUT_S / 2
+        waited = await manifests.refresh()
+        assert waited.desired is good.desired
+        assert waited.is_current  # It has returned before the deadline of the read.
 
-        while manifests.in_force().is_current:  # a refresh starts another process
-            assert time.monotonic() - began < TIMEOUT_S
-            await asyncio.sleep(0.01)
+        later = asyncio.create_task(manifests.refresh())
+        await asyncio.sleep(0)
+        assert later.done()  # Later cycles do not wait at all.
+        assert later.result().desired is good.desired
+
+        ended = asyncio.Event()
+        manifests.on_result = ended.set
+        skip(DEADLINE_S)
+        await ended.wait()
         hung = manifests.in_force()
         assert [found.code for found in hung.findings] == ["manifests-hang"]
         assert hung.desired is good.desired
         assert (await until(manifests, lambda found: found.is_current)).desired == good.desired
 
-    reading(root, story, deadline_s=5.0)
+    reading(root, story)
 
 
 @pytest.mark.cold_start
