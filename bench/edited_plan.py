@@ -21,6 +21,8 @@ from bench.turns import Job, Programs
 WANTED = 1.5
 TYPING_S = 2.0
 """The time from saving a file to the command. The daemon notices an edit of its own files."""
+SPREAD_S = 10.0
+"""The first plans are spread over this time. A new daemon is busy about once in it."""
 _NEEDS_APPROVAL = "memory: {}GiB"
 _CAUSES_ACTION = "tags: [edit{}]"
 _BY_THE_DAEMON = "that the daemon read"
@@ -34,12 +36,14 @@ def measure(guests: int = 300, rounds: int = 9) -> list[dict[str, Any]]:
         commands.adopt(programs)
         own = served.directory / "desired-state"
         clone = shutil.copytree(own, served.directory / "clone")
+        # After a fixed pause, every first plan would meet the daemon's own work, or none would.
+        pauses_s = itertools.count(0, SPREAD_S / rounds)
 
         def restart_daemon() -> None:
             running.close()
             running.enter_context(daemon.running(served, guests, {}))
             daemon.await_ready(served, guests)
-            time.sleep(TYPING_S)
+            time.sleep(next(pauses_s))
 
         approval = _edited(programs, "clone, a later plan", clone, _NEEDS_APPROVAL)
         own_edit = _edited(programs, "own directory", own, _NEEDS_APPROVAL, TYPING_S)

@@ -28,7 +28,7 @@ def _rows(guests: int, rounds: int, storage: str) -> list[dict[str, Any]]:
             return Job(
                 name=f"status, {storage}, {name}",
                 run=lambda: programs.qlop("status", **variables),
-                is_done=lambda said: f"Recent backups: {guests - 1} of {guests}" in said,
+                is_done=lambda said: f"backups: {guests - 1} of {guests}" in said.lower(),
             )
 
         plan, *others = turns.in_turns(
