@@ -14,14 +14,12 @@ from pathlib import Path
 
 import pytest
 
-from pvesim.core.engine import World
-from pvesim.messages import SimRequest
 from qlop.telemetry.clock import SystemIds
 from tests.inherited.site import part
 from tests.laws.untidy import inventory, law, person
 from tests.laws.untidy.drawing import VICTIM, Layout
 from tests.laws.untidy.site import UntidySite, without_qlop
-from tests.scenarios import setup_token
+from tests.upgrades.recorded_call import repeat_call
 
 pytestmark = [pytest.mark.real, pytest.mark.slow(reason="runs a daemon"), pytest.mark.timeout(240)]
 
@@ -48,17 +46,6 @@ def replay(site: UntidySite, stage: str) -> inventory.Inventory:
         elif "call" in step:
             repeat_call(site, step)
     return before
-
-
-def repeat_call(site: UntidySite, step: dict) -> None:
-    method, path = step["call"].split()
-    token = f"PVEAPIToken={setup_token.TOKEN}"
-    request = SimRequest(method=method, path=path, params=step["params"], authorization=token)
-    with pytest.MonkeyPatch.context() as patch:
-        if str(step["answer"]).startswith("UPID:"):  # The journal knows the task by this id.
-            patch.setattr(World, "new_pid", lambda *_: int(step["answer"].split(":")[2], 16))
-        answer = site.cluster.handle(request, step["at"])
-    assert (answer.status, answer.value()) == (200, step["answer"]), step
 
 
 def paste_old_block(site: UntidySite) -> None:

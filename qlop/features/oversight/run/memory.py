@@ -130,11 +130,14 @@ class MemoryFile:
         """Return the stored memory, an empty one if there is none."""
         try:
             path = self.path if self.path.exists() else self._earlier
-            return self._format.validate_json(path.read_bytes())
+            memory = self._format.validate_json(path.read_bytes())
         except FileNotFoundError:
             pass
         except (OSError, ValidationError):
             log.warning("earlier states of guests can't be read", file=str(self.path))
+        else:
+            _complete_from_troubles(memory)
+            return memory
         return Memory()
 
     def save(self, memory: Memory) -> None:
@@ -146,3 +149,17 @@ class MemoryFile:
                 self.error = error.strerror or str(error)
             else:
                 self.error = ""
+
+
+def _complete_from_troubles(memory: Memory) -> None:
+    """Add to each guest what releases up to 1.3 have stored only in its trouble."""
+    for vmid, known in memory.guests.items():
+        troubled = memory.troubled.get(vmid)
+        if troubled is None:
+            continue
+        # PVE lists the guests of a dead node without their names.
+        known.name = known.name or troubled.name
+        if troubled.trouble is Trouble.HUNG:
+            # They cleared both for an accepted silence, which would then end without an answer.
+            known.is_silent = True
+            known.has_answered = True
