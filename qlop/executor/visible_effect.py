@@ -44,7 +44,7 @@ async def missing_part(api: PveApi, intended: Intended, now: datetime) -> str:
         ):
             return await _missing_power(api, intended, now)
         case Verb.SNAPSHOT | Verb.DELETE_SNAPSHOT:
-            return await _missing_snapshot(api, intended)
+            return await _missing_change_of_snapshot(api, intended)
         case Verb.ROLLBACK:
             return await _missing_rollback(api, intended)
         case Verb.DESTROY | Verb.DELETE_COPY:
@@ -138,7 +138,8 @@ async def _missing_power(api: PveApi, intended: Intended, now: datetime) -> str:
     return ""
 
 
-async def _missing_snapshot(api: PveApi, intended: Intended) -> str:
+async def _missing_change_of_snapshot(api: PveApi, intended: Intended) -> str:
+    """Return why a snapshot does not look taken or deleted as intended, empty if it does."""
     name = expect.SNAPSHOT.read(intended)
     answer = await api.call(
         read_calls.guest_snapshots(intended.kind, intended.node, intended.vmid)

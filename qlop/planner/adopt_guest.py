@@ -357,6 +357,7 @@ def _marking(
         changes=changes,
         reason="the guest matches its manifest",
     )
+    # The same write begins the record of the values that return when a key leaves the manifest.
     return recording.with_first_record(want, step)
 
 

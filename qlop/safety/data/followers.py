@@ -114,6 +114,7 @@ def _is_tested(build: str, managed: Managed) -> bool:
 def _has_other_hardware(want: DesiredGuest, old: ManagedGuest) -> bool:
     """Return whether the manifest has another kind of guest, firmware or chipset.
 
+    Such a replacement needs its own approval, and must not pass as a new version of the template.
     An option with a change policy of its own is not compared.
     """
     if want.kind is not old.guest.kind:

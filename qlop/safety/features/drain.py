@@ -153,7 +153,7 @@ def _switch_errors(
     # PVE HA moves its guests away when the mode begins, and back when it ends.
     guests = source.observed.guests.values()
     if enables:
-        target = None
+        target = None  # PVE HA chooses the node.
         affected = [guest for guest in guests if guest.node == node]
     else:
         target = node

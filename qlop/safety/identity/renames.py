@@ -163,7 +163,7 @@ def carried_routes(
 ) -> dict[str, ServiceName]:
     """Return the new name of each renamed backend, by its old name, if a write carries them over.
 
-    It does so if it has the declared configuration, and saves all servers under both names.
+    The write does so if it has the declared configuration, and saves all servers under both names.
     """
     running = source.observed.load_balancers.get(action.vmid)
     if action.file.path != CONFIG_FILE or not isinstance(running, Known):
@@ -187,7 +187,8 @@ def carried_routes(
     for server in running.value.servers:
         servers.add(_with_new_name(server, new_names))
     for file in service.files:
-        if action.file == replace(file, prepare=saving_command(servers, file.prepare)):
+        with_saved_servers = replace(file, prepare=saving_command(servers, file.prepare))
+        if action.file == with_saved_servers:
             return new_names
     return {}
 
