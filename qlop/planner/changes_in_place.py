@@ -69,8 +69,8 @@ def plan_changes(
         return end_of_first_boot
 
     # `declared` stays as the manifest has it. `want` becomes what qlop aims at in this plan: a key
-    # that has left the manifest may get its earlier value back, and options whose earlier value a
-    # person still has to confirm are left out.
+    # that has left the manifest may get its earlier value back. An option is left out if its write
+    # would drop an earlier value that a person still has to confirm.
     declared = builder.wanted.get(want.replica, want)
     want = removed_keys.with_earlier(want, guest, have, builder.source.history, declared)
     want = unconfirmed_values.without_waiting(builder, want, declared, guest)

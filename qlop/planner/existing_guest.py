@@ -63,7 +63,7 @@ def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -
     # users yet, nor has a VM whose first boot with user data is unfinished (`is_pending`).
     is_new = interrupted_creation.never_started(builder, want, guest)
     if not is_new and not is_pending(config_of(guest)):
-        # A rollback may be held too. So the steps of a stopped guest get a start at their end.
+        # A rollback may be held too. So the rollback of a stopped guest gets a start at its end.
         steps = late_rollback.with_start(builder, want_for_now, guest, proposal.steps)
         plain_start.note(builder, want, guest, steps)
 

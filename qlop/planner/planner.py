@@ -220,6 +220,7 @@ def _care(builder: PlanBuilder, proposed: _Proposed) -> _Cared:
     move_order.hold_later_moves(builder, moves)
     drains = progress.drains(builder, moves)
     # Rebalancing must not use the memory that guests need after the failure of a node.
+    # Nothing is kept free while a restore is ordered.
     with failover_memory.kept_free(builder):
         balance, rebalanced = rebalance.plan_move(builder)
     return _Cared(
@@ -308,7 +309,8 @@ def _plan_guests(builder: PlanBuilder) -> None:
     # If a revision has just failed on one guest, the other replicas must not get it.
     bad_revision.hold_same_revision(builder)
     removed_guest.plan_removed_guests(builder)
-    # A guest that looks removed may only have been renamed, and must not be shut down.
+    # A guest that looks removed may only have been renamed.
+    # If a new one has its VMID or address, ask before its shutdown.
     rename_check.hold_renamed(builder)
     last_backup.plan_last_backups(builder)
     plan_copies.plan_copies(builder)
@@ -373,6 +375,7 @@ def _plan_missing_guests(builder: PlanBuilder, missing: list[DesiredGuest]) -> N
         remaining, key=lambda want: (-want.memory_bytes, want.service, want.index)
     )
     # New guests must not use the memory that others need after the failure of a node.
+    # Nothing is kept free while a restore is ordered.
     with failover_memory.kept_free(builder):
         for want in largest_first:
             create_guest.plan_guest(builder, following.with_version(builder, want))

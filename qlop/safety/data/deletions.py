@@ -108,7 +108,7 @@ def _is_kept_snapshot(source: PlanInput, planned: PlannedAction, name: str) -> b
 
     approval = source.history.retentions.get(Kept.SNAPSHOT.of(planned.action.vmid))
     if approval is None:
-        return True  # Without an approved retention, all snapshots are kept.
+        return True  # Without an approved retention, it is kept.
     times = set(times_by_name.values())
     kept_now = kept(times, approval.policy.keep, schedule.zone)
     if taken_at not in kept_now:

@@ -16,6 +16,7 @@ from qlop.model.guest.guest import Disk
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.messages.text import sentence
+from qlop.model.observed import ha_objects
 from qlop.model.observed.ha_services import CONNECTED
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.replication import REPLICATES
@@ -100,10 +101,16 @@ def unlisted_storage(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     for slot, disk in sorted(config_of(guest).disks.items()):
         if disk.is_cdrom or not disk.storage or disk.storage in listed:
             continue
+        message = (
+            f"Disk {slot} is on storage {disk.storage}, which PVE does not list. So qlop"
+            " does not update the replication or the HA rule of the guest."
+        )
+        # qlop takes a guest from PVE HA for a shutdown, and can't give it back during this hold.
+        if guest.ha_state in {"", ha_objects.IGNORED}:
+            message += " PVE HA does not manage the guest, so it stays down if its node fails."
         return Held(
             reason=Hold.NO_STORAGE,
-            message=f"Disk {slot} is on storage {disk.storage}, which PVE does not list. So qlop"
-            " does not change the replication or the HA settings of the guest.",
+            message=message,
             remedy="Enable the storage in PVE: Datacenter > Storage. If it is enabled, give the"
             " token Datastore.Audit on it.",
         )

@@ -308,3 +308,18 @@ async def test_copies_stay_while_pve_does_not_list_the_storage(site):
     await site.do(hand="PUT /storage/tank disable=0")
     await site.green()
     assert site.targets() == ["pve2", "pve3"]
+
+
+@on_site()
+async def test_hold_of_an_unlisted_storage_says_that_pve_ha_ignores_the_guest(site):
+    await site.protected()
+    await site.do(hand="PUT /storage/tank disable=1")
+    await asyncio.sleep(60)
+    assert "stays down" not in (await site.holds("no-storage")).message
+
+    await site.edit(LINE, f"{LINE}\n  power: stopped")
+    await site.approve()
+    await asyncio.sleep(200)
+
+    assert site.state() == "ignored"
+    assert "stays down if its node fails" in (await site.holds("no-storage")).message
