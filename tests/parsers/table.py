@@ -204,7 +204,7 @@ MESSAGES: Mapping[str, Parser] = {
         "Permission check failed (/vms/100, VM.Audit|VM.Clone)",
     ),
     "error of a task": Parser(
-        lambda text: tasks._shortened([text]),  # noqa: SLF001 - its caller needs a cluster
+        lambda text: tasks._result_text(text, []),  # noqa: SLF001 - its caller needs a cluster
         f"command 'a {'b' * 100}' failed",
     ),
 }
