@@ -47,3 +47,12 @@ def test_cd_is_ejected_only_if_the_new_node_lacks_it(files, writes):
 
     assert [action.set for action in actions if action != planning.START] == writes
     assert (planning.START in actions) is (ISO in files)
+
+
+def test_adopted_guest_is_rebuilt_as_ordered_although_its_source_is_unknown():
+    adopted = vm(A, OFF, disks=[DISK])
+
+    plan = plan_for(adopted, replace(FROM_REPLICA, at=b.NOW, means=Means.MANIFEST))
+
+    assert planning.verbs(plan)[:2] == ("replace", "clone")
+    assert "destroy" not in planning.verbs(plan)

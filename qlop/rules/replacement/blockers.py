@@ -35,10 +35,10 @@ def begin_hold(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, reason: str
 ) -> Held | None:
     """Return why a replacement can't begin, and no approval is requested; None if it can."""
-    is_unasked = want.change_policy.of(REPLACE, Impact.DATA_LOSS) in {
-        ChangeMode.DO,
-        ChangeMode.WINDOW,
-    }
+    # A person has confirmed the rebuild after a dead node, and the old disks stay.
+    is_rebuilt = moved_guest.is_rebuilt(builder, guest)
+    mode = want.change_policy.of(REPLACE, Impact.DATA_LOSS)
+    is_unasked = mode in {ChangeMode.DO, ChangeMode.WINDOW} and not is_rebuilt
     if is_unasked and not mark_of(guest).build and not isinstance(want.source, BackupSource):
         return Held(
             reason=Hold.REPLACEMENT,
@@ -55,7 +55,7 @@ def begin_hold(
         )
     # A person has confirmed a swap. It takes only existing volumes from the old guest.
     is_swap = isinstance(want.source, BackupSource) and want.source.replaces is not None
-    is_ordered = is_swap or moved_guest.is_rebuilt(builder, guest)
+    is_ordered = is_swap or is_rebuilt
     stays_whole = is_ordered and not any(one.existing_volume for one in want.disks)
     if have.options.get("protection") == "1" and not stays_whole:
         return Held(
