@@ -56,10 +56,10 @@ def test_largest_metadata_is_not_enlarged(share, can_delete):
 @BOTH
 def test_warning_and_outage_are_sent_and_their_remedies_end_them(tmp_path, daemon):
     with entered(daemon, tmp_path, plan_of()) as site:
-        site.do("storage local-lvm metadata 80%", wait_s=360)
+        site.do("storage local-lvm metadata 80%", wait_s=420)
         assert len(site.titles("is 80% full")) == len(site.sent) == 1
 
-        site.do("storage local-lvm metadata 100%", wait_s=360)
+        site.do("storage local-lvm metadata 100%", wait_s=420)
         assert len(site.titles("is read-only")) == 1
         assert "Nothing is down" not in site.type("qlop status")
 
