@@ -398,8 +398,9 @@ def _all_held(builder: PlanBuilder, held: Held) -> Plan:
 def _built(builder: PlanBuilder) -> Plan:
     """Return the builder's decisions as a plan, with the lists of guests that every plan has."""
     deleted = deleted_by_hand.find(builder)
+    off = left_off.find(builder)  # Before `build`, because it may ask for another plan.
     built = builder.build(unmanaged_guests.unmanaged(builder), unreadable_guest.unknown(builder))
-    return replace(built, left_off=left_off.find(builder), deleted_by_hand=deleted)
+    return replace(built, left_off=off, deleted_by_hand=deleted)
 
 
 def _cluster_hold(source: PlanInput) -> Held | None:

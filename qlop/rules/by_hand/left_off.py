@@ -14,6 +14,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.stops import started_again
 from qlop.rules.stops.why_off import Cause, Off, why_off
 
 
@@ -31,6 +32,7 @@ def find(builder: PlanBuilder) -> dict[GuestName, datetime | None]:
             continue
         off = why_off(builder, guest) if guest.power is not Power.RUNNING else Off(Cause.UNKNOWN)
         is_off = off.cause is Cause.PERSON and _is_undecided(builder, guest)
+        is_off = is_off or started_again.is_starting(builder, guest)
         until = suspended_until(builder, want, guest)
         if until is not None and (is_off or off.is_settling or _is_shutting_down(builder, guest)):
             found[want.name] = until

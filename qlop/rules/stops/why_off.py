@@ -136,7 +136,7 @@ def _from_tasks(
             builder.replan_at(builder.source.now)  # The node may just have booted.
             return Off(Cause.UNKNOWN)
         return Off(Cause.NODE if was_cut else Cause.CRASH, task=task)
-    return _stopped_by(builder, guest, task)
+    return stopped_by(builder, guest, task)
 
 
 def _ran_until(start: ObservedTask, ran_at: datetime | None) -> datetime:
@@ -194,7 +194,8 @@ def _is_rebooting(builder: PlanBuilder, guest: ObservedGuest, last: ObservedTask
     return True
 
 
-def _stopped_by(builder: PlanBuilder, guest: ObservedGuest, task: ObservedTask) -> Off:
+def stopped_by(builder: PlanBuilder, guest: ObservedGuest, task: ObservedTask) -> Off:
+    """Return who or what is behind the task that has stopped a guest."""
     source, bulk = builder.source, power_tasks.bulk_of(builder, task)
     off = Off(Cause.PERSON, task.user, task.started_at - source.cluster_ahead, task)
     if not power_tasks.is_person(builder, task.user) or _was_requested(builder, guest, task):

@@ -47,6 +47,9 @@ def _off_and_on(stage: Stage, name: str) -> None:
     _shut_down(stage, name)
     stage.wait(15)
     stage.in_gui(name, "POST", "/status/start")
+    for _ in range(10):
+        stage.site.ask_for_cycle()  # A cycle may fall on any moment of the start.
+        stage.wait(3)
 
 
 def _roll_back(stage: Stage, name: str) -> None:

@@ -18,8 +18,8 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.ports import PveApi
 from qlop.rules.stops import power_tasks
+from qlop.rules.stops.power_tasks import LIST_LAGS
 
-LIST_LAGS = timedelta(seconds=20)
 RETRY = timedelta(seconds=15)
 _PAUSES = frozenset({Trouble.IO_ERROR, Trouble.HALTED, Trouble.PAUSED, Trouble.ASLEEP})
 

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 
 from qlop.features.oversight.run import stop_reads
 from qlop.features.oversight.run.crashes import CrashLog
-from qlop.features.oversight.run.doubtful_runs import LIST_LAGS, DoubtfulRuns
+from qlop.features.oversight.run.doubtful_runs import DoubtfulRuns
 from qlop.features.oversight.run.memory import Memory
 from qlop.model.features.oversight import WatchReport
 from qlop.model.guest.guest import Power
@@ -20,6 +20,7 @@ from qlop.model.reading import Known
 from qlop.ports import PveApi
 from qlop.rules.changes.power import is_recovering
 from qlop.rules.stops import excuses, power_tasks
+from qlop.rules.stops.power_tasks import LIST_LAGS
 from qlop.rules.stops.trouble import (
     HALTS,
     after,
