@@ -20,6 +20,7 @@ ALWAYS = (
     "sandbox/",
     "laws/convergence/test_edits.py",
     "laws/availability/test_stops.py",
+    "laws/blindness/test_commands.py::test_each_recovery_command_is_tried",
 )
 """The gate has all tests in these places."""
 SAMPLED, ONE_IN = ("faults/", "laws/"), 8

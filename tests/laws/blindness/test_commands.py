@@ -30,7 +30,13 @@ CASES = (
 )
 """The day, the command, and its exit code without a fault."""
 
-NEED_THE_DAEMON = ("dump records", "dumps", "restore-dump records --into db", "take-over")
+NEED_THE_DAEMON = (
+    "dump records",
+    "dumps",
+    "restore-dump records --into db",
+    "take-over",
+    "snapshot db --for 3d",
+)
 """These commands leave all reads to the daemon."""
 
 
