@@ -29,7 +29,7 @@ SWITCHES = frozenset(POWER_AFTER) - HA_REQUESTS
 LAG = timedelta(minutes=1)
 """After this time, PVE's list of guests shows what a task has done."""
 LIST_LAGS = timedelta(seconds=20)
-"""For so long, it lags on a node that reports in time. An alarm waits no longer than this."""
+"""The usual delay of PVE's list of guests. Alarms wait for this time, and not for ``LAG``."""
 SLOW_SHUTDOWN = timedelta(hours=1)
 """How long a guest may go on shutting down after its task has timed out, as Windows does with
 updates (``_do_vm_stop`` in PVE/QemuServer.pm only stops waiting)."""

@@ -13,7 +13,7 @@ from qlop.rules.stops import memory, power_tasks
 from qlop.rules.stops.why_off import Cause, stopped_by
 
 _START_TAKES = timedelta(minutes=2)
-"""The longest time from the request to the end of the start. PVE HA alone needs up to 20 s."""
+"""A start that takes longer is an outage. This includes the wait for PVE HA."""
 
 
 def is_starting(builder: PlanBuilder, guest: ObservedGuest) -> bool:

@@ -195,7 +195,7 @@ def _is_rebooting(builder: PlanBuilder, guest: ObservedGuest, last: ObservedTask
 
 
 def stopped_by(builder: PlanBuilder, guest: ObservedGuest, task: ObservedTask) -> Off:
-    """Return who or what is behind the task that has stopped a guest."""
+    """Return the cause of the task that has stopped a guest."""
     source, bulk = builder.source, power_tasks.bulk_of(builder, task)
     off = Off(Cause.PERSON, task.user, task.started_at - source.cluster_ahead, task)
     if not power_tasks.is_person(builder, task.user) or _was_requested(builder, guest, task):

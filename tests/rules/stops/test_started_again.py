@@ -8,6 +8,7 @@ import pytest
 from qlop.model.history.folds.fold import fold
 from qlop.model.plan.plan import PlanInput
 from qlop.planner.planner import plan
+from qlop.rules.stops import memory
 from tests import builders as b
 from tests.rules.existence.test_missing_guest import RUNNING, STOPPED, WEB, task
 
@@ -76,3 +77,17 @@ def test_journal_has_the_stop_that_the_list_of_tasks_has_lost():
     assert start.left_off == next_cycle.left_off == {WEB.name: None}
     assert start.reconsider_at <= b.NOW + timedelta(seconds=15)
     assert after_a_crash.left_off == {}
+
+
+@pytest.mark.parametrize(
+    ("fact", "value"),
+    [(memory.FAILING, (b.NOW - timedelta(hours=2)).isoformat()), (memory.OUTLIVED, task().upid)],
+)
+def test_start_hides_no_outage_that_the_shutdown_does_not_explain(fact, value):
+    (seen,) = HAS_RUN
+    (watched,) = seen.watched
+    watched = replace(watched, values={**watched.values, fact: value})
+
+    found = planned(STOPPED, "qmshutdown:200 qmstart:1", [replace(seen, watched=(watched,))])
+
+    assert found.left_off == {}
