@@ -477,6 +477,7 @@ class Daemon:
         socket, port = self._listeners
         self._metrics.listening(socket=not socket.error, port=not port.error)
         not_listening = warnings_of(self._listeners)
+        self._standby.note_active(result.status.commit)  # Its findings depend on the commit.
         findings = (*result.status.findings, *not_listening, *self._tasks.findings())
         findings += (*parts.tasks.findings(), *parts.lease_findings())
         status = replace(result.status, findings=findings)
@@ -502,7 +503,6 @@ class Daemon:
         outcome = CycleOutcome.SUCCEEDED if complete else CycleOutcome.STALLED
         self._metrics.cycle_finished(outcome, seconds)
         if self._git is not None:
-            self._standby.note_active(result.status.commit)
             self._git.note_active(result.status.commit)
             self._metrics.git_checked(is_failing=self._git.problem is not None)
         actions = len(result.plan.actions) if result.plan is not None else 0

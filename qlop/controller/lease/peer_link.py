@@ -37,6 +37,8 @@ class Receipt(BaseModel):
 
     positions: dict[str, str] = Field(default_factory=dict)
     problem: str = ""
+    has_manifests: bool = True
+    """It has fetched a commit. Versions before 1.4 do not send this."""
 
 
 @dataclass(frozen=True, slots=True)

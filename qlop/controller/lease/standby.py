@@ -80,13 +80,24 @@ class Standby:
 
     def findings(self) -> tuple[Finding, ...]:
         """Return a warning if the other daemon could not take over."""
-        problem = self._receipt.problem or ("" if self._is_current else "its copy is not complete")
+        problem = self._why_peer_is_not_ready()
         finding = Finding.warning(
             STANDBY_NOT_READY,
             f"The standby at {self._peer} can't take over: {problem}",
             hint="Guests are not affected. Run `qlop status` on the machine of the standby.",
         )
         return (finding,) if problem else ()
+
+    def _why_peer_is_not_ready(self) -> str:
+        if self._receipt.problem:
+            return self._receipt.problem
+        if not self._is_current:
+            return "its copy is not complete"
+        # Only the first fetch shows that the standby can read the repository.
+        # A later commit counts when its fetch fails. Otherwise each push would cause a warning.
+        if self.commit and not self._receipt.has_manifests:
+            return "it has not fetched the manifests yet"
+        return ""
 
     async def confirm_orders(self) -> None:
         """Make sure that no takeover ignores the orders that were just stored.
@@ -113,7 +124,11 @@ class Standby:
             with sqlite.unused(self._settings.journal):
                 for name in self._files.keys() & update.batches.keys():
                     self._files[name].store(update.batches[name])
-                return Receipt(positions=self._positions(), problem=self._git_error)
+                return Receipt(
+                    positions=self._positions(),
+                    problem=self._git_error,
+                    has_manifests=bool(self.commit),
+                )
         except PortError as error:
             return Receipt(problem=str(error))
 
@@ -203,12 +218,15 @@ class Standby:
 
     async def _follow_commit(self) -> None:
         """Fetch the commit of the active daemon. An older one would undo its changes."""
-        wanted, self._git_error = self._required.get("commit", ""), ""
+        wanted = self._required.get("commit", "")
         if wanted in {"", self.commit}:
+            self._git_error = ""
             return
+        # The last error stays during this try. A gap would restart the delay of its alert.
         try:
             await self._mirror.follow(wanted)
             self.commit = wanted
+            self._git_error = ""
         except GitError as error:
             self._git_error = f"commit {wanted:.10} can't be fetched: {error}"
             await asyncio.sleep(GIT_RETRY_S)

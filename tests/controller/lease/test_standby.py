@@ -22,6 +22,8 @@ from qlop.model.ids import OrderId
 from qlop.model.orders.orders import Freeze
 from qlop.ports import PortError
 from qlop.settings.settings import Settings
+from qlop.sources.git_command import GitError
+from qlop.sources.git_mirror import GitMirror
 from tests.controller.lease.machines import PAIR, Machine, cluster_with_lease, set_lease
 from tests.virtual_time import BEGAN, VirtualClock
 
@@ -125,6 +127,63 @@ async def test_incomplete_copy_requires_a_person(tmp_path: Path, lost: str) -> N
         await asyncio.sleep(5)
         assert (second.lease.obstacle(), second.known()[-1]) == ("", "budi")
     assert fold(sqlite.read(second.settings.journal)).gap
+
+
+class SlowGitServer:
+    """A fetch takes 20 seconds, and fails then if the server is down."""
+
+    is_down = False
+
+    async def follow(self, _commit):
+        await asyncio.sleep(20)
+        if self.is_down:
+            raise GitError("no answer")
+
+
+@pytest.fixture
+def git_server(monkeypatch):
+    server = SlowGitServer()
+    monkeypatch.setattr(GitMirror, "follow", server.follow)
+    return server
+
+
+async def warnings_during(seconds, host):
+    """Return the reasons of the warnings in each second. An empty one is a second without any."""
+    seen = set()
+    for _ in range(seconds):
+        seen.add("".join(found.message.partition(": ")[2] for found in host.standby.findings()))
+        await asyncio.sleep(1)
+    return seen
+
+
+@pytest.mark.usefixtures("git_server")
+async def test_standby_is_ready_only_after_its_first_fetch(tmp_path):
+    async with both(tmp_path) as (first, second), first.running():
+        first.standby.commit = "aa"
+        assert await warnings_during(20, first) == {"it has not fetched the manifests yet"}
+        await asyncio.sleep(15)
+        assert second.standby.commit == "aa"
+
+        first.standby.commit = "bb"
+        assert await warnings_during(40, first) == {""}, "an ordinary push warns nobody"
+        assert second.standby.commit == "bb"
+
+
+async def test_warning_stays_while_a_failed_fetch_is_tried_again(tmp_path, git_server):
+    async with both(tmp_path) as (first, _), first.running():
+        first.standby.commit = "aa"
+        await asyncio.sleep(40)
+        git_server.is_down, first.standby.commit = True, "bb"
+        await asyncio.sleep(40)
+        assert await warnings_during(100, first) == {"commit bb can't be fetched: no answer"}
+
+        git_server.is_down = False
+        await asyncio.sleep(40)
+        assert first.standby.findings() == ()
+
+
+def test_standby_of_an_older_version_is_not_said_to_lack_the_manifests():
+    assert Receipt.model_validate_json('{"positions": {}, "problem": ""}').has_manifests
 
 
 async def test_deleted_journal_comes_back_from_the_standby(tmp_path: Path) -> None:

@@ -66,13 +66,13 @@ def test_standby_continues_with_journal_orders_and_commit(tmp_path: Path, guide:
         with run_daemon(site, **one) as first, run_daemon(site, **two) as second:
             wait_until(first.is_converged, why=first.log)
             wait_until(lambda: first.metric("qlop_standby_not_ready") == 0, why=second.log)
+            work.origin.rename(tmp_path / "git server is down")  # A ready standby needs none.
             wait_until(lambda: "takes over 30 s" in second.get("/readyz")[1], why=second.log)
             assert "This machine is the standby" in run(two, "doctor").stdout
             assert (
                 "forced takeover is not needed"
                 in run(two, *guide.take("take-over").split()[2:]).stderr
             )
-            work.origin.rename(tmp_path / "git server is down")
             assert run(one, "freeze", "--for", "1h").returncode == 0
             site.delete(10011)
             site.do("guest 10010 crash")
