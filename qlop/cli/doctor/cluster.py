@@ -98,7 +98,7 @@ def check_manifests(
         return [*results, skipped("The cluster was not read completely: names are not checked.")]
     lacking = live_check.check(desired, observed)
     results += [_result(finding) for finding in lacking]
-    if not any(finding.severity is Severity.ERROR for finding in lacking):
+    if not lacking:  # A warning names what could not be read, and that may be missing.
         text = "The cluster has all bridges, storages, templates and pools of the manifests."
         results.append(passed(text))
     return results

@@ -5,6 +5,7 @@ from dataclasses import replace
 from qlop.cli.doctor import cluster
 from qlop.model.messages.check_result import CheckResult, Outcome
 from qlop.model.messages.finding import Finding, Severity
+from qlop.model.observed.node_offers import Site
 from qlop.model.observed.state import Observed
 from qlop.model.reading import Known
 from qlop.model.units import GIB
@@ -52,3 +53,16 @@ def test_missing_manifests_are_no_problem() -> None:
 
     assert result.outcome is Outcome.SKIP
     assert "qlop import --all" in result.remedy
+
+
+def test_names_do_not_pass_while_some_could_not_be_read():
+    def last_result(site):
+        observed = replace(b.observed(b.guest()), site=site)
+        result = cluster.check_manifests(b.desired(b.desired_guest()), (), observed)[-1]
+        return result.outcome, result.message
+
+    unread = "Bridges of pve3 could not be read: Connection refused"
+    complete = "The cluster has all bridges, storages, templates and pools of the manifests."
+
+    assert last_result(Site()) == (Outcome.PASS, complete)
+    assert last_result(Site(unread=(unread,))) == (Outcome.WARN, unread)
