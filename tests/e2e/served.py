@@ -503,6 +503,13 @@ def wait_until(
         asked = time.monotonic()
 
 
+def lose_node(server: SimServer, command: str) -> None:
+    """Stop or isolate a node, and wait until the cluster has noticed it."""
+    server.do(command)
+    noticed_at = server.cluster.now + server.cluster.world.spec.timing.detect_s
+    wait_until(lambda: server.now() > noticed_at)
+
+
 def wait(seconds: float) -> None:
     """Wait in real time for another process."""
     time.sleep(seconds)  # noqa: TID251 - another process has no virtual time

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from pvesim import cluster_spec
-from pvesim.accidents import commands
 from tests.e2e import served
 from tests.e2e.commands import qlop, served_cluster
 from tests.guides.guide import Guide
@@ -51,8 +50,8 @@ def test_backups_of_a_guest_from_the_manifest_to_the_report(
         assert qlop(capsys, "apply")[0] == 0
         code, out, _ = qlop(capsys, "backups")
         assert (code, "No manifest declares backups" in out) == (0, True)
-        commands.do(server.cluster, "backup 10000 nas age=2", server.now())
-        commands.do(server.cluster, "backup 10000 nas", server.now())
+        server.do("backup 10000 nas age=2")
+        server.do("backup 10000 nas")
 
         manifest.write_text(MANIFESTS.replace("BACKUP", BACKUP))
         _, out, err = qlop(capsys, "apply")

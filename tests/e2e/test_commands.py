@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from pvesim import cluster_spec
-from pvesim.accidents import commands
 from pvesim.http.server import SimServer
 from tests.e2e.commands import qlop, served_cluster
 from tests.scenarios.story import HOSPITAL
@@ -87,8 +86,8 @@ def test_manual_changes_are_undone_except_for_the_owner_mark(
     assert (code, json.loads(out)["ending"]) == (0, "converged"), err
     vmid = json.loads(out)["status"]["guests"][0]["vmid"]
 
-    commands.do(server.cluster, f"guest {vmid} stop", server.now())
-    commands.do(server.cluster, f"guest {vmid} set tags=mine", server.now())
+    server.do(f"guest {vmid} stop")
+    server.do(f"guest {vmid} set tags=mine")
     code, verbs = 0, list[str]()
     for _ in range(20):  # PVE's list of guests shows the stop up to ten seconds late.
         code, out, _ = qlop(capsys, "plan", "--json")
@@ -100,7 +99,7 @@ def test_manual_changes_are_undone_except_for_the_owner_mark(
     code, out, err = qlop(capsys, "apply")
     assert (code, out) == (0, "converged: 1/1 guests\n"), err
 
-    commands.do(server.cluster, f"guest {vmid} set description=mine", server.now())
+    server.do(f"guest {vmid} set description=mine")
     code, out, _ = qlop(capsys, "apply")
     assert code == 3, out
     assert out.startswith("needs you: bpjs: ")
@@ -109,7 +108,7 @@ def test_manual_changes_are_undone_except_for_the_owner_mark(
 def test_revoked_token_is_an_error_without_a_traceback(
     server: SimServer, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    commands.do(server.cluster, "token root@pam!qlop revoke", server.now())
+    server.do("token root@pam!qlop revoke")
 
     code, _, err = qlop(capsys, "plan")
 

@@ -5,7 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.served import managed_vm, run_daemon, serve_site, service, spec, wait_until
+from tests.e2e.served import (
+    lose_node,
+    managed_vm,
+    run_daemon,
+    serve_site,
+    service,
+    spec,
+    wait_until,
+)
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # starts processes
 
@@ -15,7 +23,7 @@ def test_first_endpoint_is_cut_off(tmp_path: Path) -> None:
     with serve_site(tmp_path, cluster, speed=30) as site:
         site.confirm_missing()
         site.declare(service("web", power="running"))
-        site.do("node pve1 isolate")
+        lose_node(site.server, "node pve1 isolate")
 
         assert "The cluster has a quorum." in site.qlop("doctor").stdout
         assert "quorum" not in site.qlop("plan").stdout

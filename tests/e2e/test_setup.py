@@ -11,14 +11,13 @@ from pathlib import Path
 import pytest
 
 from pvesim import cluster_spec
-from pvesim.accidents import commands
 from pvesim.http.server import SimServer
 from pvesim.lab import Lab
 from qlop.render import pveum
 from tests.e2e import node_shell
 from tests.e2e.commands import qlop, served_cluster
 from tests.e2e.pseudo_terminal import PseudoTerminal
-from tests.e2e.served import SECRET, clean_environment, wait, wait_until
+from tests.e2e.served import SECRET, clean_environment, lose_node, wait, wait_until
 
 pytestmark = [
     pytest.mark.real,
@@ -115,12 +114,12 @@ def test_setup_in_a_script_needs_no_terminal(
     assert (code, "Another machine may have answered" in err) == (1, True), err
     assert not config.exists()
 
-    commands.do(server.cluster, "node pve1 down", server.now())
+    lose_node(server, "node pve1 down")
     wait_until(lambda: not is_listening(server.urls[0]))
     code, out, err = qlop(capsys, *arguments, "--fingerprint", server.fingerprint)
     assert (code, "FAILURES: 0" in out) == (0, True), out + err
     assert "Node pve1 is offline" in out
-    commands.do(server.cluster, "node pve1 up", server.now())
+    server.do("node pve1 up")
     wait_until(lambda: is_listening(server.urls[0]))
     assert all(url in config.read_text() for url in server.urls)
 
@@ -224,7 +223,7 @@ def test_doctor_reports_problems_and_what_to_do(
     arguments = ["setup", *server.urls, "--config", str(config), "--yes", "--no-start"]
     arguments += ["--token-id", ROOT_TOKEN, "--fingerprint", server.fingerprint]
     assert qlop(capsys, *arguments)[0] == 0
-    commands.do(server.cluster, "node pve3 down", server.now())
+    lose_node(server, "node pve3 down")
     web = config.parent / "desired-state" / "web.yaml"
     web.write_text(web.read_text().replace("vmbr0", "vmbr7"))
 
@@ -236,12 +235,12 @@ def test_doctor_reports_problems_and_what_to_do(
         for result in found["results"]
         if result["outcome"] in {"warn", "fail"}
     }
-    assert code == 1
+    assert code == 1, problems
     assert any("pve3 is offline" in message for message in problems), problems
     assert any("vmbr7" in result["message"] for result in problems.values()), problems
     assert found["summary"]["fail"] == 2, "the bridge is missing on both nodes"
 
-    commands.do(server.cluster, f"token {ROOT_TOKEN} revoke", server.now())
+    server.do(f"token {ROOT_TOKEN} revoke")
     code, out, _ = qlop(capsys, "doctor", "--config", str(config))
     assert code == 1
     assert "PVE refuses the API token" in out
