@@ -6,9 +6,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from pvesim.cluster import Cluster
     from pvesim.cluster_spec import ClusterSpec
 
 _POOL = "local-zfs"
+_TEST_BRIDGE = "vmbr9"
+_RUNNER_VMID = 800
+_RUNNER_NODE = "pve2"
+_RUNNER = re.compile(rf"\brunner: *{_RUNNER_VMID}\b")
 _TEMPLATE = re.compile(r"""(?m)^kind: *["']?Template\b""")
 
 
@@ -22,7 +27,7 @@ def hospital() -> "ClusterSpec":
 
 
 def spec_for(manifests: Path) -> "ClusterSpec":
-    """Return a quick hospital. It is empty for manifests that build their own template.
+    """Return a quick hospital. It has no templates for manifests that build their own.
 
     Other manifests may need the templates and files of the hospital, so they find them there.
     """
@@ -56,6 +61,39 @@ def spec_for(manifests: Path) -> "ClusterSpec":
         *(volume.volid for volume in spec.volumes),
         *(name for one in spec.guests for name in (str(one.vmid), one.config["name"])),
     )
-    if not _TEMPLATE.search(text) or any(name in text for name in names):
-        return spec
-    return replace(spec, guests=(), volumes=())
+    if _TEMPLATE.search(text) and not any(name in text for name in names):
+        spec = replace(spec, guests=(), volumes=())
+    if _RUNNER.search(text):
+        spec = _with_test_network(spec)
+    return spec
+
+
+def _with_test_network(spec: "ClusterSpec") -> "ClusterSpec":
+    """Add the isolated bridge and the runner that the restore test of the example needs."""
+    from pvesim.cluster_spec import GuestSpec
+
+    nodes = tuple(
+        replace(node, bridges=(*node.bridges, _TEST_BRIDGE), isolated=(_TEST_BRIDGE,))
+        for node in spec.nodes
+    )
+    config = {
+        "name": "test-runner",
+        "memory": "512",
+        "agent": "1",
+        "onboot": "1",
+        "scsi0": "local-lvm:8",
+        "net0": f"virtio,bridge={_TEST_BRIDGE}",
+    }
+    runner = GuestSpec(vmid=_RUNNER_VMID, node=_RUNNER_NODE, running=True, config=config)
+    job = {"schedule": "02:30", "storage": "nas", "vmid": str(_RUNNER_VMID)}
+    return replace(
+        spec, nodes=nodes, guests=(*spec.guests, runner), backup_jobs={"test-runner": job}
+    )
+
+
+def back_up_runner(cluster: "Cluster") -> None:
+    """Give the runner a backup from before the demo, so that the status asks for none."""
+    from pvesim.accidents import commands
+
+    if _RUNNER_VMID in cluster.world.guests:
+        commands.do(cluster, f"backup {_RUNNER_VMID} nas", cluster.now)

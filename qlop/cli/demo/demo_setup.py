@@ -132,7 +132,7 @@ def set_up(
                     listen=listen,
                     daemon=daemon,
                     log=directory / "daemon.log",
-                    starts_empty=not spec.guests,
+                    starts_empty=not spec.volumes,
                     monitoring=started,
                     ports_by_network=ports_by_network,
                 )
@@ -167,6 +167,7 @@ def _cluster(
 
     server = background.server_for(replace(spec, timing=spec.timing.faster(speed)), directory)
     prepare_cluster(server.cluster.world)
+    demo_cluster.back_up_runner(server.cluster)
     network = demo_network.real if real else demo_network.simulated
     default_directory = running.private(running.default_directory())
     with (

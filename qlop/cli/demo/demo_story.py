@@ -11,7 +11,7 @@ from datetime import datetime
 
 from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import Verb
-from qlop.model.guest.build_mark import template_in_name
+from qlop.model.guest.build_mark import is_temporary, template_in_name
 from qlop.model.ids import ActionId
 from qlop.model.status.event import EventKind
 from qlop.model.status.needs import Need
@@ -69,7 +69,7 @@ class Story:
     def _is_news(self, kind: EventKind, name: str, event: Document) -> bool:
         about, message = _kind_of(name), str(event["message"])
         needs_person = event.get("need") == Need.PERSON.value
-        is_watched = self.is_built and about is SubjectKind.GUEST
+        is_watched = self.is_built and about is SubjectKind.GUEST and not is_temporary(name)
         if kind is EventKind.ACTION_STARTED:
             return self._is_step(name, action_name(ActionId(str(event["action"]))).verb)
         if kind is EventKind.SUBJECT_HELD:
@@ -87,6 +87,8 @@ class Story:
             is_first = name not in self._begun
             self._begun.add(name)
             return is_first
+        if is_temporary(name):
+            return verb in {Verb.RESTORE, Verb.DELETE_COPY}
         if self.is_built:
             return _kind_of(name) not in _PARTS
         return name in self._ready and verb is not Verb.BACK_UP and _kind_of(name) not in _PARTS
@@ -124,7 +126,7 @@ class Story:
             is_healthy = not isinstance(health, dict) or health["condition"] == "healthy"
             is_known = name in self._ready and name not in self._disturbed
             is_ready = one["verdict"] == "converged" and is_healthy and name not in self._down
-            if is_ready and not is_known and not template_in_name(name):
+            if is_ready and not is_known and not is_temporary(name):
                 text = str(one["note"])
                 if "vmid" in one:
                     text = f"guest {one['vmid']} is {one['power']} on {one['node']}"
@@ -133,7 +135,7 @@ class Story:
                 yield "ready again" if name in self._ready else "ready", name, text
                 self._ready.add(name)
                 self._disturbed.discard(name)
-            if name not in self._ready and not template_in_name(name):
+            if name not in self._ready and not is_temporary(name):
                 self.awaited.add(name)
 
 

@@ -1,6 +1,5 @@
 """Show the demo: a dashboard on a terminal, the lines of its story elsewhere."""
 
-import re
 import sys
 from collections import deque
 from collections.abc import Iterator
@@ -16,25 +15,28 @@ from rich.text import Text
 from qlop.cli import terminal
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.demo.demo_setup import DemoSetup
+from qlop.model.guest.build_mark import is_temporary
+from qlop.model.guest.purpose import copy_in
 from qlop.text.json_value import Document, Plain, documents_in
 from qlop.text.line import Line, Span, Tone, line
 
 EVENTS_SHOWN = 12
 EVENTS_SHOWN_MIN = 2
 """On a small terminal the guests and the commands to try need the rows."""
-_OF_A_TEMPLATE = re.compile(r"@v\d")
-"""In the names of the VMs that build, test or copy a template: ``debian@v1-test-2``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DemoStatus:
     """The part of the daemon's status that the demo needs."""
 
+    document: Document
     lines: tuple[Line, ...]
     headline: str
     is_converged: bool
     is_acting: bool
     running_vmid: int | None
+    has_copy: bool = False
+    """A temporary copy of a guest exists, or is about to be made."""
     waiting_rules: tuple[str, ...] = ()
     """The ids of the firewall changes and HA resources that wait for an approval."""
 
@@ -45,7 +47,7 @@ def parse_status(reply: DaemonReply) -> DemoStatus | None:
     if not isinstance(document, dict):
         return None
     vms, objects = documents_in(document.get("guests")), documents_in(document.get("objects"))
-    guests = [one for one in vms if not _OF_A_TEMPLATE.search(str(one.get("name")))]
+    guests = [one for one in vms if not is_temporary(str(one.get("name")))]
     ready, wanted = _number(document, "ready"), len(guests)
     waiting = sum(item.get("verdict") != "converged" for item in objects)
     rest = (
@@ -55,11 +57,13 @@ def parse_status(reply: DaemonReply) -> DemoStatus | None:
     )
     running = [guest["vmid"] for guest in guests if guest.get("power") == "running"]
     return DemoStatus(
+        document=document,
         lines=reply.lines,
         headline=terminal.tally(ready, wanted) + rest,
         is_converged=bool(wanted) and ready == wanted and not (waiting or document.get("stalled")),
         is_acting=any(one.get("inflight") for one in (*vms, *objects)),
         running_vmid=next((vmid for vmid in running if isinstance(vmid, int)), None),
+        has_copy=any(copy_in(str(vm["name"]))[1] for vm in vms),
         waiting_rules=tuple(
             str(ask["id"])
             for ask in documents_in(document.get("asks"))

@@ -11,7 +11,7 @@ from enum import Enum
 from typing_extensions import override
 
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.guest.purpose import Purpose, original_service, purpose_of
+from qlop.model.guest.purpose import Purpose, copy_in, original_service, purpose_of
 from qlop.model.ids import GuestName
 
 _BUILD = re.compile(r"([0-9]{1,9})-([0-9a-f]{8}):([a-z-]+)(?::(\S+))?")
@@ -74,6 +74,12 @@ def name_for(template: str, build: Build) -> GuestName:
     """Return the name of a VM in plans and in the journal, such as ``base@v3-test-1``."""
     ends = {Stage.TEST: f"-test-{build.detail}", Stage.COPY: f"-{build.detail}"}
     return GuestName(f"{template}@v{build.version}{ends.get(build.stage, '')}")
+
+
+def is_temporary(name: str) -> bool:
+    """Return whether this is the name of a copy, or of a VM that builds a template."""
+    _, purpose = copy_in(name)
+    return purpose is not None or bool(template_in_name(name))
 
 
 def template_in_name(name: str) -> str:

@@ -18,7 +18,7 @@ from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.features.risks import RiskReport
 from qlop.model.features.software import PatchRound
 from qlop.model.features.survive import SurviveStatus
-from qlop.model.guest.build_mark import template_in_name
+from qlop.model.guest.build_mark import is_temporary
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.by_hand import Watched
@@ -314,13 +314,13 @@ class Status:
 
     @property
     def wanted(self) -> int:
-        """Return the number of guests, without kept ones and the VMs in which templates are built."""
-        return sum(not (one.is_kept or template_in_name(one.name)) for one in self.subjects)
+        """Return the number of guests, without kept and temporary ones."""
+        return sum(not (guest.is_kept or is_temporary(guest.name)) for guest in self.subjects)
 
     @property
     def ready(self) -> int:
         """Return how many guests match their manifests."""
-        return sum(subject.is_ready for subject in self.subjects)
+        return sum(guest.is_ready and not is_temporary(guest.name) for guest in self.subjects)
 
 
 BEFORE_FIRST_CYCLE = Status(

@@ -13,10 +13,11 @@ from qlop.model.desired.manifest_files import SourceFile, SourceTree
 EXAMPLE = Path(__file__).parents[3] / "desired-state"
 
 
-def test_example_starts_without_templates_and_files():
+def test_example_starts_with_only_the_runner_of_its_restore_test():
     spec = demo_cluster.spec_for(EXAMPLE)
 
-    assert (spec.guests, spec.volumes) == ((), ())
+    assert [guest.vmid for guest in spec.guests] == [800]
+    assert spec.volumes == ()
 
 
 def test_copy_of_the_example_backs_up_each_service_and_dumps_no_database(tmp_path):

@@ -12,7 +12,7 @@ from rich.console import Console
 from rich.live import Live
 
 from qlop.cli.daemon_client import DaemonReply
-from qlop.cli.demo import demo_view
+from qlop.cli.demo import demo_end, demo_view
 from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_story import Story
 from qlop.cli.demo.demo_view import Dashboard, DemoStatus, EventLines
@@ -20,7 +20,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.status.event import EventKind
 from qlop.model.status.needs import Need
-from qlop.model.verdict import Act
+from qlop.model.verdict import Act, Converged
 from qlop.render import event
 from qlop.render.status import status
 from qlop.settings.values import Address
@@ -66,16 +66,34 @@ def test_status_has_a_headline_and_a_running_guest() -> None:
     assert found.running_vmid == 10002
 
 
-def test_vm_of_a_build_is_not_counted_and_not_offered_for_accidents() -> None:
-    build = replace(
-        worlds.STATUS.subjects[2], name="debian@v1", vmid=10000, verdict=Act(actions=())
-    )
+def test_last_lines_name_only_what_is_not_finished() -> None:
+    failed = {"guest": "db", "result": "failed", "message": "the copy does not start"}
+
+    shown = plain(demo_end.closing_lines(demo_status().document, [failed]))
+
+    assert shown.splitlines() == [
+        "",
+        "Running VMs and containers: 3 of 4.",
+        "The restore test of db did not pass: the copy does not start",
+        "apm is not finished: no node has 24GiB of memory left; not creating it",
+        "  lower spec.memory, or add a node",
+        "db is not finished: qlop is still changing it.",
+        "web-1 is not finished: x",
+        "To look around and cause accidents, start the demo without --once.",
+    ]
+
+
+@pytest.mark.parametrize("name", ["debian@v1", "db@restore-test", "db@test-copy"])
+@pytest.mark.parametrize("verdict", [Act(actions=()), Converged()])
+def test_temporary_vm_is_not_counted_and_not_offered_for_accidents(name, verdict) -> None:
+    build = replace(worlds.STATUS.subjects[2], name=name, vmid=10000, verdict=verdict)
     building = replace(worlds.STATUS, subjects=(build, *worlds.STATUS.subjects))
 
     found = demo_view.parse_status(reply(status.status_document(building)))
 
     assert found is not None
     assert (found.headline, found.running_vmid) == ("converged: 1/4 guests", 10002)
+    assert (building.ready, building.wanted) == (1, 4)
 
 
 def test_stalled_cluster_is_not_converged() -> None:

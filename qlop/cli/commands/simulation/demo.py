@@ -1,6 +1,7 @@
 """``qlop demo``: run qlop on a simulated cluster, live."""
 
 import time
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -10,13 +11,13 @@ import typer
 
 from qlop.cli import daemon_client, options, terminal
 from qlop.cli.daemon_client import DaemonReply
-from qlop.cli.demo import demo_setup, demo_signals
+from qlop.cli.demo import demo_end, demo_setup, demo_signals
 from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_story import Story
 from qlop.cli.demo.demo_view import DemoStatus, View, event_key, parse_status, view_for
 from qlop.settings.values import DEFAULT_LISTEN_PORT
 from qlop.system import workers
-from qlop.text.json_value import documents_in
+from qlop.text.json_value import Document, documents_in
 from qlop.text.line import Span, Tone, line
 
 POLL_S = 1.0
@@ -76,6 +77,7 @@ class _Progress:
     was_converged: bool = False
     backups: frozenset[str] | None = None
     """The guests whose first backup the demo waits for. None before it has ordered them."""
+    restore_tests: Sequence[Document] = ()
 
 
 def demo(
@@ -108,19 +110,19 @@ def demo(
             keep=keep or directory is not None,
         ) as setup,
     ):
+        progress = _Progress()
         with view_for(terminal.console(), setup) as view:
             try:
-                code, text = _run(setup, view, once=once)
+                code, text = _run(setup, view, progress, once=once)
             except KeyboardInterrupt:
                 return 0
-        _show_result(setup, code, text)
+        _show_result(progress, code, text)
         return code
     return 0
 
 
-def _run(setup: DemoSetup, view: View, *, once: bool) -> tuple[int, str]:
+def _run(setup: DemoSetup, view: View, progress: _Progress, *, once: bool) -> tuple[int, str]:
     """Show the demo until it ends, and return the exit code and a message."""
-    progress = _Progress()
     if setup.starts_empty:
         for text in EMPTY_START:
             view.event(line(text))
@@ -131,10 +133,12 @@ def _run(setup: DemoSetup, view: View, *, once: bool) -> tuple[int, str]:
             return options.ERROR, failure
         _update(setup, view, progress)
         _approve_first_rules(setup, view, progress)
+        if once:
+            progress.restore_tests = _restore_tests(setup)
+            if result := _result(progress):
+                return result
+        # This comes last, because the next status shows the restore test that a backup sets off.
         _make_first_backups(setup, view, progress)
-        result = _result(progress) if once else None
-        if result is not None:
-            return result
         time.sleep(POLL_S)
 
 
@@ -188,12 +192,23 @@ def _make_first_backups(setup: DemoSetup, view: View, progress: _Progress) -> No
     progress.story.is_built = progress.backups == frozenset()
 
 
+def _restore_tests(setup: DemoSetup) -> Sequence[Document]:
+    """Return the results of restore tests so far."""
+    reply = daemon_client.ask(setup.socket, "restore-tests")
+    if isinstance(reply, DaemonReply) and isinstance(reply.document, dict):
+        return documents_in(reply.document.get("tests"))
+    return ()
+
+
 def _result(progress: _Progress) -> tuple[int, str] | None:
     """Return the exit code and a message if the demo is finished."""
     now, status = time.monotonic(), progress.status
-    is_starting = progress.story.awaited and now - progress.active_s <= HELD_TIMEOUT_S
-    if status is not None and status.is_converged and not (progress.backups or is_starting):
-        return options.CONVERGED, status.headline
+    if status is not None and status.is_converged and progress.story.is_built:
+        # The restore tests of all guests take minutes, so the first result is enough.
+        awaits_test = status.has_copy and not progress.restore_tests
+        is_waiting = bool(progress.story.awaited) or awaits_test
+        if not is_waiting or now - progress.active_s > HELD_TIMEOUT_S:
+            return options.CONVERGED, status.headline
     if now - progress.started_s > ONCE_LIMIT_S:
         return options.ERROR, "the guests do not match their manifests after 15 minutes"
     if status is not None and not status.is_converged and now - progress.active_s > HELD_TIMEOUT_S:
@@ -201,11 +216,14 @@ def _result(progress: _Progress) -> tuple[int, str] | None:
     return None
 
 
-def _show_result(setup: DemoSetup, code: int, text: str) -> None:
+def _show_result(progress: _Progress, code: int, text: str) -> None:
     if code == options.ERROR:
         terminal.show_error(text)
         return
-    if code == options.HELD:
-        reply = daemon_client.ask(setup.socket, "status")
-        terminal.show(reply.lines if isinstance(reply, DaemonReply) else ())
+    assert progress.status is not None
+    document = progress.status.document
+    if document["stalled"] or not document["guests"]:
+        terminal.show(progress.status.lines)  # They have the errors of the manifests.
+    else:
+        terminal.show(demo_end.closing_lines(document, progress.restore_tests))
     terminal.say(Span(text, Tone.GOOD if code == options.CONVERGED else Tone.WARN))
