@@ -36,6 +36,7 @@ from qlop.controller.manifests.reader_process import ManifestProcess
 from qlop.daemon import Daemon
 from qlop.ports import PveCall
 from qlop.pve.http.endpoints import Endpoints
+from qlop.secrets import rotation
 from qlop.sources.git_mirror import GitMirror
 from qlop.sources.write.git_writer import GitWriter
 from qlop.telemetry.clock import SystemIds
@@ -206,6 +207,8 @@ class Desk(Machine):
             patch.setattr(owner, name, _without_time(getattr(owner, name)))
         patch.setattr(asyncio.events, "new_event_loop", lambda: _PatientLoop(self, self._idle))
         patch.setattr(Daemon, "_handle_signals", lambda _: None)
+        # Each read needs a thread, and no test at a desk replaces the file of a secret.
+        patch.setattr(rotation, "READ_EVERY_S", 3600.0)
         # The seed of the run decides when the cycles begin, so that a failure can be repeated.
         jitter = random.Random(os.environ.get("PYTHONHASHSEED", str(FIXED_SEED)))
         patch.setattr(SystemIds, "jitter", lambda _: jitter.random())

@@ -43,6 +43,7 @@ from tests.e2e.served import free_port
 from tests.guides.desk import TYPING_S, _without_time
 from tests.guides.office import Office
 from tests.guides.test_daily import GRANTS, MONDAY_S
+from tests.inherited.replay import type_once
 from tests.scenarios import setup_token
 from tests.simulated import node_commands
 from tests.virtual_time import BEGAN
@@ -233,8 +234,11 @@ def adopted(
     With ``keeps``, qlop may write to git, and commits changes by hand. ``settings`` is more YAML
     for the file of settings.
     """
-    with set_up(root, spec or part(*names), privileges=privileges) as site:
-        site.type("qlop import --all --cluster hospital --out .")
+    spec = spec or part(*names)
+    privileges = tuple(privileges)
+    situation = repr((spec, privileges, keeps, settings))
+    with set_up(root, spec, privileges=privileges) as site:
+        type_once(site, "qlop import --all --cluster hospital --out .", situation)
         if keeps:
             cluster = site.manifest("cluster")
             cluster.write_text(cluster.read_text().replace("byHand: ask", "byHand: keep"))
@@ -244,7 +248,7 @@ def adopted(
             file.write(f"git: {{url: {root}/cluster.git, interval: 1h}}\n")
             file.write(f"web: {{listen: '127.0.0.1:{free_port()}'}}\n{settings}\n")
         site.start_daemon()
-        site.type("qlop adopt --all")
+        type_once(site, "qlop adopt --all", situation)
         site.wait(60)
         site.forget_messages()
         yield site

@@ -16,6 +16,7 @@ from qlop.system import workers
 from tests.warm_start import client
 
 READER = "qlop.controller.manifests.reader_worker"
+_EDITOR = "qlop.controller.keep.worker"
 _WORKERS = ("qlop.features.dumps.run.worker", "qlop.notify.worker")
 IMPORTS = {
     "qlop": (
@@ -27,6 +28,7 @@ IMPORTS = {
         "tests.warm_start.schemas",
     ),
     READER: (READER, "anyio._backends._asyncio", "tests.warm_start.schemas"),
+    _EDITOR: (_EDITOR, "tests.warm_start.schemas"),
     **{name: (name,) for name in _WORKERS},
 }
 """For each argument of ``python -m``: the module with its ``main``, then others to import."""

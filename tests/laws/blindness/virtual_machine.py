@@ -8,7 +8,6 @@ import asyncio
 import contextlib
 import functools
 import io
-import itertools
 import sys
 import time
 import types
@@ -153,7 +152,13 @@ class Machine:
         def steady() -> float:
             return self.seconds
 
-        seeds, seed_ids = itertools.count(round(self.seconds * 1000)), SystemIds.__init__
+        seed_ids = SystemIds.__init__
+        self.next_id_seed = round(self.seconds * 1000)
+
+        def seed_next(ids: SystemIds) -> None:
+            seed_ids(ids, self.next_id_seed)
+            self.next_id_seed += 1
+
         fakes = {
             "ProxmoxerApi": client,
             "NetworkProber": lambda *_: _Prober(self.cluster, self),
@@ -168,7 +173,7 @@ class Machine:
             patch.setattr(tree_process, "load", files.load)
             patch.setattr(SystemClock.__init__, "__defaults__", (self.now, steady))
             patch.setitem(ClusterLease.__init__.__kwdefaults__, "steady", steady)
-            patch.setattr(SystemIds, "__init__", lambda ids: seed_ids(ids, next(seeds)))
+            patch.setattr(SystemIds, "__init__", seed_next)
             patch.setattr(asyncio.events, "new_event_loop", lambda: _Loop(self))
             patch.setattr(log, "set_up", lambda **_: None)
             patch.setattr(sys, "stdin", io.StringIO())
