@@ -1,7 +1,7 @@
-"""Select the tests of ``scripts/test --unit`` and of ``scripts/test``, by markers and folders.
+"""Select the tests of ``scripts/test`` and its options, by markers and folders.
 
-A new test needs no entry here. The gate has all tests in virtual time, except that it takes a sample
-of the laws and faults. Of the real tests, it has the cheap ones. ``scripts/test --all`` has all.
+A new test needs no entry here. The gate has a sample of the laws and faults, and all other tests
+except the costly real ones. ``scripts/test`` runs its short part, and ``--gate`` the rest.
 """
 
 import re
@@ -10,10 +10,19 @@ from zlib import crc32
 
 import pytest
 
-UNIT, QUICK = "unit", "quick"
+UNIT = "unit"
+SHORT = "short"
+REST = "rest"
+QUICK = "quick"
+"""The whole gate: the short part and the rest."""
 
 NOT_UNIT = ("contract", "e2e", "faults", "laws", "scenarios")
 """The folders that the unit tier does not import."""
+IN_SHORT = (
+    "scenarios/", "upgrades/", "e2e/test_commands.py", "e2e/test_plans.py",
+    "e2e/test_adopted_by_the_daemon.py", "inherited/test_adoption.py", "inherited/test_undo.py",
+)  # fmt: skip
+"""The short part has these beside the unit tests. They need no program except git."""
 ALWAYS = (
     "architecture/",
     "upgrades/",
@@ -28,9 +37,11 @@ SAMPLED, ONE_IN = ("faults/", "laws/"), 8
 REAL_BUT_SAMPLED = ("laws/incidents/",)
 """These run a real daemon, but in virtual time."""
 COSTLY = (
-    "accept/", "contract/", "features/", "guides/", "laws/", "moving_in/", "packaging/",
+    "accept/", "contract/", "dates/", "guides/", "laws/", "moving_in/", "packaging/",
     "real_guests/", "e2e/test_dumps", "e2e/test_frozen_database", "e2e/test_killed", "e2e/test_prepare",
-    "page/test_screenshots", "pvesim/broken_rules/", "formats/",
+    "page/test_screenshots", "pvesim/broken_rules/", "formats/", "shards/test_table",
+    "features/balancer/", "features/drain/", "features/dumps/", "features/firewall/",
+    "features/gateways/", "features/images/", "features/load_tests/", "features/software/",
 )  # fmt: skip
 """The gate has no real test of these places. They run databases, guests, installations or many kills."""
 
@@ -39,21 +50,23 @@ _ALL_REAL = re.compile(r"^pytestmark = \[?\s*pytest\.mark\.real\b", re.MULTILINE
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
-        "--tier", choices=(UNIT, QUICK), help="run a part, see docs/development/testing.md"
+        "--tier",
+        choices=(UNIT, SHORT, REST, QUICK),
+        help="run a part, see docs/development/testing.md",
     )
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Do not import files of which the run would select no test."""
-    name, is_unit = collection_path.name, config.getoption("tier", None) == UNIT
-    if is_unit and name in NOT_UNIT and collection_path.parent.name == "tests":
-        return True
-    if not collection_path.match("test_*.py"):
+    tier = config.getoption("tier", None)
+    if tier is None or not collection_path.match("test_*.py"):
         return None
-    if is_unit or config.option.markexpr == "not real":
-        return bool(_ALL_REAL.search(collection_path.read_text(encoding="utf-8"))) or None
-    if config.option.markexpr == "real":
-        return "mark.real" not in collection_path.read_text(encoding="utf-8") or None
+    place = collection_path.as_posix().removeprefix(f"{Path(__file__).parent}/")
+    if tier == SHORT and place.startswith(IN_SHORT):
+        return None
+    is_all_real = bool(_ALL_REAL.search(collection_path.read_text(encoding="utf-8")))
+    if tier in {UNIT, SHORT}:
+        return is_all_real or place.partition("/")[0] in NOT_UNIT or None
     return None
 
 
@@ -63,9 +76,18 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     tier = config.getoption("tier", None)
     yield
     if tier is not None:
-        chosen = {*filter(_is_unit if tier == UNIT else _is_in_gate, items)}
+        is_in = {UNIT: _is_unit, SHORT: _is_short, REST: _is_in_rest, QUICK: _is_in_gate}[tier]
+        chosen = {*filter(is_in, items)}
         config.hook.pytest_deselected(items=[item for item in items if item not in chosen])
         items[:] = [item for item in items if item in chosen]
+
+
+def _is_short(item: pytest.Item) -> bool:
+    return _is_unit(item) or _place(item).startswith(IN_SHORT)
+
+
+def _is_in_rest(item: pytest.Item) -> bool:
+    return _is_in_gate(item) and not _is_short(item)
 
 
 def _is_in_gate(item: pytest.Item) -> bool:

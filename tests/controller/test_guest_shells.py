@@ -15,6 +15,7 @@ from qlop.wiring.guest_shells import GuestShellOpener
 from tests import builders as b
 from tests.features.dumps.run.test_reachable_guest import Agent
 from tests.remote.sshd import Node, guest
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [
     pytest.mark.real,
@@ -53,7 +54,7 @@ def run(node: Node, found: PlanInput | None) -> CommandResult:
 
     async def main() -> CommandResult:
         async with opener.open(WEB) as shell:
-            return await shell.run(("echo", "a b"), timeout_s=20)
+            return await shell.run(("echo", "a b"), timeout_s=TIMEOUT_S)
 
     return asyncio.run(main())
 

@@ -1,19 +1,25 @@
 """Run a command of qlop on a pseudo terminal, and type as a person does."""
 
+import contextlib
 import os
 import pty
 import re
 import select
+import signal
 import subprocess
 import termios
 import time
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+import psutil
+
+from tests.e2e.served import wait_until
+from tests.time_limits import TIMEOUT_S
 from tests.warm_start import programs
 
-TIMEOUT_S = 60.0
 _COLOR = re.compile(r"\x1b\[[\d;]*m")
 
 
@@ -75,6 +81,21 @@ class PseudoTerminal:
     def type(self, text: str) -> None:
         """Type ``text``."""
         os.write(self._leader, text.encode())
+
+    def interrupt(self) -> None:
+        """Press Ctrl-C at a question. Python would miss it between the prompt and the read."""
+        wait_until(self._all_sleep, why=lambda: self.text)
+        self.process.send_signal(signal.SIGINT)
+
+    def _all_sleep(self) -> bool:
+        """Return whether all processes that read from this terminal wait."""
+        terminal = Path(f"/proc/{self.process.pid}/fd/0").readlink()
+        for process in psutil.Process().children(recursive=True):
+            with contextlib.suppress(OSError, psutil.Error):  # It has ended.
+                reads_here = Path(f"/proc/{process.pid}/fd/0").readlink() == terminal
+                if reads_here and process.status() != psutil.STATUS_SLEEPING:
+                    return False
+        return True
 
     def exit_code(self) -> int:
         """Wait for the end, and return the exit code."""

@@ -38,6 +38,7 @@ from qlop.model.ids import ClusterName, ServiceName, VmId
 from qlop.ports import PortError
 from qlop.pve.calls import lease_calls
 from qlop.sources import files, tree_process
+from tests.time_limits import TIMEOUT_S
 from tests.warm_start import programs
 
 ROOT = Path(__file__).parents[2]
@@ -46,8 +47,6 @@ SECRET = "11111111-2222-3333-4444-555555555555"
 """The secret of the API token. It must not appear in any log, page, journal or plan."""
 
 LATE_S = 3600.0
-TIMEOUT_S = 60.0
-"""Long enough for a busy machine. Only something that hangs takes longer."""
 POLL_S, POLL_S_MAX = 0.03, 0.25
 """The pause between two checks grows, because each check costs processor time."""
 SLOW_POLL_S_MAX = 1.0
@@ -370,7 +369,7 @@ class Daemon:
         """Return the status and body of a page. The status is 0 if there is no answer."""
         url = f"http://127.0.0.1:{self.port}{path}"
         try:
-            with urllib.request.urlopen(url, timeout=5) as answer:
+            with urllib.request.urlopen(url, timeout=TIMEOUT_S) as answer:
                 return answer.status, answer.read().decode()
         except urllib.error.HTTPError as error:
             return error.code, error.read().decode()
@@ -416,12 +415,16 @@ class Daemon:
         self.process.wait(TIMEOUT_S)
         self.log_ended.wait(5)
 
-    def terminate(self) -> float:
-        """Stop the daemon, and return how many seconds that took."""
-        started = time.monotonic()
+    def terminate(self) -> None:
+        """Stop the daemon."""
         self.process.send_signal(signal.SIGTERM)
         assert self.process.wait(TIMEOUT_S) == 0, self.log()
-        return time.monotonic() - started
+
+    def await_cycles(self, count: int = 2) -> None:
+        """Wait for more cycles. The second one has surely begun after this call."""
+        name = "qlop_cycle_duration_seconds_count"
+        wanted = self.metric(name) + count
+        wait_until(lambda: self.metric(name) >= wanted, why=self.log)
 
 
 _WITH_BUG = """

@@ -25,7 +25,6 @@ from tests.e2e.served import (
     serve_site,
     service,
     spec,
-    wait,
     wait_until,
 )
 
@@ -137,7 +136,7 @@ def test_last_valid_manifests_stay_active_if_new_ones_are_invalid_or_missing(sit
 def _expect_no_change(site: Site, daemon: Daemon, error: str) -> None:
     """Check that the daemon reports an error, and keeps the last valid manifests."""
     wait_until(lambda: error in daemon.get("/status")[1], why=daemon.log)
-    wait(1.2)
+    daemon.await_cycles()
     assert daemon.get("/healthz")[0] == 200
     assert daemon.metric("qlop_guests_wanted") == 1
     assert site.cluster.changes == []

@@ -11,6 +11,7 @@ import pytest
 from tests.e2e.served import PREAMBLE, service, wait_until
 from tests.guides.guide import Guide
 from tests.real_guests.real_site import vm
+from tests.time_limits import TIMEOUT_S
 from tests.warm_start import programs
 
 ROOT = Path(__file__).parents[2]
@@ -20,9 +21,6 @@ pytestmark = [
     pytest.mark.slow,  # the simulated cluster runs in real time, five times as fast
     pytest.mark.timeout(180),
 ]
-
-
-TIMEOUT_S = 60.0
 
 
 def daemons(home: Path) -> list[str]:
@@ -46,7 +44,7 @@ def run_demo(tmp_path: Path, *options: str) -> subprocess.CompletedProcess[str]:
         capture_output=True,
         text=True,
         check=False,
-        timeout=150,
+        timeout=2 * TIMEOUT_S,
     )
 
 

@@ -31,6 +31,7 @@ from tests.pve.http.https_server import make_certificate, serving
 from tests.sources import git_server
 from tests.sources.forgejo import REPOSITORY, TOKEN, Forgejo
 from tests.sources.git_server import Clone
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [
     pytest.mark.real,
@@ -72,7 +73,9 @@ def send_webhook(daemon: Daemon) -> None:
     signature = hmac.new(HOOK.encode(), body, sha256).hexdigest()
     headers = {"X-Forgejo-Signature": signature, "Content-Type": "application/json"}
     url = f"http://127.0.0.1:{daemon.port}/webhook/git"
-    with urllib.request.urlopen(urllib.request.Request(url, body, headers), timeout=5) as answer:
+    with urllib.request.urlopen(
+        urllib.request.Request(url, body, headers), timeout=TIMEOUT_S
+    ) as answer:
         assert answer.status == 202
 
 

@@ -22,7 +22,6 @@ from tests.e2e.served import (
     serve_site,
     service,
     spec,
-    wait,
     wait_until,
 )
 
@@ -83,7 +82,7 @@ def test_daemon_is_not_ready_without_an_api_and_starts_when_it_answers(
             cluster.arm(Fault(effect=Effect.REFUSE, times=None))
             wait_until(lambda: daemon.metric("qlop_stalled") == 1, why=daemon.log)
             observed_at = daemon.metric("qlop_last_observation_timestamp_seconds")
-            wait(1.5)
+            daemon.await_cycles()
             assert 0 < daemon.metric("qlop_last_observation_timestamp_seconds") == observed_at
             assert daemon.metric(f'qlop_api_endpoint_up{{endpoint="127.0.0.1:{port}"}}') == 0
             assert daemon.get("/healthz") == (200, "ok\n")
@@ -102,7 +101,7 @@ def test_full_disk_of_the_journal_starts_no_action_and_repeats_none(site: Site) 
         limit_files(daemon, (1, resource.RLIM_INFINITY))
         site.declare(CHANGED)
         wait_until(lambda: daemon.get("/readyz")[0] == 503, why=daemon.log)
-        wait(2)
+        daemon.await_cycles()
         assert "the journal can't be written" in daemon.get("/readyz")[1]
         assert daemon.get("/healthz")[0] == 200
         assert daemon.metric("qlop_journal_failing") == 1
@@ -124,7 +123,7 @@ def test_full_disk_of_the_journal_starts_no_action_and_repeats_none(site: Site) 
         limit_files(daemon, (1, resource.RLIM_INFINITY))
         site.cluster.is_late = lambda _: False
         # The request that hangs has a timeout. The next one is answered.
-        wait_until(lambda: daemon.metric("qlop_journal_failing") == 1, within_s=60, why=daemon.log)
+        wait_until(lambda: daemon.metric("qlop_journal_failing") == 1, why=daemon.log)
         assert len(site.actions()) == earlier + 2
         daemon.kill()
     with run_daemon(site) as second:

@@ -29,6 +29,7 @@ from tests.e2e.served import (
     wait,
     wait_until,
 )
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [
     pytest.mark.real,
@@ -147,7 +148,7 @@ def expect_completion(site: Site) -> None:
     disarm(site)
     with run_daemon(site) as second:
         # If a request was on its way, qlop waits a minute for its answer.
-        wait_until(second.is_converged, within_s=100, why=second.log)
+        wait_until(second.is_converged, within_s=2 * TIMEOUT_S, why=second.log)
         expect_no_secret(site, second)
     expect_once(site)
 
@@ -232,7 +233,7 @@ def test_killed_after_all_records_before_any_request(
     unsent: tuple[Site, Daemon],
 ) -> None:
     site, last = unsent
-    wait_until(lambda: finished(site) == VERBS, within_s=110, why=site.cluster.routes)
+    wait_until(lambda: finished(site) == VERBS, within_s=2 * TIMEOUT_S, why=site.cluster.routes)
     wait_until(lambda: not fold(site.records()).inflight)
     last.terminate()
     expect_completion(site)

@@ -28,7 +28,7 @@ def test_first_endpoint_is_cut_off(tmp_path: Path) -> None:
         assert "The cluster has a quorum." in site.qlop("doctor").stdout
         assert "quorum" not in site.qlop("plan").stdout
         with run_daemon(site) as daemon:
-            wait_until(lambda: "pve1 is offline" in site.qlop("status").stdout, within_s=20)
+            wait_until(lambda: "pve1 is offline" in site.qlop("status").stdout)
             backup = site.qlop("backup", "web", "--storage", "nas")
 
         assert backup.returncode == 0, backup

@@ -18,6 +18,7 @@ from tests.e2e.served import (
     wait_until,
 )
 from tests.sources import git_server
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [
     pytest.mark.real,
@@ -34,7 +35,7 @@ NOTES = (
 
 
 def status_for(port: int, request: bytes, header: bytes) -> int:
-    with socket.create_connection(("127.0.0.1", port), timeout=30) as client:
+    with socket.create_connection(("127.0.0.1", port), timeout=TIMEOUT_S) as client:
         client.sendall(b"%b HTTP/1.1\r\nHost: localhost\r\n%b\r\n\r\n" % (request, header))
         return int(client.recv(100).split()[1])
 

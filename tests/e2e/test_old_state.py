@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import time
 from contextlib import closing
 from dataclasses import replace
 
@@ -10,7 +11,7 @@ import pytest
 from qlop.journal.sqlite import SqliteJournal
 from qlop.model.cluster.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
 from qlop.model.history.records import Dispatched, Intended
-from tests.e2e.served import managed_vm, run_daemon, serve_site, service, spec, wait, wait_until
+from tests.e2e.served import managed_vm, run_daemon, serve_site, service, spec, wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # starts three daemons
 
@@ -43,7 +44,8 @@ def test_restored_journal_undoes_nothing_until_the_printed_command(tmp_path):
         with run_daemon(site) as daemon:
             wait_until(daemon.is_converged, why=daemon.log)
             assert fuses(site) == []
-            wait(1)  # The lease counts whole seconds.
+            second = int(time.time())  # The lease counts whole seconds.
+            wait_until(lambda: int(time.time()) > second)
             daemon.terminate()
 
         shutil.copy(saved, site.journal)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.served import SECRET, Site, managed_vm, serve_site, service, spec, wait
+from tests.e2e.served import SECRET, Site, managed_vm, serve_site, service, spec, wait_until
 
 pytestmark = [
     pytest.mark.real,
@@ -58,7 +58,8 @@ def test_plan_file_is_refused_after_a_change_of_the_cluster(
 ) -> None:
     file = saved_plan(site)
     site.do(command)
-    wait(1.5)  # 15 simulated seconds: PVE's list may show old data for ten seconds.
+    listed_at = site.server.now() + 15  # PVE's list may show old data for ten seconds.
+    wait_until(lambda: site.server.now() > listed_at)
     before = site.cluster.routes()
 
     done = site.qlop("apply", "--plan", str(file))

@@ -2,7 +2,6 @@
 
 import json
 import os
-import signal
 import socket
 import stat
 from collections.abc import Iterator
@@ -17,7 +16,7 @@ from qlop.render import pveum
 from tests.e2e import node_shell
 from tests.e2e.commands import qlop, served_cluster
 from tests.e2e.pseudo_terminal import PseudoTerminal
-from tests.e2e.served import SECRET, clean_environment, lose_node, wait, wait_until
+from tests.e2e.served import SECRET, clean_environment, lose_node, wait_until
 
 pytestmark = [
     pytest.mark.real,
@@ -165,8 +164,7 @@ def test_refused_secret_is_asked_again(
         terminal.wait_for("Paste the output here")
         terminal.paste(f"│ value        │ {SECRET} │\n└──────┘\n")
         terminal.wait_for("Write manifests for all guests")
-        wait(1)  # Python misses a signal between the prompt and the read of the answer.
-        terminal.process.send_signal(signal.SIGINT)
+        terminal.interrupt()
         assert terminal.exit_code() == 130, terminal.text
     assert SECRET not in terminal.text
     assert config.exists()

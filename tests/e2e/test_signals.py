@@ -5,12 +5,14 @@ import signal
 from collections.abc import Iterator
 from pathlib import Path
 
+import psutil
 import pytest
 
 from pvesim.cluster_spec import Timing
 from pvesim.core.faults import Effect, Fault, Match
 from pvesim.messages import SimRequest
 from tests.e2e.served import (
+    POLL_S,
     Daemon,
     Site,
     managed_vm,
@@ -44,18 +46,34 @@ def site(tmp_path: Path) -> Iterator[Site]:
         yield found
 
 
+def stop_in_time(daemon: Daemon) -> None:
+    """Stop the daemon, and check that it waits for less than ten seconds. systemd allows 15.
+
+    Only its sleep is counted, because its work takes longer on a busy machine.
+    """
+    process = psutil.Process(daemon.pid)
+    process.terminate()
+    slept_s = 0.0
+    while daemon.process.poll() is None:
+        if process.status() == psutil.STATUS_SLEEPING:
+            slept_s += POLL_S
+        assert slept_s < 10, daemon.log()
+        wait(POLL_S)
+    assert daemon.process.returncode == 0, daemon.log()
+
+
 def test_sigterm_stops_the_daemon_but_not_running_tasks(site: Site) -> None:
     site.declare(COPY, STEADY)
     with run_daemon(site, is_forked=False) as first:
         wait_until(lambda: len(site.cluster.changes) == 1 and site.running_tasks(), why=first.log)
         task = site.running_tasks()
-        seconds = first.terminate()
+        stop_in_time(first)
         assert site.running_tasks() == task
     before = site.cluster.routes()
-    assert seconds < 10
     assert "daemon stopped" in first.log()
 
-    wait(1.5)
+    with run_daemon(site, words=("run", "--dry-run")) as onlooker:
+        onlooker.await_cycles()
     assert site.cluster.routes() == before, "a request after the daemon has stopped"
 
     with run_daemon(site) as second:
@@ -67,10 +85,9 @@ def test_sigterm_stops_the_daemon_but_not_running_tasks(site: Site) -> None:
 def test_sigterm_does_not_wait_for_a_missing_answer(site: Site) -> None:
     site.declare(STEADY.replace("onBoot: true", "onBoot: false"))
     site.cluster.is_late = lambda request: request.method == "PUT"
-    with run_daemon(site) as first:
+    with run_daemon(site, is_forked=False) as first:
         wait_until(lambda: len(site.cluster.changes) == 1, why=first.log)
-        seconds = first.terminate()
-    assert seconds < 10
+        stop_in_time(first)
 
     site.cluster.is_late = lambda _: False
     with run_daemon(site) as second:
@@ -80,7 +97,7 @@ def test_sigterm_does_not_wait_for_a_missing_answer(site: Site) -> None:
 
 def test_sigterm_does_not_wait_for_a_hanging_observation(site: Site) -> None:
     site.declare(STEADY)
-    with run_daemon(site) as daemon:
+    with run_daemon(site, is_forked=False) as daemon:
         wait_until(daemon.is_converged, why=daemon.log)
         requests: list[str] = []
 
@@ -91,7 +108,7 @@ def test_sigterm_does_not_wait_for_a_hanging_observation(site: Site) -> None:
         site.cluster.is_late = is_late
         wait_until(lambda: requests, why=daemon.log)
 
-        assert daemon.terminate() < 10
+        stop_in_time(daemon)
 
 
 def test_daemons_start_wait_and_stop_without_a_change_and_keep_apply_out(site: Site) -> None:
@@ -100,9 +117,9 @@ def test_daemons_start_wait_and_stop_without_a_change_and_keep_apply_out(site: S
     with run_daemon(site) as daemon:
         wait_until(daemon.is_converged, why=daemon.log)
         refused = site.qlop("apply")
-        with run_daemon(site) as standby:
+        with run_daemon(site, is_forked=False) as standby:
             wait_until(standby.answers, why=standby.log)
-            assert standby.terminate() < 10
+            stop_in_time(standby)
         daemon.terminate()
     with run_daemon(site) as daemon:
         wait_until(daemon.is_converged, why=daemon.log)
@@ -144,18 +161,18 @@ def test_hanging_manifest_reader_stops_neither_cycles_nor_sigterm(
 
         wait_until(lambda: daemon.metric('qlop_cycles_total{outcome="succeeded"}') > cycles + 2)
         assert daemon.get("/healthz") == (200, "ok\n")
-        assert daemon.terminate() < 10
+        stop_in_time(daemon)
     assert site.cluster.changes == []
 
 
 def test_symlink_to_the_root_directory_is_refused(site: Site) -> None:
     site.declare(STEADY)
-    with run_daemon(site) as daemon:
+    with run_daemon(site, is_forked=False) as daemon:
         wait_until(daemon.is_converged, why=daemon.log)
         (site.desired / "all").symlink_to("/")
 
         wait_until(lambda: "manifest-outside" in daemon.get("/status")[1], why=daemon.log)
-        assert daemon.terminate() < 10
+        stop_in_time(daemon)
 
 
 def test_clock_that_differs_from_the_clusters_is_reported(site: Site) -> None:
@@ -192,7 +209,7 @@ def test_second_daemon_takes_over_when_the_first_one_is_killed(site: Site) -> No
         with run_daemon(site) as second:
             waiting = (503, "standby: waiting for the lease, which another qlop holds\n")
             wait_until(lambda: second.get("/readyz") == waiting, why=second.log)
-            wait(3)
+            first.await_cycles(4)
             assert second.get("/readyz") == waiting
             assert second.get("/healthz") == (200, "ok\n")
             assert second.get("/status")[0] == 503

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from pvesim.serve import running
+from tests.time_limits import TIMEOUT_S
 from tests.warm_start import programs
 
 pytestmark = [
@@ -39,6 +40,6 @@ def test_simulator_prints_its_address_carries_out_commands_and_stops(
 
     assert answer == "node pve2: daemon down"
     assert len(connection["endpoints"]) == nodes
-    assert program.wait(60) == 0
+    assert program.wait(TIMEOUT_S) == 0
     assert not (home / "sim.json").exists()
     program.stdout.close()

@@ -15,7 +15,6 @@ from tests.e2e.served import (
     serve_site,
     service,
     spec,
-    wait,
     wait_until,
 )
 
@@ -72,7 +71,7 @@ def test_daemon_works_with_a_thousand_idle_connections(site: Site) -> None:
             wait_until(lambda: len(site.cluster.changes) == 1, why=daemon.log)
             assert daemon.get("/healthz") == (200, "ok\n")
             assert site.qlop("status").returncode == 0
-            wait(2)
+            daemon.await_cycles()
             assert len(daemon.log()) < LOG_BYTES_MAX
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))

@@ -11,9 +11,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.guides import not_run
+from tests.time_limits import TIMEOUT_S
 from tests.warm_start import programs
 
-TIMEOUT_S = 240
+_BLOCK_TIMEOUT_S = 3 * TIMEOUT_S
 _CHANGES_SYSTEM = re.compile(r"(adduser|useradd|usermod|dpkg|apt|apt-get|sudo) ")
 _SYSTEM_PATH = re.compile(r"(?<![\w./:}-])/(?:etc|home|mnt|opt|root|srv|var|usr/local)/")
 
@@ -74,7 +75,7 @@ class Shell:
             start_new_session=True,
         ) as process:
             try:
-                output, _ = process.communicate(timeout=TIMEOUT_S)
+                output, _ = process.communicate(timeout=_BLOCK_TIMEOUT_S)
             finally:
                 os.close(keyboard)
                 os.close(terminal)

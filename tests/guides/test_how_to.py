@@ -22,6 +22,7 @@ from tests.e2e.served import (
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell
 from tests.simulated.pasted_block import block_in
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(400)]  # starts processes
 
@@ -45,7 +46,7 @@ class Hospital:
         edited.replace(manifest)
 
     def wait(self, condition: Callable[[], object]) -> None:
-        wait_until(condition, within_s=120, why=lambda: self.site.qlop("status").stdout)
+        wait_until(condition, within_s=2 * TIMEOUT_S, why=lambda: self.site.qlop("status").stdout)
 
     def wait_for(self, text: str, path: str = "/status") -> None:
         self.wait(lambda: text in self.daemon.get(path)[1])

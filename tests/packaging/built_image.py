@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from tests.e2e import served
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [pytest.mark.real, pytest.mark.slow(reason="runs a daemon"), pytest.mark.timeout(300)]
 IMAGE = "localhost/qlop"
@@ -66,7 +67,7 @@ def test_image_creates_a_vm_and_serves_its_page(tmp_path):
 
         with subprocess.Popen(["buildah", *run, *image["Entrypoint"], *image["Cmd"]]) as daemon:
             try:
-                served.wait_until(lambda: "first" in running_guests(site), within_s=180)
+                served.wait_until(lambda: "first" in running_guests(site), within_s=2 * TIMEOUT_S)
 
                 assert buildah(*run, *health_check) == ""
                 assert buildah(*run, "id", "-u") == str(USER)

@@ -8,10 +8,11 @@ from playwright.sync_api import expect
 
 from tests.e2e.served import managed_vm, run_daemon, serve_site, service, spec, wait_until
 from tests.page.browser import chromium, visiting
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # runs a browser
 
-WAIT_MS = 30_000
+WAIT_MS = TIMEOUT_S * 1000
 CHECK = "[{agent: true, interval: 1s, timeout: 1s, failures: 1, startPeriod: 1s}]"
 
 

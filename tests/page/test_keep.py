@@ -6,10 +6,11 @@ from playwright.sync_api import expect
 from tests.e2e.served import managed_vm, serve_site, service, spec, wait_until
 from tests.e2e.writing_site import git, writing_daemon
 from tests.page.browser import chromium, visiting
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # runs a browser
 
-WAIT_MS = 60_000
+WAIT_MS = TIMEOUT_S * 1000
 
 
 def test_keep_commits_only_the_edit_that_was_shown_and_undo_commits_nothing(tmp_path):

@@ -9,6 +9,7 @@ from playwright.sync_api import expect
 
 from tests.e2e.served import managed_vm, run_daemon, serve_site, service, spec, wait_until
 from tests.page.browser import chromium, visiting
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # runs a browser
 
@@ -44,8 +45,10 @@ def test_page_and_command_make_the_same_edit_in_the_own_checkout(tmp_path):
             with chromium() as browser, visiting(browser, url) as visit:
                 page = visit.page
                 visit.sign_in(operator)
-                page.get_by_role("button", name="Keep: web").click(timeout=30_000)
-                expect(page.locator("dialog")).to_contain_text("memory: 2GiB", timeout=60_000)
+                page.get_by_role("button", name="Keep: web").click(timeout=TIMEOUT_S * 1000)
+                expect(page.locator("dialog")).to_contain_text(
+                    "memory: 2GiB", timeout=TIMEOUT_S * 1000
+                )
                 expect(page.locator("dialog")).to_contain_text("do not allow qlop to write")
                 assert "\n+  memory: 2GiB\n" in page.locator(".patch pre").inner_text()
                 visit.check_accessibility()

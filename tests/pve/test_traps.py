@@ -250,7 +250,7 @@ def test_proxy_in_the_environment_is_not_used(
 def test_import_of_the_client_does_not_change_warnings(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.delitem(sys.modules, "proxmoxer.backends.https")
+    monkeypatch.delitem(sys.modules, "proxmoxer.backends.https", raising=False)
     spec = importlib.util.find_spec("qlop.pve.http.session")
     assert spec is not None
     assert spec.loader is not None

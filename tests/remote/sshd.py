@@ -14,9 +14,9 @@ from pathlib import Path
 
 from qlop.remote.login import Login
 from qlop.settings.connections import SshSettings
+from tests.time_limits import TIMEOUT_S
 
 SSHD = shutil.which("sshd", path="/usr/sbin:/usr/local/sbin:/usr/bin")
-TIMEOUT_S = 60.0
 VERSION = '{\n"starttime": 1,\n"vmlist": 7\n}\n'
 VMLIST = (
     '{\n"version": 7,\n"ids": {\n"100": { "node": "pve1", "type": "qemu", "version": 3 }}\n\n}\n'

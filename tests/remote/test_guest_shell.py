@@ -15,6 +15,7 @@ from qlop.remote.guest_shell import SshGuestShell
 from qlop.remote.login import Login
 from tests.e2e.served import wait_until
 from tests.remote.sshd import Node, guest, keygen
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [
     pytest.mark.real,
@@ -104,7 +105,7 @@ def test_streams_of_any_length_pass_in_both_directions(node: Node) -> None:
     data = os.urandom(3_000_000)
 
     async def echoed(shell: SshGuestShell) -> tuple[bytes, CommandResult]:
-        async with shell.start(["cat"], timeout_s=60) as process:
+        async with shell.start(["cat"], timeout_s=TIMEOUT_S) as process:
             sending = asyncio.create_task(process.write(data))
             found = b""
             while len(found) < len(data):
@@ -117,7 +118,7 @@ def test_streams_of_any_length_pass_in_both_directions(node: Node) -> None:
 
 def test_error_of_a_command_that_stops_reading_is_returned(node: Node) -> None:
     async def sent(shell: SshGuestShell) -> CommandResult:
-        async with shell.start(FULL, timeout_s=60) as process:
+        async with shell.start(FULL, timeout_s=TIMEOUT_S) as process:
             while await process.write(bytes(100_000)):
                 pass
             return await process.wait()
@@ -127,8 +128,8 @@ def test_error_of_a_command_that_stops_reading_is_returned(node: Node) -> None:
 
 def test_commands_run_at_the_same_time_over_one_connection(node: Node) -> None:
     async def both(shell: SshGuestShell) -> tuple[bytes, str]:
-        async with shell.start(["cat"], timeout_s=60) as waiting:
-            other = await shell.run(["echo", "meanwhile"], timeout_s=20)
+        async with shell.start(["cat"], timeout_s=TIMEOUT_S) as waiting:
+            other = await shell.run(["echo", "meanwhile"], timeout_s=TIMEOUT_S)
             await waiting.write(b"still here")
             return await waiting.read(), other.output
 
@@ -137,14 +138,14 @@ def test_commands_run_at_the_same_time_over_one_connection(node: Node) -> None:
 
 def test_lost_connection_is_no_result_and_the_next_command_connects_again(node: Node) -> None:
     async def cut(shell: SshGuestShell) -> tuple[ErrorKind, int]:
-        async with shell.start(["cat"], timeout_s=60) as process:
+        async with shell.start(["cat"], timeout_s=TIMEOUT_S) as process:
             await process.write(b"there")
             assert await process.read() == b"there"
             node.stop()
             with pytest.raises(PortError) as caught:
                 await process.wait()
         node.start()
-        return caught.value.kind, (await shell.run(["true"], timeout_s=20)).status
+        return caught.value.kind, (await shell.run(["true"], timeout_s=TIMEOUT_S)).status
 
     assert using(node.login(), cut) == (ErrorKind.AMBIGUOUS, 0)
 

@@ -12,6 +12,7 @@ from qlop.remote import ssh
 from qlop.remote.ssh import SshShell
 from qlop.settings.connections import SshSettings
 from tests.remote.sshd import VERSION, VMLIST, Node, keygen, listening
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [
     pytest.mark.real,
@@ -42,7 +43,7 @@ def using(
 
 
 async def read(shell: SshShell) -> str:
-    return await shell.run(vmlist.COMMAND, timeout_s=10)
+    return await shell.run(vmlist.COMMAND, timeout_s=TIMEOUT_S)
 
 
 def refusal(settings: SshSettings, hosts: tuple[str, ...] = ("127.0.0.1",)) -> PortError:
@@ -60,7 +61,9 @@ def test_both_files_are_printed(node: Node) -> None:
 def test_other_command_is_not_executed(node: Node, tmp_path: Path) -> None:
     created = tmp_path / "was-here"
 
-    printed = using(node.settings(), lambda shell: shell.run(f"touch {created}", timeout_s=10))
+    printed = using(
+        node.settings(), lambda shell: shell.run(f"touch {created}", timeout_s=TIMEOUT_S)
+    )
 
     assert printed == VERSION + VMLIST
     assert not created.exists()

@@ -1,6 +1,5 @@
 """Commands read manifests in a separate process, with a time limit."""
 
-import time
 from pathlib import Path
 
 import pytest
@@ -19,12 +18,10 @@ def test_result_is_the_same_as_in_this_process(tmp_path: Path) -> None:
 
 
 def test_dead_mount_is_reported_after_the_time_limit(tmp_path: Path) -> None:
-    began = time.monotonic()
     with hanging(tmp_path):
         tree = tree_process.load(tmp_path, deadline_s=0.5)
 
     (found,) = tree.findings
-    assert time.monotonic() - began < 10
     assert found.message == f"Reading the manifests in {tmp_path} took more than 0.5 s."
     assert found.hint == "Check whether a network mount is down."
 

@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from qlop.sources import watch
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [
     pytest.mark.real,
     pytest.mark.slow,  # waits for notifications of the kernel
     pytest.mark.timeout(180),
 ]
-TIMEOUT_S = 60.0
 AGAIN_S = 1.0
 """After this time, a change that was too early to be noticed is repeated."""
 

@@ -20,6 +20,7 @@ from qlop.telemetry.metrics import CycleOutcome, Metrics
 from qlop.wiring import features
 from tests import builders as b
 from tests.journal.records import intended
+from tests.time_limits import TIMEOUT_S
 
 AT = datetime(2026, 11, 24, 4, 0, tzinfo=UTC)
 HELD = Held(reason=Hold.LOCKED, message="locked")
@@ -232,7 +233,7 @@ def test_promtool_accepts_the_metrics() -> None:
         input=metrics.render(),
         capture_output=True,
         check=False,
-        timeout=60,
+        timeout=TIMEOUT_S,
     )
 
     assert (check.returncode, check.stdout, check.stderr) == (0, b"", b"")

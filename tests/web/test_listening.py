@@ -13,6 +13,7 @@ from qlop.settings.values import Address
 from qlop.web import connections, server
 from qlop.web.listening import Listener, LocalSocket, Place, Port, listening, reason_of
 from qlop.wiring import features
+from tests.time_limits import TIMEOUT_S
 from tests.web.views import Obedient
 
 pytestmark = [
@@ -26,7 +27,7 @@ IDLE = 3 * connections.CONNECTIONS_MAX
 def serve(place: Place, use: Callable[[Listener], Awaitable[None]]) -> None:
     async def run() -> None:
         app = server.local_application(Obedient(), features.ROUTES)
-        async with asyncio.timeout(60), listening(place, app) as listener:
+        async with asyncio.timeout(TIMEOUT_S), listening(place, app) as listener:
             await use(listener)
 
     asyncio.run(run())

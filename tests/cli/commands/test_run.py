@@ -5,6 +5,8 @@ import sys
 
 import pytest
 
+from tests.time_limits import TIMEOUT_S
+
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # a process is started
 
 PROGRAM = """
@@ -22,7 +24,11 @@ asyncio.run(run_and_exit(daemon()))
 
 def test_hanging_thread_does_not_keep_the_process_alive() -> None:
     done = subprocess.run(
-        [sys.executable, "-c", PROGRAM], capture_output=True, check=False, text=True, timeout=90
+        [sys.executable, "-c", PROGRAM],
+        capture_output=True,
+        check=False,
+        text=True,
+        timeout=TIMEOUT_S,
     )
 
     assert (done.returncode, done.stdout, done.stderr) == (0, "stopped\n", "")

@@ -14,6 +14,7 @@ from qlop.sources.git_mirror import GitMirror
 from qlop.telemetry.clock import SystemClock
 from tests.sources import git_server
 from tests.sources.git_server import CLUSTER, Clone
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # git runs several times
 
@@ -90,7 +91,7 @@ def test_request_fetches_at_once(tmp_path: Path, clone: Clone) -> None:
         arrived.clear()
         clone.push({"a.yaml": "a: 1\n"})
         watch.request()
-        async with asyncio.timeout(60):
+        async with asyncio.timeout(TIMEOUT_S):
             await arrived.wait()
         running.cancel()
         await asyncio.wait([running])

@@ -8,8 +8,8 @@ from pathlib import Path
 from qlop.controller.manifests.active import ActiveManifests
 from qlop.controller.manifests.reader_process import DEADLINE_S, ManifestProcess
 from qlop.telemetry.clock import SystemClock
+from tests.time_limits import TIMEOUT_S
 
-TIMEOUT_S = 90.0
 CLUSTER = "apiVersion: qlop/v1\nkind: Cluster\nmetadata: {name: h}\nspec: {nodes: [pve1]}\n"
 
 

@@ -21,9 +21,9 @@ from qlop.model.reading import Known
 from qlop.ports import CommandResult
 from qlop.pve.calls import files
 from qlop.pve.calls.balancer import parse_balancer, read_command, write_command
+from tests.time_limits import TIMEOUT_S
 
 WEB = ServiceName("web")
-TIMEOUT_S = 60
 _NAME, _VMID, _VM, _NODE = GuestName("lb"), VmId(100), GuestKind.VM, NodeName("pve1")
 
 

@@ -10,6 +10,7 @@ from qlop.model.history.records import Finished, Intended, Outcome
 from tests.e2e.served import Daemon, run_daemon, wait_until
 from tests.features.balancer.machines import RealBalancer
 from tests.real_guests.real_site import RealSite, real_site, vm
+from tests.time_limits import TIMEOUT_S
 
 ADDRESS = "10.10.20.21"
 BALANCER = f"""\
@@ -73,7 +74,9 @@ def published_site(home: Path) -> Iterator[PublishedSite]:
                 web.sh("systemctl start app")
             site = PublishedSite(real=real, daemon=daemon)
             wait_until(
-                lambda: str(site.changes()).count("joins") == 2, within_s=120, why=daemon.log
+                lambda: str(site.changes()).count("joins") == 2,
+                within_s=2 * TIMEOUT_S,
+                why=daemon.log,
             )
             wait_until(daemon.is_converged, why=daemon.log)
             yield site

@@ -16,6 +16,7 @@ from tests.e2e.served import run_daemon, wait_until
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell
 from tests.real_guests.real_site import real_site, vm
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(400)]
 
@@ -82,7 +83,7 @@ def test_service_is_reported_then_enforced_and_proved(guide: Guide, tmp_path: Pa
             wait_until(
                 lambda: "paths were open before and after" in daemon.log().partition("approve")[2],
                 why=daemon.log,
-                within_s=180,
+                within_s=2 * TIMEOUT_S,
             )
             enforced_at = real.site.actions()[-1].at
             wait_until(  # The log leaves out this line if it has had the same one shortly before.

@@ -14,6 +14,7 @@ from qlop.model.features.gateways import GatewayKind, GatewayReport, GatewayStat
 from qlop.model.ids import GuestName
 from tests.e2e import served
 from tests.guides import blocks
+from tests.time_limits import TIMEOUT_S
 from tests.virtual_time import BEGAN
 
 VPN = next(block.text for block in blocks.of_page("firewall.md#vpn") if block.language == "yaml")
@@ -45,7 +46,7 @@ def wait_until(condition: Callable[[], object], why: Callable[[], object] = str)
             served.wait(0.3)
         return found
 
-    served.wait_until(is_true, within_s=180, why=why)
+    served.wait_until(is_true, within_s=2 * TIMEOUT_S, why=why)
 
 
 @contextlib.contextmanager

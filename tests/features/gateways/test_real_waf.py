@@ -17,6 +17,7 @@ from tests.features.gateways.examples import audit_trail, wait_until
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell
 from tests.real_guests.real_site import real_site, vm
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(400)]
 
@@ -43,7 +44,7 @@ POSTS = (
 
 def post(path: str, content_type: str, body: bytes | list[bytes]) -> int:
     """Return the status of the answer. A list is sent in chunks."""
-    with contextlib.closing(http.client.HTTPConnection(LB, timeout=60)) as client:
+    with contextlib.closing(http.client.HTTPConnection(LB, timeout=TIMEOUT_S)) as client:
         with contextlib.suppress(
             ConnectionError
         ):  # A refusal may come before the end of the body.

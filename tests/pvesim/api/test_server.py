@@ -18,6 +18,7 @@ from pvesim.accidents import commands
 from pvesim.cluster import Cluster
 from pvesim.http.server import SimServer
 from pvesim.lab import AUTHORIZATION, START
+from tests.time_limits import TIMEOUT_S
 
 pytestmark = [pytest.mark.real]
 
@@ -37,7 +38,7 @@ def ask(
 ) -> tuple[HTTPResponse, Any]:
     url = urlsplit(server.urls[at])
     context = ssl.create_default_context(cafile=server.ca_file)
-    connection = HTTPSConnection(str(url.hostname), url.port, context=context, timeout=10)
+    connection = HTTPSConnection(str(url.hostname), url.port, context=context, timeout=TIMEOUT_S)
     sent = {"Authorization": AUTHORIZATION, **headers}
     if body:
         sent.setdefault("Content-Type", "application/x-www-form-urlencoded")
@@ -67,7 +68,7 @@ def test_certificate_is_valid_for_its_address(server: SimServer) -> None:
 def test_without_the_ca_the_certificate_is_refused(server: SimServer) -> None:
     url = urlsplit(server.url)
     context = ssl.create_default_context()
-    connection = HTTPSConnection(str(url.hostname), url.port, context=context, timeout=10)
+    connection = HTTPSConnection(str(url.hostname), url.port, context=context, timeout=TIMEOUT_S)
     with pytest.raises(ssl.SSLCertVerificationError):
         connection.request("GET", "/")
     connection.close()
@@ -110,7 +111,7 @@ def test_long_answer_is_compressed_on_request(
 def test_connection_ends_after_a_hundred_requests(server: SimServer) -> None:
     url = urlsplit(server.url)
     context = ssl.create_default_context(cafile=server.ca_file)
-    connection = HTTPSConnection(str(url.hostname), url.port, context=context, timeout=10)
+    connection = HTTPSConnection(str(url.hostname), url.port, context=context, timeout=TIMEOUT_S)
     kept = []
     for _ in range(100):
         connection.request("GET", "/api2/json/version", headers={"Authorization": AUTHORIZATION})
@@ -179,7 +180,7 @@ def test_client_without_tls_is_redirected_to_https(
     """``ensure_tls_connection`` in pve-http-server's ``AnyEvent.pm``."""
     url = urlsplit(server.url)
     asked = f"{method} /api2/json/version?a=b HTTP/1.1\r\nHost: pve1:8006\r\n\r\n"
-    with socket.create_connection((str(url.hostname), url.port or 0), timeout=10) as plain:
+    with socket.create_connection((str(url.hostname), url.port or 0), timeout=TIMEOUT_S) as plain:
         plain.sendall(asked.encode())
         answer = b"".join(iter(lambda: plain.recv(4096), b"")).decode()
 
@@ -191,7 +192,7 @@ def test_client_without_tls_is_redirected_to_https(
 
 def test_client_without_tls_and_host_header_gets_no_answer(server: SimServer) -> None:
     url = urlsplit(server.url)
-    with socket.create_connection((str(url.hostname), url.port or 0), timeout=10) as plain:
+    with socket.create_connection((str(url.hostname), url.port or 0), timeout=TIMEOUT_S) as plain:
         plain.sendall(b"GET / HTTP/1.1\r\n\r\n")
         plain.shutdown(socket.SHUT_WR)
 

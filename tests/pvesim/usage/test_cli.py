@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from pvesim import cli
+from tests.time_limits import TIMEOUT_S
 
 PVESIM = [sys.executable, "-m", "pvesim"]
 
@@ -32,7 +33,7 @@ def test_cluster_is_served_until_the_program_is_stopped(
 
     output = capsys.readouterr().out
     assert codes == [0, 0]
-    assert program.wait(60) == 0
+    assert program.wait(TIMEOUT_S) == 0
     assert output.startswith("node pve2: power down\n")
     assert f"export PROXMOX_VE_ENDPOINT={document['endpoints'][0]}/\n" in output
     program.stdout.close()

@@ -13,6 +13,8 @@ import time
 
 OFFSET = "SANDBOX_CLOCK_OFFSET"
 """The variable with the seconds that are added to the machine's time."""
+MACHINE_OFFSET = "SANDBOX_MACHINE_OFFSET"
+"""The variable with the seconds by which a new Python takes the machine's own clock to be ahead."""
 PACED = "SANDBOX_PACED_CLOCK"
 """The variable with the file of a paced clock. A new Python takes it for the machine's clock."""
 NETWORK = "SANDBOX_NETWORK"
@@ -21,6 +23,7 @@ REPORT = "SANDBOX_REPORT"
 """The variable with the file that gets a line for each refusal."""
 
 _SO_NETNS_COOKIE = 71
+_X509_V_FLAG_NO_CHECK_TIME = 0x200000
 _LOOPBACK = ("", "localhost", "0.0.0.0", "::", "::1")
 
 
@@ -28,6 +31,8 @@ def install() -> None:
     if hasattr(time, "machine_time"):
         return
     _shift_clock()
+    if MACHINE_OFFSET in os.environ:
+        _shift_machine(float(os.environ[MACHINE_OFFSET]))
     for name in ("connect", "connect_ex", "sendto", "sendmsg"):
         _guard_socket(name)
     _guard_resolver()
@@ -47,6 +52,24 @@ def _shift_clock() -> None:
     # The class is written in C, so it refuses an assignment.
     gc.get_referents(dt.datetime.__dict__)[0]["now"] = classmethod(now)
     ctypes.pythonapi.PyType_Modified(ctypes.py_object(dt.datetime))
+
+
+def _shift_machine(offset_s: float) -> None:
+    """Move to another date. OpenSSL keeps the real one, so it checks certificates without dates."""
+    import ssl
+
+    real_time = time.machine_time
+    time.machine_time = lambda: real_time() + offset_s
+
+    def without_dates(wrap):
+        def wrapped(context, *arguments, **named):
+            context.verify_flags = int(context.verify_flags) | _X509_V_FLAG_NO_CHECK_TIME
+            return wrap(context, *arguments, **named)
+
+        return wrapped
+
+    ssl.SSLContext.wrap_socket = without_dates(ssl.SSLContext.wrap_socket)
+    ssl.SSLContext.wrap_bio = without_dates(ssl.SSLContext.wrap_bio)
 
 
 def network_of(one: socket.socket | None = None) -> str:

@@ -1,0 +1,1 @@
+"""What a newcomer runs works on any day."""

@@ -1,0 +1,1 @@
+"""Run the tests as named shards, and keep the result of each. ``scripts/check`` calls this."""

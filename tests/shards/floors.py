@@ -1,0 +1,69 @@
+"""Check the minimum coverage of the three parts of qlop.
+
+``python -m tests.shards.floors`` checks the file ``.coverage``.
+"""
+
+import io
+import sys
+from collections.abc import Collection
+
+import coverage
+
+from tests.shards import results
+from tests.shards.run import Run, say
+
+_CORE = [
+    "qlop/model/*", "qlop/manifest/*", "qlop/rules/*", "qlop/features/*/plan/*",
+    "qlop/features/*/show/*", "qlop/planner/*", "qlop/command_rules/*", "qlop/safety/*",
+    "qlop/render/*", "qlop/text/*", "qlop/pve/calls/action_calls.py",
+    "qlop/pve/calls/read_calls.py", "qlop/pve/parsers/parse.py",
+]  # fmt: skip
+_CYCLE = [
+    "qlop/controller/*",
+    "qlop/executor/*",
+    "qlop/observer/*",
+    "qlop/journal/*",
+    "qlop/pve/*",
+]
+_PARTS = (
+    ("the core", 95, _CORE, []),
+    ("the cycle", 80, _CYCLE, _CORE),
+    # Much of this code runs only in real tests, which are not measured.
+    ("the other code", 40, ["qlop/*"], _CORE + _CYCLE),
+)
+"""The name, the minimum in percent, the files, and the files that belong to another part."""
+
+
+def are_reached_by(run: Run) -> bool:
+    """Combine the coverage of all shards, and check it."""
+    measured = [name for name in run.commands if run.coverage(name).exists()]
+    tree = results.current_tree()
+    edited = set()
+    for name in measured:
+        edited.update(results.changed_files(run.result(name).tree, tree))
+    # The lines of an edited file have moved, so older shards say nothing about it.
+    edited = sorted(file for file in edited if file.startswith("qlop/"))
+    if edited:
+        say(f"Not in the coverage, because some shards ran before an edit: {', '.join(edited)}")
+    combined = coverage.Coverage(data_file=None, config_file="pyproject.toml")
+    combined.combine([str(run.coverage(name)) for name in measured], keep=True)
+    return _are_reached(combined, edited)
+
+
+def _are_reached(measured: coverage.Coverage, left_out: Collection[str] = ()) -> bool:
+    are_reached = True
+    for name, minimum, files, of_others in _PARTS:
+        table = io.StringIO()
+        omitted = [*of_others, *left_out]
+        percent = measured.report(include=files, omit=omitted, skip_covered=True, file=table)
+        if percent < minimum:
+            say(table.getvalue())
+            are_reached = False
+        say(f"coverage of {name}: {percent:.2f}%, minimum {minimum}%")
+    return are_reached
+
+
+if __name__ == "__main__":
+    stored = coverage.Coverage()
+    stored.load()
+    sys.exit(0 if _are_reached(stored) else 1)

@@ -1,0 +1,76 @@
+"""Give pytest the option ``--shard SUITE/NAME``, and connect it to the process that runs shards."""
+
+import ctypes
+import os
+import signal
+from pathlib import Path
+
+import coverage
+import pytest
+
+from tests.shards import table
+from tests.shards.run import FAILURES
+
+_PR_SET_PDEATHSIG = 1
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--shard", help="run one shard of tests/shards/table.py, such as gate/page")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if shard := config.getoption("shard", None):
+        config.pluginmanager.register(_Shard(config, shard))
+    # A pytest that a test starts must not find this variable.
+    if descriptor := os.environ.pop(FAILURES, None):
+        config.pluginmanager.register(_InRun(int(descriptor)))
+
+
+class _Shard:
+    """Collects only the files of one shard."""
+
+    def __init__(self, config: pytest.Config, shard: str) -> None:
+        suite, _, name = shard.partition("/")
+        if name not in table.SUITES.get(suite, ()):
+            raise pytest.UsageError(f"tests/shards/table.py has no shard {shard}")
+        config.option.tier = table.TIERS[suite]
+        files = table.files_of(suite, name)
+        self._wanted = {path for file in files for path in (file, *file.parents)}
+
+    def pytest_ignore_collect(self, collection_path: Path) -> bool | None:
+        return collection_path not in self._wanted or None
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_protocol(self, item: pytest.Item):
+        """Measure no coverage in a real test. Its path through the code depends on timing."""
+        measuring = coverage.Coverage.current()
+        if measuring is None or not item.get_closest_marker("real"):
+            return (yield)
+        measuring.stop()
+        try:
+            return (yield)
+        finally:
+            measuring.start()
+
+
+class _InRun:
+    """Prints each failure at once, and ends when the run is killed."""
+
+    def __init__(self, screen: int) -> None:
+        os.set_inheritable(screen, False)
+        self._screen = screen
+
+    def pytest_sessionstart(self, session: pytest.Session) -> None:
+        def interrupt(*_: object) -> None:
+            session.shouldstop = "the run has ended"  # A command of qlop catches the exception.
+            raise KeyboardInterrupt
+
+        signal.signal(signal.SIGUSR2, interrupt)
+        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGUSR2)
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport | pytest.CollectReport) -> None:
+        if report.failed:
+            with os.fdopen(self._screen, "w", errors="replace", closefd=False) as screen:
+                screen.write(f"\nFAILED {report.nodeid}\n{report.longreprtext}\n")
+
+    pytest_collectreport = pytest_runtest_logreport
