@@ -54,7 +54,18 @@ def test_all_dependencies_are_pinned() -> None:
             ]
 
 
-def test_installed_versions_are_pinned() -> None:
-    pinned = pins("base.txt", "build.txt", "dev.txt", "docs.txt", "mcp.txt")
+@pytest.mark.parametrize(
+    "file",
+    # The short run does not install the packages of the documentation.
+    [
+        "base.txt",
+        "build.txt",
+        "dev.txt",
+        "mcp.txt",
+        pytest.param("docs.txt", marks=pytest.mark.slow),
+    ],
+)
+def test_installed_versions_are_pinned(file) -> None:
+    pinned = pins(file)
 
     assert {name: distribution(name).version for name in pinned} == pinned
