@@ -102,6 +102,12 @@ def _work(plan: Failback) -> Iterator[str]:
         yield "sleep 30"  # PVE HA drops a request for a guest that it is just taking over.
     yield from map(_line, moves)
 
+    # The guests of a group share their command.
+    if last := {guest.ha_failback.text for guest in plan.guests if guest.ha_failback}:
+        yield _END.strip().splitlines()[0]
+        for text in sorted(last):
+            yield f'{text} || stop "run qlop failback again."'
+
 
 def _line(work: RootWork) -> str:
     commands = " && ".join(step.text for step in work.commands)

@@ -179,6 +179,8 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
             return f"do not return guests to node {node}"
         case kind.NodeOff(node=node):
             return f"node {node} is off"
+        case kind.Relocate(name=name, node=node, is_noticed=True):
+            return f"keep the old disks of {name} on {node}"
         case kind.Relocate(name=name, node=node, target=target):
             return f"take {name} from the dead node {node} to {target}"
         case kind.ReturnHome(name=name, node=node, is_confirmed=True):

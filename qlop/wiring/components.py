@@ -13,6 +13,7 @@ from qlop.controller import ended_acceptance
 from qlop.controller.background import Silent, Tasks
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.loop import Loop, Triggers
+from qlop.features.protections.plan import noticed_failovers
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.desired.state import Desired
 from qlop.model.features.dumps import DumpWork
@@ -96,7 +97,7 @@ class Components:
         """Run cycles until ``stop`` is called. Then wait for answers to calls that were sent."""
 
         def after_cycle(result: CycleResult, seconds: float) -> None:
-            self._end_orders(result.source)
+            self._follow_dead_nodes(result)
             on_cycle(result, seconds)
 
         self.loop = Loop(
@@ -128,8 +129,9 @@ class Components:
         finally:
             await self.close()
 
-    def _end_orders(self, source: PlanInput | None) -> None:
-        """End the orders about a dead node, so that they do not count at its next failure."""
+    def _follow_dead_nodes(self, result: CycleResult) -> None:
+        """Give the orders that a failover needs, and end those that must not count at the next one."""
+        source = result.source
         runner = self.cycle_runner
         if source is None or not runner.is_leading():
             return
@@ -139,6 +141,7 @@ class Components:
             return
         reasons = relocation.ended(source) | home_orders.ended(source)
         ends: list[Order] = [
+            *noticed_failovers.orders(source, result.status),
             *home_orders.begun(source),
             *ended_acceptance.ends_of(reasons, source.now),
         ]

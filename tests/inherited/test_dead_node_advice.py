@@ -75,3 +75,22 @@ def test_older_replica_does_not_overwrite_a_newer_one(tmp_path):
         assert site.guest("lis").is_running
         replica = volumes.find(site.cluster.world, "tank:vm-106-disk-0", "pve3")
         assert replica.software.files["/srv/results"].strip() == b"new"
+
+
+def test_guest_that_a_person_has_started_is_not_left_out(tmp_path):
+    (lis,) = part("lis").guests
+    with adopted(
+        tmp_path, spec=replace(part("lis"), guests=(replace(lis, running=False),))
+    ) as site:
+        site.in_gui("lis", "POST", "/status/start")
+        site.wait(90)
+        site.do("node pve2 down", wait_s=120)
+
+        plan = site.type("qlop restore --node pve2 --node-is-off --no-wait")
+        assert "on purpose" not in plan
+        assert pasted_block.paste(site.cluster, pasted_block.block_in(plan)).status == 0
+        assert "`power: running`" in " ".join(plan.split())
+        site.add("lis", "power: running")
+        site.wait(90)
+
+        assert (site.guest("lis").node, site.guest("lis").is_running) == ("pve1", True)

@@ -202,6 +202,8 @@ def test_a_guest_that_ha_has_moved_without_its_disks_ends_at_home_and_in_ha(tmp_
     spec = changed(part("erp-app", "intranet"), "intranet", scsi0="nas:16", ide2="nas:cloudinit")
     spec = replace(spec, guests=[replace(guest, ha=True) for guest in spec.guests])
     with adopted(tmp_path, spec=spec) as site:
+        for sid in site.cluster.world.ha.services:
+            site.as_root(f"ha-manager set {sid} --failback 0", wait_s=0)
         site.do("node pve2 down", wait_s=400)
         if is_restored:
             lose_node(site, wait_s=200)
@@ -213,10 +215,12 @@ def test_a_guest_that_ha_has_moved_without_its_disks_ends_at_home_and_in_ha(tmp_
         assert_calm(site)
         assert guests(site)[0] == ("erp-app", "pve2", True), said
         assert (site.guest("erp-app").vmid != 104) is is_restored
-        assert (site.guest("intranet").node == "pve2") is is_restored
+        assert site.guest("intranet").node == "pve2"
         assert [service.state for service in site.cluster.world.ha.services.values()] == [
             "started"
         ] * 2
+        for service in site.cluster.world.ha.services.values():
+            assert service.options["failback"] == "0"
 
 
 @pytest.mark.parametrize("is_planned", [False, True])
@@ -380,3 +384,17 @@ def test_the_plan_warns_of_a_live_move_that_can_fill_a_thin_pool(tmp_path):
         site.as_root("qm set 130 --scsi1 local-lvm:900")
 
         assert "A full pool stops all its guests" in flat(site.type(f"{FAILBACK} --dry-run"))
+
+
+@pytest.mark.parametrize("enter", [watched, adopted])
+def test_the_demanded_backup_works_on_a_storage_that_keeps_only_one(tmp_path, enter):
+    with enter(tmp_path, "lis") as site:
+        site.may_fail.add("back-up")
+        site.cluster.world.storages["nas"].options["prune-backups"] = "keep-last=1"
+        lose_node(site, wait_s=200)
+        site.do("node pve2 up", wait_s=90)
+
+        back_up(site)
+
+        stored = [volume.volid for volume in site.cluster.world.volumes.values()]
+        assert sum("vzdump-qemu-106-" in name for name in stored) == 2

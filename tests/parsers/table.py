@@ -364,7 +364,7 @@ CLUSTER: Mapping[str, Parser] = {
         migration.parse_limits, [{"rule": "a", "strict": 1, "resources": "vm:100", "nodes": "b:1"}]
     ),
     "HA balancer": of_json(migration.parse_balancer, {"crs": {"ha-auto-rebalance": 1}}),
-    "HA resources": of_json(migration.parse_group_members, [{"sid": "vm:100", "group": "a"}]),
+    "HA resources": of_json(migration.parse_resources, [{"sid": "vm:100", "group": "a"}]),
     "HA groups": of_json(
         partial(migration.parse_groups, members={VmId(100): "a"}),
         [{"group": "a", "restricted": 1, "nodes": "b:1"}],

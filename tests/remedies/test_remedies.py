@@ -473,7 +473,6 @@ NOT_HOLDS = (
     "new_vmid/left_behind: qlop backup",
     "new_vmid/references: commands",
     # tests/inherited/test_failback.py and the law of untidy sites run these.
-    "dead_node/old_replicas: qlop failback",
     "failback/old_disks: qlop failback",
     "new_vmid/ha_chores: qlop failback",
     "existence/deleted_guests: qlop rename",

@@ -74,6 +74,9 @@ def _guest_command(cluster: Cluster, node: str, words: list[str]) -> None:
             _call(cluster, "PUT", f"/cluster/ha/resources/{sid}", {option[2:]: value})
         case ["ha-manager", "rules", "set", kind, name, option, value]:
             _call(cluster, "PUT", f"/cluster/ha/rules/{name}", {"type": kind, option[2:]: value})
+        case ["ha-manager", "crm-command", "node-maintenance", mode, name]:
+            state = {"enable": "on", "disable": "off"}[mode]
+            commands.do(cluster, f"node {name} maintenance {state}", cluster.now)
         case ["ha-manager", "migrate", sid, target]:
             _call(cluster, "POST", f"/cluster/ha/resources/{sid}/migrate", {"node": target})
         case _:

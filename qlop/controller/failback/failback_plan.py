@@ -16,6 +16,7 @@ from qlop.model.orders.orders import (
     ReturnHome,
     Revoke,
 )
+from qlop.model.plan import newer_data
 from qlop.model.plan.failback import Failback, GuestReturn
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
@@ -87,22 +88,26 @@ def refusal(source: PlanInput, wishes: Wishes) -> tuple[str, str] | None:
 
 def orders(source: PlanInput, wishes: Wishes, sign: Callable[[], Head]) -> list[Order]:
     """Return the orders that an earlier run has not given. A guest moves only after root's work."""
-    if wishes.stays:
-        return [CancelReturn(**sign(), node=wishes.node)]
     given: list[Order] = []
+    if wishes.stays:
+        given.append(CancelReturn(**sign(), node=wishes.node))
+    if wishes.rescue:
+        return given
     for entry in _entries(PlanBuilder(source), wishes.node):
-        if wishes.rescue or not entry.goes_home:
-            continue
         row = _guest(entry, wishes)
         moves = row.migration is not None and row.move is None
         earlier = entry.order
-        if earlier is None and row.migration is None:
-            continue
-        if earlier is not None and returning.is_confirmed(source, earlier) == moves:
+        if earlier is None:
+            is_new = row.migration is not None or bool(row.frees)
+        else:
+            is_new = returning.is_confirmed(source, earlier) != moves
+            is_new |= bool(row.frees) and not earlier.frees
+        if not is_new:
             continue
         if earlier is not None:
             given.append(Revoke(**sign(), order=earlier.id))
-        given.append(home_orders.order_for(entry, {**sign(), "until": NO_END}, is_confirmed=moves))
+        order = home_orders.order_for(entry, {**sign(), "until": NO_END}, is_confirmed=moves)
+        given.append(replace(order, is_noticed=None, frees=bool(row.frees) or None))
     return given
 
 
@@ -124,7 +129,10 @@ def _plan(builder: PlanBuilder, wishes: Wishes) -> Failback:
     if wishes.rescue:
         guests = [_rescue(entry) for entry in entries if _names(entry) & wishes.rescue]
     else:
-        guests = [_guest(entry, wishes) for entry in entries]
+        rows = [_guest(entry, wishes) for entry in entries]
+        guests = [
+            _with_ha_failback(row, entry, rows) for row, entry in zip(rows, entries, strict=True)
+        ]
     guests = [guest for guest in guests if guest.steps or guest.obstacle]
     guests += _unreadable(builder.source, wishes.node)
     destroys = any(guest.destroys_guest for guest in guests)
@@ -132,6 +140,28 @@ def _plan(builder: PlanBuilder, wishes: Wishes) -> Failback:
         node=wishes.node,
         guests=tuple(guests),
         chores=tuple(chores.commands(builder)) if destroys else (),
+    )
+
+
+def _with_ha_failback(row: GuestReturn, entry: Returning, rows: list[GuestReturn]) -> GuestReturn:
+    """Let PVE HA move a guest home again, if that causes no move which the plan lacks."""
+    source, guest = entry.builder.source, entry.guest
+    if guest is None or row.obstacle or not entry.lacks_ha_failback:
+        return row
+    if entry.is_away and row.migration is None:
+        return row
+    groups = source.observed.node_limits.groups
+    moving = {other.vmid for other in rows if other.migration is not None} | {guest.vmid}
+    for vmid, group in groups.items():
+        member = source.observed.guests.get(vmid)
+        if member is None or group != groups.get(guest.vmid) or vmid in moving:
+            continue
+        if newer_data.open_to_ha(source, member):
+            return row  # On PVE 8, the option protects the old disks of the whole group.
+    return replace(
+        row,
+        steps=(*row.steps, "turn the failback of PVE HA on again"),
+        ha_failback=newer_data.ha_failback(source.observed, guest, is_on=True),
     )
 
 

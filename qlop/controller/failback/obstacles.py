@@ -8,6 +8,7 @@ from qlop.model.guest.program import program_of
 from qlop.model.observed.job_coverage import storages_of_jobs
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.task_words import RESTORES
+from qlop.model.plan import newer_data
 from qlop.model.plan.config_move import ConfigMove
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import relocations
@@ -16,6 +17,7 @@ from qlop.model.reading import Known
 from qlop.rules.data import judged_backup
 from qlop.rules.dead_node import means
 from qlop.rules.failback.returning import Returning
+from qlop.rules.new_vmid import first_backup
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions.readiness import readiness_of
 from qlop.rules.stops import power_tasks
@@ -94,7 +96,12 @@ def against_change(guest: ObservedGuest) -> str:
 
 
 def against_move(entry: Returning, guest: ObservedGuest) -> str:
-    """Return why PVE would refuse the move home. The old disks are then kept too."""
+    """Return why the guest must not move home, or PVE would refuse that. The old disks are then kept too."""
+    source = entry.builder.source
+    entry.builder.ask(Questions(replication=True))
+    if entry.relocation is None and (why := newer_data.move_refusal(source, guest, entry.node)):
+        return f"{entry.node} {why}. {newer_data.way_to_give_up(source, guest)}"
+
     stay = "To leave the guests where they are, add `--stay`."
     rule = entry.builder.source.observed.node_limits.strict.get(guest.vmid)
     if entry.is_moved_by_root and rule is not None and not rule.allows(entry.node):
@@ -190,6 +197,8 @@ def saved_at(entry: Returning, guest: ObservedGuest) -> datetime | None:
 def _backup_remedy(entry: Returning, guest: ObservedGuest) -> str:
     source = entry.builder.source
     want = entry.want
+    if want is not None and "max backup limit" in first_backup.last_error(entry.builder, want):
+        want = None  # The retention of the storage limits a backup that may delete no other one.
     if want is not None and source.desired.services[want.service].backup is not None:
         return f"Run `qlop backup {want.name}`."
     on_node = (
@@ -204,5 +213,5 @@ def _backup_remedy(entry: Returning, guest: ObservedGuest) -> str:
         return f"Run `qlop backup {want.name} --storage {best}`."
     return (
         f"Run on a node: `pvesh create /nodes/{guest.node}/vzdump --vmid {guest.vmid}"
-        f" --storage {best} --compress zstd --remove 0`."
+        f" --storage {best} --compress zstd --remove 0 --prune-backups keep-all=1`."
     )

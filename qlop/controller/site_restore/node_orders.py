@@ -11,7 +11,7 @@ from qlop.model.guest.means import Means
 from qlop.model.ids import NodeName
 from qlop.model.observed.replication import turned
 from qlop.model.orders.orders import NO_END, Head, NodeOff, Order, Relocate, Restore, Revoke
-from qlop.model.plan import relocation
+from qlop.model.plan import newer_data, relocation
 from qlop.model.plan.site_restore import Comeback, Way, with_dumps
 from qlop.rules.changes import power
 from qlop.rules.dead_node import means
@@ -79,9 +79,11 @@ def _relocation(
     guest, earlier = stranded.guest, stranded.earlier
     jobs = {job.id for job in root_work.jobs_to_disable(plan, row, stranded)}
     was_in_ha = root_work.is_moved_by_root(row) and power.is_ha_managed(guest)
+    had_ha_failback = newer_data.has_ha_failback(plan.source.observed, guest)
     if earlier is not None:  # Its block may have done this already.
         jobs.update(earlier.jobs)
         was_in_ha |= bool(earlier.was_in_ha)
+        had_ha_failback |= bool(earlier.had_ha_failback)
     had_onboot = earlier.had_onboot if earlier is not None else None
     if row.way is Way.OFF:
         had_onboot = had_onboot or stranded.hardware.starts_at_boot
@@ -100,6 +102,7 @@ def _relocation(
         kept=row.kept or None,
         was_in_ha=was_in_ha or None,
         had_onboot=had_onboot,
+        had_ha_failback=had_ha_failback or None,
         is_unmanaged=is_unmanaged or None,
         job_targets=_job_targets(plan, stranded) or None,
     )

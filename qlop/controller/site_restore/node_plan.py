@@ -84,9 +84,18 @@ class NodePlan(SitePlan):
             return False
         if want is None:
             return stranded_guests.was_running(self.source, stranded)
-        if want.power is not Power.RUNNING or want.name in self._left_off:
+        if want.power is not Power.RUNNING:
+            return self._was_started_by_hand(stranded)
+        if want.name in self._left_off:
             return False
         return memory.stop_by_hand(self.builder, stranded.guest) is None
+
+    def _was_started_by_hand(self, stranded: Stranded) -> bool:
+        """Return whether a guest ran until the failure, although its manifest wants it off."""
+        if stranded.want is None or stranded.want.power is Power.RUNNING:
+            return False
+        outage = self.source.history.offline_nodes.get(self.node)
+        return outage is not None and stranded.guest.vmid in (outage.running or ())
 
     @override
     def ordered(self, want: DesiredGuest) -> Restore | None:
@@ -206,6 +215,10 @@ class NodePlan(SitePlan):
             row = replace(row, way=Way.LOST, hold=Hold.MISSING, note=note)
         else:
             row = self._from_copy(stranded, row)
+        if self._was_started_by_hand(stranded) and not row.stays:
+            row = row.noting(
+                "It was running. qlop starts it when its manifest says `power: running`."
+            )
         row = self._unmanaged.with_doubt(stranded, row)
         return ha_guests.taken_over(row, stranded, self.ha_nodes(stranded))
 

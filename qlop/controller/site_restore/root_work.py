@@ -7,6 +7,7 @@ from qlop.controller.site_restore.stranded import Stranded
 from qlop.model.guest.guest import Power
 from qlop.model.messages.remedy import Command, command
 from qlop.model.observed.replication import ReplicationJob
+from qlop.model.plan import newer_data
 from qlop.model.plan.config_move import ConfigMove
 from qlop.model.plan.site_restore import Comeback, Way
 from qlop.rules.changes import missing_cds, power
@@ -22,7 +23,14 @@ def pending(plan: NodePlan) -> list[ConfigMove]:
         if not leaves_node(row, stranded):
             continue
         move = _move(plan, row, stranded)
-        if move.node != move.target or move.jobs or move.leaves_ha or move.before or move.after:
+        if (
+            move.node != move.target
+            or move.jobs
+            or move.leaves_ha
+            or move.before
+            or move.after
+            or move.no_failback
+        ):
             moves.append(move)
     return moves
 
@@ -64,7 +72,12 @@ def _move(plan: NodePlan, row: Comeback, stranded: Stranded) -> ConfigMove:
     ids = tuple(job.id for job in jobs)
     if not is_moved_by_root(row):
         return ConfigMove(
-            vmid=guest.vmid, kind=guest.kind, node=guest.node, target=guest.node, jobs=ids
+            vmid=guest.vmid,
+            kind=guest.kind,
+            node=guest.node,
+            target=guest.node,
+            jobs=ids,
+            no_failback=_no_failback(plan, stranded),
         )
     assert row.node is not None, "a guest that leaves has a node"
     return ConfigMove(
@@ -80,6 +93,17 @@ def _move(plan: NodePlan, row: Comeback, stranded: Stranded) -> ConfigMove:
         guard=_guard(plan, row, stranded),
         starts=_is_started_by_root(plan, row, stranded),
     )
+
+
+def _no_failback(plan: NodePlan, stranded: Stranded) -> Command | None:
+    """Return the command that keeps PVE HA from moving a guest back onto its old disks."""
+    guest, observed = stranded.guest, plan.source.observed
+    if not stranded.local or power.is_in_own_ha(plan.builder, guest):
+        return None
+    for node in plan.ha_nodes(stranded):
+        if newer_data.ha_moves_back(observed, guest, node, plan.node):
+            return newer_data.ha_failback(observed, guest, is_on=False)
+    return None
 
 
 def _guard(plan: NodePlan, row: Comeback, stranded: Stranded) -> Command | None:

@@ -60,6 +60,9 @@ class NodeLimits:
     together: Mapping[str, frozenset[VmId]] = field(default_factory=dict)
     rules: tuple[HaRule, ...] | None = None
     """None if they were not read. PVE 8 has groups instead."""
+    groups: Mapping[VmId, str] = field(default_factory=dict)
+    without_failback: frozenset[VmId] = frozenset()
+    """The guests that stay where they are when a node with a higher priority comes online."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

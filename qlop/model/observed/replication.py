@@ -54,6 +54,14 @@ ReplicationJobs = Mapping[VmId, tuple[ReplicationJob, ...]]
 """The jobs of each guest that has some."""
 
 
+def by_target(
+    found: Known[ReplicationJobs] | Unknown | None, vmid: VmId, node: NodeName
+) -> dict[NodeName, ReplicationJob]:
+    """Return the jobs of a guest on ``node``. PVE reverses a job when the guest is at its target."""
+    jobs = found.value.get(vmid, ()) if isinstance(found, Known) else ()
+    return {turned(job.target, job.source or job.target, node): job for job in jobs}
+
+
 def turned(target: NodeName, old_node: NodeName, new_node: NodeName) -> NodeName:
     """Return the target of a job after its guest has moved (``switch_replication_job_target``)."""
     return old_node if target == new_node else target

@@ -430,6 +430,10 @@ class Relocate(BaseOrder):
     """Whether the guest started with its node, before root's block turned that off."""
     job_targets: tuple[tuple[str, NodeName], ...] | None = None
     """The target of each replication job before the failure. PVE changes it with each move."""
+    is_noticed: bool | None = None
+    """PVE HA or a person has started the replica. qlop gave the order, to protect the old disks."""
+    had_ha_failback: bool | None = None
+    """PVE HA could move the guest home, before root forbade that."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -445,6 +449,12 @@ class ReturnHome(BaseOrder):
     """A person lets the guest move back, as soon as the node has no old data of it."""
     awaits_ha: bool | None = None
     """Root's block lets PVE HA ignore the guest until it is at home."""
+    is_noticed: bool | None = None
+    """qlop took no part in the recovery. So it does not ask people to bring the guest home."""
+    had_ha_failback: bool | None = None
+    """As in ``Relocate``."""
+    frees: bool | None = None
+    """A person has given up the old disks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -45,11 +45,13 @@ class GuestReturn:
     move: RootWork | None = None
     """None if qlop migrates the guest itself."""
     destroys_guest: bool = False
+    ha_failback: Command | None = None
+    """The last command, which lets PVE HA move the guest home again."""
 
     @property
     def needs_root(self) -> bool:
         """Return whether the block has commands for the guest."""
-        return self.repair is not None or self.move is not None
+        return bool(self.repair or self.move or self.ha_failback)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -206,6 +206,8 @@ class Relocation:
         guest, known = self.guest, self.source.history.last_known.get(self.order.vmid)
         if guest is None or not self.is_moved:
             return False
+        if self.order.is_noticed:
+            return True
         starts = self.order.is_unmanaged and self.order.means in {Means.SHARED, Means.REPLICA}
         if starts and self._is_pasted:
             return True  # Root's block has started it, and maybe no daemon has seen that.
@@ -263,6 +265,8 @@ class Relocation:
     @property
     def has_node_booted(self) -> bool | None:
         """Return whether no old process can be left on the node, None if the node does not say."""
+        if self.order.is_noticed:
+            return self.is_node_back  # It may have booted before qlop saw the failover.
         source, node = self.source, self.order.node
         older = source.observed.guest_tasks.get(self.order.vmid)
         if self.awaits_start and not isinstance(older, Known):
@@ -344,6 +348,18 @@ class Relocation:
         )
 
     @property
+    def _is_left_to_jobs(self) -> bool:
+        """Return whether a job has overwritten the old disks, or a person has allowed that.
+
+        An enabled job alone proves neither. Root may disable it before its next run.
+        """
+        home = self.source.orders.returns.get(self.order.vmid)
+        is_allowed = home is not None and home.frees and home.at >= self.order.at
+        return any(
+            is_allowed or job.synced_at or job.is_being_removed for job in self.harmful_jobs
+        )
+
+    @property
     def is_over(self) -> bool:
         """Return whether nothing is left to do or to protect."""
         order = self.order
@@ -358,11 +374,13 @@ class Relocation:
             return False
         if self.awaits_ha:
             return False
+        if not self.is_moved and order.is_noticed:
+            return not self.disabled_jobs
         if not self.is_moved:
             is_old = self.source.now >= order.at + BLOCK_LASTS
             return is_old and not (self.is_confirmed or self.disabled_jobs)
         has_disks = self.has_run or not self.local_volumes
-        is_given_up = bool(self.harmful_jobs) or not (self.old_volumes or self.disabled_jobs)
+        is_given_up = self._is_left_to_jobs or not (self.old_volumes or self.disabled_jobs)
         if not (has_disks and self.has_node_booted and is_given_up) or self.awaits_choice:
             return False
         # Without the order, qlop would start the guest as soon as its twin is off for a minute.

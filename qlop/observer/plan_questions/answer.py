@@ -201,8 +201,10 @@ class AnswerReader:
         await self._permissions.read_due(now, wanted=asked.permissions)
         await self._mappings.read_due(now, asked.mappings, online)
         often = asked.ha_rules or asked.ha_services
-        has_rules = often or (asked.node_limits and len(online) > 1)
-        if has_rules and await self._node_limits.read_due(now, often=often):
+        has_rules = often or (asked.node_limits and len(overview.nodes) > 1)
+        if has_rules and await self._node_limits.read_due(
+            now, often=often, nodes_online=len(online)
+        ):
             self._protection.forget()
         if asked.past_of:
             await self._past.read_tasks(asked.past_of, online)

@@ -28,7 +28,7 @@ def parse_resource(row: Row) -> ObservedObject:
         SubjectKind.HA_RESOURCE,
         row,
         "sid",
-        "state group max_restart max_relocate auto-rebalance",
+        "state group max_restart max_relocate auto-rebalance failback",
         "",
     )
     defaults = {"state": "started", "max_restart": "1", "max_relocate": "1"}

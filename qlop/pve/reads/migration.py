@@ -155,14 +155,17 @@ def _merged(groups: Mapping[str, frozenset[VmId]]) -> dict[str, frozenset[VmId]]
 
 
 @reading_of("resources of PVE HA")
-def parse_group_members(payload: Json) -> dict[VmId, str]:
-    """Return the group of each guest that has one."""
-    return {
-        vmid: text(row, "group")
-        for row in rows_of(payload)
-        if row.get("group")
-        for vmid in _vmids(text(row, "sid"))
-    }
+def parse_resources(payload: Json) -> NodeLimits:
+    """Return the group of each guest that has one. With a group, its own failback has no effect."""
+    groups: dict[VmId, str] = {}
+    staying: set[VmId] = set()
+    for row in rows_of(payload):
+        vmids = _vmids(text(row, "sid"))
+        if row.get("group"):
+            groups |= dict.fromkeys(vmids, text(row, "group"))
+        elif "failback" in row and not flag(row, "failback"):
+            staying |= vmids
+    return NodeLimits(groups=groups, without_failback=frozenset(staying))
 
 
 @reading_of("groups of PVE HA")
@@ -174,7 +177,9 @@ def parse_groups(payload: Json, members: Mapping[VmId, str]) -> NodeLimits:
         for row in rows_of(payload)
         if flag(row, "restricted")
     }
+    staying = {text(row, "group") for row in rows_of(payload) if flag(row, "nofailback")}
     return NodeLimits(
+        without_failback=frozenset(vmid for vmid, name in members.items() if name in staying),
         strict={vmid: restricted[name] for vmid, name in members.items() if name in restricted},
         priorities={vmid: nodes[name] for vmid, name in members.items() if name in nodes},
     )
@@ -225,21 +230,26 @@ def _texts(row: Row, key: str) -> tuple[str, ...]:
 
 async def read_ha_rules(api: PveApi, timeout_s: float) -> Known[NodeLimits] | Unknown:
     """Return the rules with the restricted groups. PVE 9 has groups until all nodes are upgraded."""
-    rules, members = await asyncio.gather(
+    rules, resources = await asyncio.gather(
         _rules(api, timeout_s),
-        api_reads.ask(api, ha_resources(), parse_group_members, timeout_s),
+        api_reads.ask(api, ha_resources(), parse_resources, timeout_s),
     )
-    if isinstance(members, Unknown):
-        return members
-    if isinstance(rules, Unknown) or not members.value:
+    if isinstance(resources, Unknown):
+        return resources
+    if isinstance(rules, Unknown):
         return rules
-    parse = partial(parse_groups, members=members.value)
+    staying = resources.value.without_failback
+    limits = replace(rules.value, groups=resources.value.groups, without_failback=staying)
+    if not limits.groups:
+        return Known(limits)
+    parse = partial(parse_groups, members=limits.groups)
     groups = await api_reads.ask(api, ha_groups(), parse, timeout_s)
     if isinstance(groups, Unknown):
         return groups
     strict = {**rules.value.strict, **groups.value.strict}
     priorities = {**rules.value.priorities, **groups.value.priorities}
-    return Known(replace(rules.value, strict=strict, priorities=priorities))
+    staying |= groups.value.without_failback
+    return Known(replace(limits, strict=strict, priorities=priorities, without_failback=staying))
 
 
 async def _rules(api: PveApi, timeout_s: float) -> Known[NodeLimits] | Unknown:

@@ -15,6 +15,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.node_device import owner_of
 from qlop.model.ids import GuestName, NodeName, StorageId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.plan import newer_data
 from qlop.model.plan.edit_around import WayToKeep
 from qlop.model.plan.plan import Precondition, ProposedAction
 from qlop.model.verdict import Held, Hold
@@ -26,7 +27,6 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, in_sequence, on_guest
 from qlop.rules.changes import ha_move, leftovers, pending_changes, power, replication_targets
 from qlop.rules.config import allowed_changes, can_start, device_check
-from qlop.rules.dead_node import old_replicas
 from qlop.rules.ownership import ha, ownership
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.placement import choose_node
@@ -197,7 +197,7 @@ def _refusal(
     observed, capacity = builder.source.observed, builder.capacity
     if node == guest.node:
         return Hold.NO_NODE, "is its present node"
-    if why := old_replicas.move_refusal(builder, guest, node):
+    if why := newer_data.move_refusal(builder.source, guest, node):
         return Hold.NO_NODE, why
     needs = can_start.needs_of(guest, want)
     later = replace(can_start.declared(want), home=guest.node)

@@ -11,10 +11,10 @@ from qlop.model.guest.node_device import owner_of
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.messages.text import sentence
 from qlop.model.observed import ha_objects
-from qlop.model.observed.replication import REPLICATES, ReplicationJob
+from qlop.model.observed.replication import REPLICATES, ReplicationJob, by_target
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.questions import Questions
-from qlop.model.reading import Known, Unknown
+from qlop.model.reading import Unknown
 from qlop.model.subject import SURVIVE_KINDS
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -24,12 +24,8 @@ NO_TARGET = "is not a replication target of the guest"
 
 
 def jobs_of(guest: ObservedGuest, observed: Observed) -> Mapping[NodeName, ReplicationJob]:
-    """Return the jobs of a guest by their targets. PVE reverses a job when the guest moves there."""
-    found = observed.replication
-    jobs = found.value.get(guest.vmid, ()) if isinstance(found, Known) else ()
-    return {
-        job.source if job.target == guest.node and job.source else job.target: job for job in jobs
-    }
+    """Return the jobs of a guest by their targets."""
+    return by_target(observed.replication, guest.vmid, guest.node)
 
 
 def nodes_with_copy(guest: ObservedGuest, observed: Observed) -> list[NodeName]:

@@ -29,7 +29,9 @@ def watch(builder: PlanBuilder) -> None:
         places = found.places.values() if found.is_node_back else ()
         builder.ask(
             Questions(
-                replication=bool(order.jobs or order.volumes), target_volumes=frozenset(places)
+                ha_rules=bool(order.volumes and found.guest and found.guest.ha_state),
+                replication=bool(order.jobs or order.volumes),
+                target_volumes=frozenset(places),
             )
         )
 

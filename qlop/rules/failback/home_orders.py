@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import OrderId, VmId
-from qlop.model.orders.orders import NO_END, Head, ReturnHome
+from qlop.model.orders.orders import NO_END, Head, Order, ReturnHome, Revoke
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.relocation import Relocation
 from qlop.model.reading import Known
@@ -27,21 +27,30 @@ def order_for(entry: Returning, head: Head, *, is_confirmed: bool) -> ReturnHome
         since=entry.since,
         is_confirmed=is_confirmed,
         awaits_ha=entry.awaits_ha or None,
+        is_noticed=entry.is_noticed or None,
+        had_ha_failback=entry.had_ha_failback or None,
     )
 
 
-def begun(source: PlanInput) -> list[ReturnHome]:
+def begun(source: PlanInput) -> list[Order]:
     """Return an order for each guest whose home nothing else remembers. It moves nothing."""
     if not source.observed.complete:
         return []
-    orders = []
+    orders: list[Order] = []
     for entry in (*_after_relocation(source), *_recovered_by_ha(source)):
-        if entry.guest is None or entry.guest.node == entry.node or not entry.is_open:
+        if entry.guest is None or not entry.is_open:
+            continue
+        if entry.guest.node == entry.node and not entry.lacks_ha_failback:
             continue
         head = _head(source, entry.guest.vmid)
         # After a second failure, the first home stays.
-        if entry.guest.vmid not in source.orders.returns:
+        earlier = source.orders.returns.get(entry.guest.vmid)
+        if earlier is None:
             orders.append(order_for(entry, head, is_confirmed=False))
+        elif earlier.is_noticed and earlier.node == entry.node and not earlier.is_confirmed:
+            # That order is from the first look at the failover, and knows less than the relocation.
+            end = replace(Revoke(**head, order=earlier.id), id=OrderId(f"end-{earlier.id}"))
+            orders += [end, order_for(entry, head, is_confirmed=False)]
     for order in _outdated(source):
         head = _head(source, order.vmid)
         orders.append(replace(order, **head, is_confirmed=False))
@@ -75,21 +84,23 @@ def _after_relocation(source: PlanInput) -> Iterator[Returning]:
 
 
 def _recovered_by_ha(source: PlanInput) -> Iterator[Returning]:
-    """Yield the guests that needed no order when a person brought back the others of their node."""
+    """Yield the guests that run elsewhere since their node failed, and needed no order for that."""
     ordered = {*source.orders.relocations, *source.orders.returns}
-    for off in source.orders.nodes_off:
-        for vmid, known in source.history.last_known.items():
-            guest = source.observed.guests.get(vmid)
-            if known.taken_from != off.node or vmid in ordered or guest is None:
-                continue
-            if guest.power is Power.RUNNING and isinstance(guest.config, Known):
-                yield Returning(
-                    builder=PlanBuilder(source),
-                    name=known.name,
-                    node=off.node,
-                    since=off.at,
-                    guest=guest,
-                )
+    confirmed_at = {off.node: off.at for off in source.orders.nodes_off}
+    for vmid, known in source.history.last_known.items():
+        node = known.taken_from
+        if node is None or vmid in ordered:
+            continue
+        guest = source.observed.guests.get(vmid)
+        if guest and guest.power is Power.RUNNING and isinstance(guest.config, Known):
+            yield Returning(
+                builder=PlanBuilder(source),
+                name=known.name,
+                node=node,
+                since=confirmed_at.get(node, source.now),
+                guest=guest,
+                is_noticed=node not in confirmed_at,
+            )
 
 
 def ended(source: PlanInput) -> dict[OrderId, str]:

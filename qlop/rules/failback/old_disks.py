@@ -16,14 +16,14 @@ from qlop.model.messages.finding import (
     Severity,
     titled_warning,
 )
-from qlop.model.messages.remedy import Command, Remedy, command
-from qlop.model.observed.replication import ReplicationJob
+from qlop.model.messages.remedy import Command, Remedy, chained, command
 from qlop.model.observed.state import BackupContent, ObservedGuest
+from qlop.model.plan import newer_data
 from qlop.model.plan.relocation import Relocation, relocation_of, relocations
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.dead_node import moved_guest, old_replicas
+from qlop.rules.dead_node import moved_guest
 from qlop.rules.failback import returning
 from qlop.rules.failback.returning import Returning
 from qlop.rules.ownership import ownership
@@ -73,16 +73,14 @@ def replication_hold(builder: PlanBuilder, vmid: VmId) -> Held | None:
 
 
 def _unordered_hold(builder: PlanBuilder, vmid: VmId) -> Held | None:
-    if not (jobs := old_replicas.stolen_jobs(builder, vmid)):
+    guest = builder.source.observed.guests.get(vmid)
+    if guest is None or not newer_data.nodes_of(builder.source, guest):
         return None
-    enable = _listed(command("pvesr", "enable", one.id) for one in jobs)
     return Held(
         reason=Hold.NODE_RETURNED,
         message=f"The replication of guest {vmid} is disabled, and qlop sees no run on its present"
         " node. If the guest was taken from a dead node, that node has data that no other has.",
-        remedy=Remedy(
-            "To overwrite the copies, and to replicate again, run on a node: ", enable, "."
-        ),
+        remedy=newer_data.way_to_give_up(builder.source, guest),
     )
 
 
@@ -92,7 +90,10 @@ def findings(builder: PlanBuilder) -> tuple[Finding, ...]:
     twins = [one for one in back if one.is_moved and one.has_node_booted is False]
     waiting: dict[NodeName, list[Returning]] = {}
     for entry in returning.find(builder):
-        waiting.setdefault(entry.node, []).append(entry)
+        if entry.is_noticed and entry.relocation and entry.relocation.harmful_jobs:
+            continue  # Nobody has saved the disks. The message of the failover says how.
+        if entry.has_leftovers or entry.lacks_ha_failback or not entry.is_noticed:
+            waiting.setdefault(entry.node, []).append(entry)
     for twin in twins:
         waiting.pop(twin.order.node, None)
     returned = (_returned(node, entries) for node, entries in sorted(waiting.items()))
@@ -100,16 +101,26 @@ def findings(builder: PlanBuilder) -> tuple[Finding, ...]:
 
 
 def _at_risk(builder: PlanBuilder) -> Iterator[Finding]:
-    for one in relocations(builder.source):
-        if one.harmful_jobs and not one.is_node_back:
-            disable = _listed(map(_defuse, one.harmful_jobs))
+    for moved in relocations(builder.source):
+        order, guest = moved.order, moved.guest
+        if guest is None or not (moved.is_moved and moved.old_volumes):
+            continue
+        if order.is_noticed:
+            continue  # The message of the failover has the same commands.
+        if commands := newer_data.protection(builder.source.observed, guest, {order.node}):
+            cause = "PVE HA would move the guest back"
+            if moved.harmful_jobs:
+                cause = "its replication job is enabled or being removed"
+            when = "Before the node boots, run on another one: "
+            if moved.is_node_back:
+                when = "Run at once on a node: "
             yield titled_warning(
                 OVERWRITES,
-                subject=one.order.name,
-                cause=one.order.node,
-                title=f"The return of {one.order.node} would destroy data of {one.order.name}",
-                detail="its replication job is enabled or being removed, and only that node has its last data.",
-                hint=Remedy("Before the node boots, run on another one: ", disable, "."),
+                subject=order.name,
+                cause=order.node,
+                title=f"The return of {order.node} would destroy data of {order.name}",
+                detail=f"{cause}, and only that node has its last data.",
+                hint=Remedy(when, chained(commands), "."),
             )
 
 
@@ -133,12 +144,6 @@ def _paused_jobs(builder: PlanBuilder) -> Iterator[Finding]:
             ),
         )
         yield replace(explanation, severity=Severity.INFO)
-
-
-def _defuse(job: ReplicationJob) -> Command:
-    """Return what keeps a job from its target. A forced deletion removes only its entry."""
-    words = ("delete", job.id, "--force") if job.is_being_removed else ("disable", job.id)
-    return command("pvesr", *words)
 
 
 def _never_off(twins: list[Relocation]) -> Iterator[Finding]:
@@ -167,6 +172,8 @@ def _returned(node: NodeName, entries: list[Returning]) -> Finding:
         facts.append(f"The replication of {', '.join(names)} is still disabled.")
     if names := [entry.name for entry in entries if entry.awaits_ha]:
         facts.append(f"PVE HA still ignores {', '.join(names)}.")
+    if names := [entry.name for entry in entries if entry.lacks_ha_failback]:
+        facts.append(f"The failback of PVE HA is still off for {', '.join(names)}.")
     if names := [entry.name for entry in entries if entry.old_drives]:
         facts.append(f"The node has an old cloud-init drive of {', '.join(names)}.")
 

@@ -39,6 +39,9 @@ class Returning:
     """None if no old data has to be protected."""
     lacks_disks: bool = False
     """Only its configuration has left the node, and nothing has run in its place. Or it is stuck."""
+    is_noticed: bool = False
+    had_ha_failback: bool = False
+    """Both as in its order."""
 
     @property
     def old(self) -> ObservedGuest | None:
@@ -97,6 +100,16 @@ class Returning:
             return moved.awaits_ha
         is_inherited = bool(self.old.ha_state) and not ha.is_own(self.builder, self.old)
         return is_inherited and moved.is_against_ha_rule(guest)
+
+    @property
+    def lacks_ha_failback(self) -> bool:
+        """Return whether PVE HA is still forbidden to move the guest home, and may do so again."""
+        if self.guest is None or not self.had_ha_failback:
+            return False
+        if self.is_away and not self.goes_home:
+            return False
+        self.builder.ask(Questions(ha_rules=True))
+        return self.guest.vmid in self.builder.source.observed.node_limits.without_failback
 
     @cached_property
     def misdirected_jobs(self) -> dict[ReplicationJob, NodeName]:
@@ -198,7 +211,7 @@ class Returning:
     @property
     def is_open(self) -> bool:
         """Return whether anything is left to do."""
-        return self.has_leftovers or self.goes_home
+        return self.has_leftovers or self.goes_home or self.lacks_ha_failback
 
     def has(self, node: NodeName, vmid: VmId, volume: str) -> bool | None:
         """Ask whether a node has a volume, and return the answer. None if it is unknown."""
@@ -268,6 +281,8 @@ def of_relocation(builder: PlanBuilder, relocation: Relocation) -> Returning:
         guest=guest if guest and isinstance(guest.config, Known) else None,
         relocation=None if relocation.is_over else relocation,
         lacks_disks=lacks_disks,
+        is_noticed=bool(relocation.order.is_noticed),
+        had_ha_failback=bool(relocation.order.had_ha_failback),
     )
 
 
@@ -295,6 +310,8 @@ def of_order(builder: PlanBuilder, order: ReturnHome) -> Returning:
         since=order.since,
         guest=guest,
         lacks_disks=taken_guest.is_stuck(builder, guest, order.node),
+        is_noticed=bool(order.is_noticed),
+        had_ha_failback=bool(order.had_ha_failback),
     )
 
 

@@ -74,6 +74,8 @@ def _from_replica(builder: PlanBuilder, guest: ObservedGuest) -> tuple[datetime,
     relocation = relocation_of(builder.source, guest.vmid)
     if relocation is None or relocation.order.means is not Means.REPLICA or not relocation.has_run:
         return None
+    if relocation.order.is_noticed:
+        return None  # No person has confirmed a plan with this backup.
     return relocation.order.at + builder.source.cluster_ahead, relocation.order.id
 
 

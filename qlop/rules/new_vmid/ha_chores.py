@@ -15,7 +15,7 @@ from qlop.rules.ownership import ha
 
 QUESTIONS = Questions(ha_rules=True, objects=frozenset({SubjectKind.HA_RESOURCE}))
 
-_DEFAULTS = {"max_restart": "1", "max_relocate": "1"}
+_DEFAULTS = {"max_restart": "1", "max_relocate": "1", "failback": "1"}
 
 
 def find(builder: PlanBuilder, successions: Sequence[Succession]) -> Iterator[Chore]:

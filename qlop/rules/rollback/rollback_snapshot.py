@@ -12,6 +12,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import SNAPSHOT_AGE_MAX, Trial, TrialRole
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
+from qlop.model.plan import newer_data
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
@@ -248,6 +249,8 @@ def _awaited(builder: PlanBuilder, guest: ObservedGuest, since: datetime) -> str
     found = builder.source.observed.replication
     if not isinstance(found, Known):
         return "qlop can read the replication jobs" + (f" ({found.reason})" if found else "")
+    if newer_data.nodes_of(builder.source, guest):
+        return "its replication works again after the failover"
     return " and ".join(
         f"replication job {job.id} to {job.target} has succeeded again"
         + ("" if job.is_enabled else f" (it is disabled: `pvesr enable {job.id}`)")

@@ -88,7 +88,8 @@ def _failing_since(builder: PlanBuilder, guest: ObservedGuest) -> str:
 def _following_node(
     builder: PlanBuilder, guest: ObservedGuest, change: HandChange
 ) -> dict[str, str]:
-    if guest.vmid in builder.orders.relocations:
+    order = builder.orders.relocations.get(guest.vmid)
+    if order is not None and not order.is_noticed:
         return {}  # A person has confirmed that its node has died, and that the guest stays off.
     found = {name: recalled(builder, guest, name) for name in (BEFORE_NODE, IN_BULK)}
     if stop_by_hand(builder, guest) is None:  # The stop is new.

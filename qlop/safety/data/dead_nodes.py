@@ -3,8 +3,10 @@
 from collections.abc import Iterator
 
 from qlop.model.action import action as act
+from qlop.model.cluster.cluster_object import ENABLE, HA_MODE
 from qlop.model.guest.means import Means
 from qlop.model.messages.finding import Finding
+from qlop.model.plan import newer_data
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.relocation import Relocation, relocation_of
 from qlop.safety.finding import refused
@@ -12,6 +14,7 @@ from qlop.safety.finding import refused
 
 def check_relocations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the actions that could run a guest of a dead node twice, or lose its disks there."""
+    yield from _check_moves(source, plan)
     if not source.orders.relocations:
         return
     for planned in plan.on_guests:
@@ -26,10 +29,27 @@ def check_relocations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         if not relocation.is_moved:
             continue
         if isinstance(action, act.MigrateGuest):
-            if _is_data_left_on_old_node(relocation) or action.target == node:
+            if _is_data_left_on_old_node(relocation):
                 yield refused(planned, "data-loss", f"moves a guest with old disks on {node}")
         if isinstance(action, act.StartGuest) and not _may_start(relocation):
             yield refused(planned, "two-at-once", f"starts a guest that {node} still has")
+
+
+def _check_moves(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield the moves, by qlop or by PVE HA, to a node that has newer data of the guest."""
+    guests = source.observed.guests
+    for planned in plan.actions:
+        action = planned.action
+        nodes = []
+        if isinstance(action, act.MigrateGuest) and action.vmid in guests:
+            if action.target in newer_data.nodes_of(source, guests[action.vmid]):
+                nodes.append(action.target)
+        elif isinstance(action, act.EditObject) and action.options.get(HA_MODE) == ENABLE:
+            for guest in guests.values():
+                if guest.node == action.about.name:
+                    nodes += newer_data.open_to_ha(source, guest)
+        if nodes:
+            yield refused(planned, "data-loss", f"moves a guest with old disks on {nodes[0]}")
 
 
 def _may_destroy(relocation: Relocation) -> bool:

@@ -47,11 +47,13 @@ START = ReplicaStart(
     has_run=True,
     better_on=frozenset({b.PVE1}),
     harmful_jobs=("100-0",),
+    protection=(("pvesr", "disable", "100-0"),),
+    had_ha_failback=True,
 )
-OVERWRITTEN = replace(START, better_on=frozenset(), harmful_jobs=())
-DISABLED = replace(START, harmful_jobs=(), disabled_jobs=("100-0",))
-REMOVED = replace(START, harmful_jobs=(), removed_jobs=("100-0",))
-WITHOUT_JOB = replace(START, harmful_jobs=())
+WITHOUT_JOB = replace(START, harmful_jobs=(), protection=())
+OVERWRITTEN = replace(WITHOUT_JOB, better_on=frozenset())
+DISABLED = replace(WITHOUT_JOB, disabled_jobs=("100-0",))
+REMOVED = replace(WITHOUT_JOB, protection=(("pvesr", "delete", "100-0", "--force"),))
 
 
 def follow(report, observed, now=b.NOW):
@@ -122,8 +124,7 @@ def test_stopped_guest_lacks_nothing_if_it_was_copied_after_its_stop(copied_at, 
             REMOVED,
         ),
         ([job(target=b.PVE3)], 2, WITHOUT_JOB),
-        ([replace(TURNED, synced_at=b.NOW)], 0, OVERWRITTEN),
-        ([replace(TURNED, synced_at=b.NOW)], 2, None),
+        ([replace(TURNED, synced_at=b.NOW)], 0, replace(OVERWRITTEN, overwritten_at=b.NOW)),
     ],
 )
 def test_start_is_kept_for_a_day_and_as_long_as_the_old_disks(jobs, days, start):
@@ -134,6 +135,19 @@ def test_start_is_kept_for_a_day_and_as_long_as_the_old_disks(jobs, days, start)
     )
 
     assert report.replica_starts.get(100) == start
+
+
+@pytest.mark.parametrize(
+    ("hours", "codes"), [(23, ["old-disks-lost", "replica-started"]), (25, [])]
+)
+def test_late_loss_of_the_old_disks_is_news_for_a_day(hours, codes):
+    observed = cluster(MOVED, jobs=[replace(TURNED, synced_at=b.NOW)])
+    lost_at = b.NOW + timedelta(days=2)
+    report = follow(ProtectionReport(replica_starts={100: START}), observed, lost_at)
+
+    starts = follow(report, observed, lost_at + timedelta(hours=hours)).replica_starts.values()
+
+    assert [problem.code for start in starts for problem in problems_of(start)] == codes
 
 
 @pytest.mark.parametrize(("verb", "has_lost_data"), [("qmigrate", True), ("qmstart", False)])
@@ -210,7 +224,6 @@ def test_message_says_what_is_lost_and_what_is_newer(changes, text):
         (REMOVED, ["pvesr delete 100-0 --force", "zfs send"]),
         (DISABLED, ["zfs send", "pvesr enable 100-0"]),
         (WITHOUT_JOB, ["zfs send"]),
-        (replace(DISABLED, has_order=True), ["qlop failback pve1"]),
         (OVERWRITTEN, []),
     ],
 )

@@ -67,7 +67,8 @@ def test_remedy_after_a_failover_keeps_the_old_disks_although_qlop_died_too(tmp_
         job = site.cluster.world.replications["100-0"]
         assert job.last_sync == 0
         assert not site.told("is disabled")
-        run_pvesr(site, of_code(site, "replica-started")[0]["remedy"], "pve1")
+        assert "`qlop failback pve2`" in of_code(site, "replica-started")[0]["remedy"]
+        site.as_root("pvesr enable 100-0")
         site.sleep_through(400)
         assert job.last_sync
         assert alarms(site) == []
@@ -221,7 +222,7 @@ def test_forgotten_job_is_sent_and_its_old_disks_count_at_the_second_failure(tmp
         site.do("node pve2 up")
         skip(site, 30 * HOUR)
         site.sleep_through(540)
-        assert site.told("The replication of erp (100) is disabled")
+        assert site.told("The replication of erp is still disabled")
         said = status(site)["risks"]["losses"][0]
 
         site.do("node pve1 down", wait_s=300)

@@ -13,7 +13,8 @@ from pvesim.storage import thin_pools
 
 HELP = """\
 root NODE COMMAND [&& COMMAND]                   as root: qmrestore, qm create | set, pct restore | set,
-                                                 ha-manager add | set | remove | rules set,
+                                                 ha-manager add | set | remove | groupadd | groupset,
+                                                 ha-manager rules add | set,
                                                  pvesr create-local-job | enable | disable | delete | schedule-now,
                                                  mv CONFIG_FILE FOLDER_OF_A_NODE (as the last one),
                                                  flock LOCK sed -i ... CONFIG_FILE (as the last one),
@@ -124,6 +125,12 @@ def _on_cluster(words: list[str]) -> _Call | None:
             return "POST", "/cluster/ha/resources", {"sid": sid}, rest
         case ["ha-manager", "set" | "remove" as verb, sid, *rest]:
             return "PUT" if verb == "set" else "DELETE", f"/cluster/ha/resources/{sid}", {}, rest
+        case ["ha-manager", "groupadd", group, *rest]:
+            return "POST", "/cluster/ha/groups", {"group": group}, rest
+        case ["ha-manager", "groupset", group, *rest]:
+            return "PUT", f"/cluster/ha/groups/{group}", {}, rest
+        case ["ha-manager", "rules", "add", kind, rule, *rest]:
+            return "POST", "/cluster/ha/rules", {"type": kind, "rule": rule}, rest
         case ["ha-manager", "crm-command", "arm-ha"]:
             return "POST", "/cluster/ha/status/arm-ha", {}, []
         case ["ha-manager", "rules", "set", kind, rule, *rest]:

@@ -17,6 +17,7 @@ from qlop.model.guest.guest import MigrationMode
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan import newer_data
 from qlop.model.plan.plan import PlannedObject, RestartedGuest
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Held, Hold
@@ -35,12 +36,41 @@ def plan_mode(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> He
 
     ``moves`` are the guests that PVE HA would move.
     """
+    if refusal := _newer_data_hold(builder, node):
+        for move in moves:
+            if move.held is None:
+                move.held = _moved_alone(move, refusal)
+                move.target = None
+        return refusal
     held = _plan(builder, node, moves)
     for move in moves:
         if move.held is None:
             refused = _replication_hold(builder, move)
             move.held, move.target, move.is_refused_again = refused or held, None, bool(refused)
     return held
+
+
+def _newer_data_hold(builder: PlanBuilder, node: NodeName) -> Held | None:
+    """Return why nobody may enable the mode: PVE HA could move a guest onto its old disks."""
+    source = builder.source
+    if node not in builder.capacity.drained or builder.capacity.node(node).maintenance:
+        return None
+    for guest in source.observed.guests.values():
+        if guest.node == node and (nodes := newer_data.open_to_ha(source, guest)):
+            return blocked(
+                f"Do not enable the maintenance mode of PVE HA. It may move {guest.name} to"
+                f" {nodes[0]}, and overwrite the data that this guest lacks since its failover.",
+                newer_data.way_to_give_up(source, guest),
+            )
+    return None
+
+
+def _moved_alone(move: Move, refusal: Held) -> Held:
+    """Return that hold with the command for a guest that has a safe node."""
+    if move.target is None or move.check.companions:
+        return refusal
+    migrate = f"ha-manager migrate {ha_id(move.guest)} {move.target}"
+    return blocked(refusal.message, f"To move only this guest, run on any node: `{migrate}`.")
 
 
 def _replication_hold(builder: PlanBuilder, move: Move) -> Held | None:

@@ -10,6 +10,7 @@ from dataclasses import replace
 from qlop.features.drain.plan import ha_recovery, homes, targets
 from qlop.features.drain.plan.move import Move, moves_of
 from qlop.model.features.drain import NodeFailure, UnplacedGuest
+from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.migration import MigrationCheck
 from qlop.model.observed.state import Observed, ObservedGuest
@@ -22,6 +23,7 @@ from qlop.rules.builder.capacity import promised_bytes
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import migration, power, replication_targets
 from qlop.rules.config import can_start
+from qlop.rules.dead_node import means
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.placement import search
 from qlop.rules.placement.search import Demand, FreeCapacity, Placed
@@ -239,6 +241,10 @@ def replicas_at_risk(moves: Iterable[Move], source: PlanInput) -> Iterator[Unpla
         if not targets or not power.is_ha_managed(guest):
             continue
         rule, good = observed.node_limits.strict.get(guest.vmid), targets | {guest.node}
+        known = source.history.last_known.get(guest.vmid)
+        if known is not None and known.taken_from and guest.power is not Power.RUNNING:
+            # PVE HA has moved only its configuration, so its present node may lack the disks.
+            good = means.replica_nodes(guest.vmid, known.taken_from, observed) | {known.taken_from}
         good |= _failed_homes(move, source)  # A rule without them would forbid the way back.
         bad = [node for node in observed.nodes.keys() - good if rule is None or rule.allows(node)]
         if bad:

@@ -7,6 +7,7 @@ from qlop.features.drain.plan.move import Move, blocked, how_to_end, waiting
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName
+from qlop.model.plan import newer_data
 from qlop.model.reading import Known
 from qlop.model.units import rounded_size
 from qlop.model.verdict import Held
@@ -14,7 +15,6 @@ from qlop.rules.builder.capacity import promised_bytes, storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import ha_move, migration, replication_targets
 from qlop.rules.config import can_start
-from qlop.rules.dead_node import old_replicas
 from qlop.rules.ownership import ha
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.placement import choose_node
@@ -107,6 +107,8 @@ def no_place(
         return waiting(f"The guest moves when {soon[0]} has a fresh copy of its disks.")
     is_own = ha.is_own(builder, move.guest)
     remedy = _own_ha_remedy(builder, move, stale) if is_own else _remedy(builder, move, refusals)
+    if newer_data.nodes_of(builder.source, move.guest) & refusals.keys() and not move.is_recovery:
+        remedy = newer_data.way_to_give_up(builder.source, move.guest)
     remedy = " ".join([remedy, *remedies[:1]])
     if lacking:
         size, node, what = min(lacking)
@@ -203,7 +205,7 @@ def job_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
     """Return why the replication of a guest excludes a node, as a text after its name."""
     guest, is_own = move.guest, ha.is_own(builder, move.guest)
     is_bound = move.is_recovery or is_own or move.mode is MigrationMode.ONLINE
-    why = old_replicas.move_refusal(builder, guest, node) or replication_targets.refusal(
+    why = newer_data.move_refusal(builder.source, guest, node) or replication_targets.refusal(
         guest, builder.source.observed, node, is_bound=is_bound
     )
     return why or (

@@ -17,12 +17,16 @@ class NodeLimitReader:
     def __init__(self, api: PveApi) -> None:
         self._api = api
         self._tried_at: datetime | None = None
+        self._nodes_online = 0
         self.read_at: ReadTimes = {}
         self.found = NodeLimits()
         self.error = ""
 
-    async def read_due(self, now: datetime, *, often: bool) -> bool:
+    async def read_due(self, now: datetime, *, often: bool, nodes_online: int) -> bool:
         """Read the rules if they are old, and return whether they have changed."""
+        if nodes_online < self._nodes_online:
+            self._tried_at = None  # The advice after a failover depends on the present rules.
+        self._nodes_online = nodes_online
         before, period = self.found, SHORT_NODE_PERIOD if often else NODE_PERIOD
         if self._tried_at is None or abs(now - self._tried_at) >= period:
             await self.read(now)

@@ -15,6 +15,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.replication import LAG_MIN
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan import newer_data
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.relocation import MIGRATIONS
 from qlop.model.reading import Known
@@ -64,7 +65,12 @@ def _renewed(starts: dict[VmId, ReplicaStart], source: PlanInput) -> dict[VmId, 
         renewed = _with_old_disks(start, observed.guests[vmid], source)
         if renewed.node == start.old_node and not (renewed.has_run or renewed.was_migrated):
             continue  # It is back on its own disks, and has lost nothing.
-        if renewed.better_on or source.cluster_now - start.at < NEWS_FOR:
+        if start.old_node in start.better_on - renewed.better_on and not renewed.is_given_up:
+            # Without a migration, a guest at home has its old disks again.
+            if renewed.node != start.old_node or renewed.was_migrated:
+                renewed = replace(renewed, overwritten_at=source.cluster_now)
+        last_news_at = renewed.overwritten_at or start.at
+        if renewed.better_on or source.cluster_now - last_news_at < NEWS_FOR:
             current[vmid] = renewed
     return current
 
@@ -127,7 +133,10 @@ def _remembered(
         known = Replicated(hardware_id=config_of(guest).hardware_id, last=last, volumes=volumes)
     known = _with_disks_and_power(known, guest, source)
     ids = tuple(sorted(job.id for job in jobs.values()))
-    return replace(known, last=last, backup=backup or known.backup, jobs=ids)
+    bare = {*power.ha_targets(guest, source.observed)} - jobs.keys() - copies.keys()
+    return replace(
+        known, last=last, backup=backup or known.backup, jobs=ids, bare_targets=tuple(sorted(bare))
+    )
 
 
 def _with_disks_and_power(
@@ -200,8 +209,9 @@ def _newer_copies(last: LastSeen, node: NodeName) -> dict[NodeName, datetime]:
 def _with_old_disks(start: ReplicaStart, guest: ObservedGuest, source: PlanInput) -> ReplicaStart:
     """Return the start with what has become of the disks on the old node."""
     observed = source.observed
-    if guest.vmid in source.orders.relocations:
-        start = replace(start, has_order=True)
+    start = _with_orders(start, source)
+    if newer_data.has_ha_failback(observed, guest):
+        start = replace(start, had_ha_failback=True)
     has_run = start.has_run or (guest.power is Power.RUNNING and guest.node != start.old_node)
     for task in observed.tasks:
         if task.vmid == guest.vmid and task.verb in MIGRATIONS and task.started_at >= start.at:
@@ -224,17 +234,24 @@ def _with_old_disks(start: ReplicaStart, guest: ObservedGuest, source: PlanInput
             harmful.append(job.id)
         elif not job.is_being_removed:
             disabled.append(job.id)
+    kept = start.better_on - overwritten
     return replace(
         start,
-        better_on=start.better_on - overwritten,
+        better_on=kept,
         harmful_jobs=tuple(harmful),
         disabled_jobs=tuple(disabled),
-        removed_jobs=_removed_jobs(start, guest, source),
+        protection=tuple(step.words for step in newer_data.protection(observed, guest, kept)),
     )
 
 
-def _removed_jobs(start: ReplicaStart, guest: ObservedGuest, source: PlanInput) -> tuple[str, ...]:
-    jobs = replication_targets.jobs_of(guest, source.observed)
-    return tuple(
-        job.id for node, job in jobs.items() if job.removes_copy and node in start.better_on
-    )
+def _with_orders(start: ReplicaStart, source: PlanInput) -> ReplicaStart:
+    """Return the start with what people have ordered for its old disks."""
+    home = source.orders.returns.get(start.vmid)
+    if home is not None and home.frees and home.node == start.old_node:
+        start = replace(start, is_given_up=True)
+    order = source.orders.relocations.get(start.vmid)
+    if order is not None and order.node == start.old_node:
+        return replace(start, was_ordered=True, has_order=not order.is_noticed)
+    if start.is_given_up:
+        return replace(start, better_on=frozenset())
+    return start

@@ -9,10 +9,10 @@ from qlop.model.features.protections.replicas import ReplicaStart
 from qlop.model.features.protections.report import Protection
 from qlop.model.messages.remedy import Remedy, chained, command
 from qlop.model.messages.text import first_names
-from qlop.model.orders.orders import Accept
+from qlop.model.orders.orders import Accept, Relocate
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.needs import Need
-from qlop.model.status.outage import Cause
+from qlop.model.status.outage import Cause, restore_command
 from qlop.model.status.problem import NOTE, Delay, Problem, Problems, Proof
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
@@ -20,6 +20,7 @@ from qlop.model.times.local_time import utc_text
 from qlop.text.duration import age_text
 
 REPLICA_STARTED: Final = "replica-started"
+OLD_DISKS_LOST: Final = "old-disks-lost"
 _MUCH_NEWER: Final = timedelta(hours=1)
 _RESCUE: Final = "docs/emergencies/failover.md"
 
@@ -28,6 +29,8 @@ def problems(status: Status, records: GuestRecords) -> Problems:
     """Yield each start that no person has ordered. It ends without "Resolved", as data stays lost."""
     for start in status.protections.replica_starts.values():
         guest = records.with_vmid(start.vmid)
+        if guest is not None and start.overwritten_at and not _is_agreed(start, guest, status):
+            yield _loss(start, guest, status)
         if guest is None or (start.has_order and not start.by_ha):
             continue
         needs_person = _needs_person(start, guest, status)
@@ -51,6 +54,30 @@ def problems(status: Status, records: GuestRecords) -> Problems:
             risk=REPLICA_STARTED if needs_person else "",
             other_names=(guest.short_name, str(start.vmid)),
         )
+
+
+def _loss(start: ReplicaStart, guest: GuestRecord, status: Status) -> Problem:
+    """Return the news that the old disks are gone, although nobody has given them up."""
+    title = f"The old disks of {guest.name} on {start.old_node} are overwritten or gone."
+    detail = (
+        f"They had the data that the guest lacks since its failover. {data_text(start, status)}"
+    )
+    return Problem(
+        key=f"{NOTE}{OLD_DISKS_LOST}/{_identity(start)}",
+        code=OLD_DISKS_LOST,
+        subjects=(guest.name,),
+        cause=_identity(start),
+        node=start.node,
+        need=Need.INFO,
+        title=title,
+        message=f"{title} {detail}",
+        below_title=detail,
+        remedy="Unless you have copied these disks, tell the users to enter that data again.",
+        topic=Topic.OUTAGES,
+        delay=Delay.NONE,
+        proof=Proof.PROTECTION,
+        is_news=True,
+    )
 
 
 def _identity(start: ReplicaStart) -> str:
@@ -118,20 +145,20 @@ def _remedy(start: ReplicaStart, status: Status) -> str:
     if not start.better_on:
         return f"The old disks on {node} are overwritten or gone. Tell the users. See {_RESCUE}."
     has_data = f"The old disks on {' and '.join(sorted(start.better_on))} have the missing data."
-    if start.has_order:
-        return Remedy(
-            has_data, f" When {node} is back, run ", command("qlop", "failback", node), "."
-        )
     rescue = f"copy {first_names(start.volumes, 3)} there with `zfs send`: see {_RESCUE}."
-    steps = [command("pvesr", "disable", job) for job in start.harmful_jobs]
-    steps += [command("pvesr", "delete", job, "--force") for job in start.removed_jobs]
-    if steps:
+    if steps := [command(*words) for words in start.protection]:
         is_online = any(seen.online and seen.name in start.better_on for seen in status.nodes)
         when = "at once" if is_online else f"before {node} boots"
         return Remedy(
-            f"{has_data} Replication will overwrite them. To save them, run ",
+            f"{has_data} PVE will overwrite them. To save them, run ",
             chained(steps),
-            f" on {start.node} {when}, and keep the guest from moving back. Then {rescue}",
+            f" on {start.node} {when}. Do not migrate the guest there. Then {rescue}",
+        )
+    if any(isinstance(order, Relocate) and order.vmid == start.vmid for order in status.orders):
+        return Remedy(
+            f"{has_data} Do not migrate the guest there. When {node} is back, {rescue} Then run ",
+            command("qlop", "failback", node),
+            ".",
         )
     afterwards: str = "add a replication job"
     if start.disabled_jobs:
@@ -147,7 +174,7 @@ def _remedy(start: ReplicaStart, status: Status) -> str:
 def with_old_replicas(
     outages: Iterable[Problem], status: Status, records: GuestRecords
 ) -> Problems:
-    """Yield the outages. None says "No action needed" if PVE HA is about to start an old replica."""
+    """Yield the outages. None says "No action needed" if PVE HA may start an old replica, or none."""
     report = status.protections
     broken = {vmid for fault in report.faults_of(Protection.REPLICATION) for vmid in fault.guests}
     remedies = {}
@@ -156,6 +183,13 @@ def with_old_replicas(
         lacks_disks = any(map(known.lacking_on, known.last.copies or {}))
         if guest is not None and (vmid in broken or lacks_disks):
             remedies[guest.name] = _before_failover(known.jobs)
+        elif guest is not None and known.bare_targets:
+            remedies[guest.name] = Remedy(
+                f"PVE HA may choose {' or '.join(known.bare_targets)}, where the guest has no replica"
+                " and can't start. If the node is dead, run ",
+                restore_command(known.last.node),
+                ".",
+            )
     for problem in outages:
         outage = problem.outage
         if outage and outage.cause is Cause.ON_OFFLINE_NODE and problem.subject in remedies:

@@ -36,6 +36,8 @@ class Replicated:
     backup: LastBackup | None = None
     off_since: datetime | None = None
     jobs: tuple[str, ...] = ()
+    bare_targets: tuple[NodeName, ...] = ()
+    """The nodes without a replica that PVE HA may choose."""
     volumes: Mapping[str, datetime | None] = field(default_factory=dict)
     """When qlop first saw each disk in the jobs. None: together with the guest."""
 
@@ -77,10 +79,17 @@ class ReplicaStart:
     """The jobs that will overwrite that data."""
     disabled_jobs: tuple[str, ...] = ()
     """The jobs that would do so."""
-    removed_jobs: tuple[str, ...] = ()
-    """The deleted jobs that will delete that data, also if they are disabled."""
+    protection: tuple[tuple[str, ...], ...] = ()
+    """The words of the commands that still have to run, so that this data stays."""
     has_order: bool = False
     """``qlop restore --node`` has taken care of the old disks."""
+    was_ordered: bool = False
+    """The guest has had a ``Relocate`` order, from a person or from qlop."""
+    had_ha_failback: bool = False
+    is_given_up: bool = False
+    """A person has told ``qlop failback`` to free the old disks."""
+    overwritten_at: datetime | None = None
+    """When the old disks were lost without that word."""
 
     @property
     def lost(self) -> timedelta | None:

@@ -239,7 +239,8 @@ def _deleted_jobs(look: Look, jobs: ReplicationJobs) -> Iterator[Judged]:
         if guest is None or not power.is_ha_managed(guest):
             continue
         start = look.before.replica_starts.get(vmid)
-        if start is not None and _may_be_rescuing(look, start):
+        is_kept = vmid in look.source.orders.relocations
+        if start is not None and (is_kept or _may_be_rescuing(look, start)):
             continue  # A new job would overwrite that data. The other problem says so.
         observed, copies = look.source.observed, known.last.copies or {}
         left = copies.keys() & power.ha_targets(guest, observed)

@@ -1,0 +1,106 @@
+"""Answer which nodes have data that a guest lacks since a failover, and what would overwrite it.
+
+The fact is the ``Relocate`` order of the guest. ``qlop restore --node`` gives it, or the daemon
+when PVE HA or a person has started a replica. Each move, and each advice to move, asks here.
+"""
+
+from collections.abc import Collection
+
+from qlop.model.ids import NodeName
+from qlop.model.messages.remedy import Command, Remedy, chained, command
+from qlop.model.observed.ha_objects import IGNORED, sid_of
+from qlop.model.observed.replication import ReplicationJob, by_target
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.relocation import relocation_of
+
+
+def nodes_of(source: PlanInput, guest: ObservedGuest) -> frozenset[NodeName]:
+    """Return the nodes that may have newer data of a guest. A migration would overwrite it."""
+    nodes = {*resting_jobs(source.observed, guest)}
+    moved = relocation_of(source, guest.vmid)
+    if moved is not None and moved.is_moved:
+        nodes.add(moved.order.node)
+    return frozenset(nodes)
+
+
+def resting_jobs(observed: Observed, guest: ObservedGuest) -> dict[NodeName, ReplicationJob]:
+    """Return the jobs that were disabled before their first copy from the guest's present node.
+
+    Their targets keep the data from before a failover, also if qlop has missed that failover.
+    """
+    resting = {}
+    for node, job in by_target(observed.replication, guest.vmid, guest.node).items():
+        is_disabled = not (job.is_enabled or job.is_being_removed)
+        if is_disabled and job.synced_at is None and node in observed.nodes:
+            resting[node] = job
+    return resting
+
+
+def move_refusal(source: PlanInput, guest: ObservedGuest, node: NodeName) -> str:
+    """Return why a guest must not migrate to a node, as a text after the node's name."""
+    if node not in nodes_of(source, guest):
+        return ""
+    moved = relocation_of(source, guest.vmid)
+    if moved is None or node != moved.order.node:
+        return "may have newer data of the guest, because the replication to it is disabled"
+    return f"has an old copy of the guest, which the move would overwrite (see `qlop failback {node}`)"
+
+
+def way_to_give_up(source: PlanInput, guest: ObservedGuest) -> Remedy:
+    """Return how a person ends the protection of that data."""
+    if moved := relocation_of(source, guest.vmid):
+        failback = command("qlop", "failback", moved.order.node)
+        return Remedy(f"When {moved.order.node} is online, run ", failback, ". It asks first.")
+    jobs = resting_jobs(source.observed, guest).values()
+    enable = chained([command("pvesr", "enable", job.id) for job in jobs])
+    return Remedy("To overwrite that data, and to replicate again, run on a node: ", enable, ".")
+
+
+def open_to_ha(source: PlanInput, guest: ObservedGuest) -> list[NodeName]:
+    """Return those nodes that PVE HA may choose. An offline one counts, because it may boot."""
+    if guest.ha_state in {"", IGNORED}:
+        return []
+    rule = source.observed.node_limits.strict.get(guest.vmid)
+    return sorted(node for node in nodes_of(source, guest) if rule is None or rule.allows(node))
+
+
+def protection(
+    observed: Observed, guest: ObservedGuest, nodes: Collection[NodeName]
+) -> list[Command]:
+    """Return what root must run, so that PVE does not overwrite the data on these nodes by itself."""
+    commands = []
+    for node, job in sorted(by_target(observed.replication, guest.vmid, guest.node).items()):
+        if node in nodes and job.removes_copy:
+            commands.append(command("pvesr", "delete", job.id, "--force"))  # Only its entry goes.
+        elif node in nodes and job.is_enabled:
+            commands.append(command("pvesr", "disable", job.id))
+    if any(ha_moves_back(observed, guest, guest.node, node) for node in nodes):
+        commands.append(ha_failback(observed, guest, is_on=False))
+    return commands
+
+
+def ha_moves_back(
+    observed: Observed, guest: ObservedGuest, present: NodeName, home: NodeName
+) -> bool:
+    """Return whether PVE HA migrates a guest from ``present`` as soon as ``home`` is online.
+
+    See ``select_service_node`` in PVE/HA/Manager.pm. A node outside the rule has the priority -1.
+    """
+    if not has_ha_failback(observed, guest):
+        return False
+    priorities = observed.node_limits.priorities.get(guest.vmid, {})
+    return priorities.get(home, -1) > priorities.get(present, -1)
+
+
+def has_ha_failback(observed: Observed, guest: ObservedGuest) -> bool:
+    """Return whether PVE HA manages a guest, and may move it to a node with a higher priority."""
+    is_managed = guest.ha_state not in {"", IGNORED}
+    return is_managed and guest.vmid not in observed.node_limits.without_failback
+
+
+def ha_failback(observed: Observed, guest: ObservedGuest, *, is_on: bool) -> Command:
+    """Return the command that allows or forbids that move. PVE 8 has it only for a whole group."""
+    if group := observed.node_limits.groups.get(guest.vmid):
+        return command("ha-manager", "groupset", group, "--nofailback", int(not is_on))
+    return command("ha-manager", "set", sid_of(guest), "--failback", int(is_on))

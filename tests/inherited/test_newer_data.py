@@ -1,0 +1,174 @@
+"""After a failover, no step and no advice of qlop overwrites the data that the guest lacks."""
+
+import re
+from dataclasses import replace
+
+import pytest
+
+from pvesim.storage import volumes
+from tests.inherited.site import adopted, part, watched
+from tests.inherited.test_failback import FREE, flat, pasted
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # Each has a daemon.
+
+FILE = "/srv/last"
+EQUAL, HOME_FIRST = "pve2,pve3", "pve2:1,pve3:2"
+
+
+def site_of(version="9.1.5", *, has_second=False):
+    """Return erp-db on pve3, in HA and replicated to pve2. lis can be a second such guest."""
+    spec = part("erp-db", "lis") if has_second else part("erp-db")
+    guests = [replace(g, node="pve3", ha=True, replicated_to=("pve2",)) for g in spec.guests]
+    nodes = [replace(node, version=version) for node in spec.nodes]
+    return replace(spec, guests=guests, nodes=nodes)
+
+
+def lose_home(site, nodes, wait_s=330):
+    world = site.cluster.world
+    sids = [f"vm:{vmid}" for vmid in world.guests]
+    if world.spec.nodes[0].version.startswith("8"):
+        site.as_root(f"ha-manager groupadd erp --nodes {nodes} --restricted 1", wait_s=0)
+        for sid in sids:
+            site.as_root(f"ha-manager set {sid} --group erp")
+    else:
+        options = f"--resources {','.join(sids)} --nodes {nodes} --strict 1"
+        site.as_root(f"ha-manager rules add node-affinity erp {options}")
+    for vmid in world.guests:
+        site.do(f"guest {vmid} write {FILE} new")
+    site.do("node pve3 down", wait_s=wait_s)
+
+
+def has_file(site, vmid=103):
+    disk = volumes.find(site.cluster.world, f"tank:vm-{vmid}-disk-0", "pve3")
+    return FILE in disk.software.files
+
+
+def follow(site, text):
+    """Run each command for root in a text."""
+    for script in dict.fromkeys(
+        re.findall(r"`((?:pvesr|ha-manager) (?!status)[^`]*)`", flat(text))
+    ):
+        for line in script.split(" && "):
+            site.as_root(line, "pve2", wait_s=5)
+
+
+def protect(site):
+    follow(site, " ".join(site.told("its replica, and lacks")))
+
+
+def fail_back(site, options=""):
+    for vmid, guest in site.cluster.world.guests.items():
+        site.as_root(
+            f"pvesh create /nodes/{guest.node}/vzdump --vmid {vmid} --storage nas", wait_s=200
+        )
+    said = site.type(f"qlop failback pve3 --no-wait {options}", FREE)
+    result = pasted(site, said, "pve3")
+    assert result.status == 0, said + result.output
+    site.sleep_through(180)
+
+
+def has_failback(site):
+    ha = site.cluster.world.ha
+    is_off = [group.get("nofailback") == "1" for group in ha.groups.values()]
+    is_off += [service.options.get("failback") == "0" for service in ha.services.values()]
+    return not any(is_off)
+
+
+@pytest.mark.parametrize("has_second", [False, True])
+def test_advice_of_a_drain_keeps_the_saved_disks(tmp_path, has_second):
+    spec = site_of(has_second=has_second)
+    with adopted(tmp_path, spec=spec) as site:
+        lose_home(site, EQUAL)
+        site.as_root("pvesr disable 103-0")
+        site.do("node pve3 up", wait_s=200)
+
+        said = site.type("qlop drain pve2 --no-wait --yes")
+        site.wait(60)
+        said += site.type("qlop status --all")
+        follow(site, said)
+        site.sleep_through(300)
+
+        assert has_file(site), said
+        assert "qlop failback pve3" in flat(said)
+        assert not has_second or site.guest("lis").node == "pve3", said
+
+
+@pytest.mark.parametrize("wait_s", [60, 330], ids=["before-ha", "after-ha"])
+def test_block_of_a_dead_node_keeps_ha_from_moving_the_guest_home(tmp_path, wait_s):
+    with adopted(tmp_path, spec=site_of()) as site:
+        lose_home(site, HOME_FIRST, wait_s)
+        said = site.type("qlop restore --node pve3 --node-is-off --no-wait")
+        assert pasted(site, said).status == 0
+        site.sleep_through(300)
+        site.do("node pve3 up", wait_s=200)
+        assert has_file(site), said
+
+        fail_back(site)
+
+        assert (site.guest("erp-db").node, has_failback(site)) == ("pve3", True)
+        assert not site.told("overwritten or gone")
+
+
+def test_disks_stay_at_risk_until_ha_is_told_too(tmp_path):
+    with adopted(tmp_path, spec=site_of()) as site:
+        lose_home(site, HOME_FIRST)
+        site.type("qlop restore --node pve3 --node-is-off --no-wait")
+        site.as_root("pvesr disable 103-0", wait_s=100)
+
+        said = flat(site.type("qlop status"))
+        assert "would destroy data of erp-db" in said
+        follow(site, said)
+        site.wait(100)
+
+        assert "would destroy" not in flat(site.type("qlop status"))
+
+
+@pytest.mark.parametrize(("enter", "version"), [(watched, "9.1.5"), (adopted, "8.4.1")])
+def test_first_message_protects_the_disks_and_failback_undoes_that(tmp_path, enter, version):
+    with enter(tmp_path, spec=site_of(version, has_second=True)) as site:
+        lose_home(site, HOME_FIRST)
+        protect(site)
+        site.do("node pve3 up", wait_s=200)
+        assert has_file(site), site.messages
+
+        fail_back(site, "--skip lis")
+        assert (site.guest("erp-db").node, has_file(site, 106)) == ("pve3", True)
+        fail_back(site)
+
+        assert (site.guest("lis").node, has_failback(site)) == ("pve3", True)
+        assert "failback" not in site.type("qlop status")
+        assert not site.told("overwritten or gone")
+
+
+def test_guest_that_stays_is_not_moved_by_ha(tmp_path):
+    with adopted(tmp_path, spec=site_of()) as site:
+        lose_home(site, HOME_FIRST)
+        protect(site)
+        site.do("node pve3 up", wait_s=100)
+
+        fail_back(site, "--stay")
+
+        assert (site.guest("erp-db").node, has_file(site)) == ("pve2", False)
+        assert "failback" not in site.type("qlop status")
+        assert not site.told("overwritten or gone")
+
+
+@pytest.mark.parametrize("nodes", [EQUAL, HOME_FIRST])
+def test_loss_without_a_word_is_told_once(tmp_path, nodes):
+    with watched(tmp_path, spec=site_of()) as site:
+        lose_home(site, nodes)
+
+        site.do("node pve3 up", wait_s=600)
+
+        assert not has_file(site)
+        assert len(site.told("on pve3 are overwritten or gone")) == 1, site.messages
+        assert not site.told("qlop failback")
+
+
+def test_advised_rule_has_the_nodes_with_the_disks(tmp_path):
+    with adopted(tmp_path, "erp-db") as site:
+        site.do("node pve3 down", wait_s=420)
+
+        assert site.guest("erp-db").node == "pve1"
+        assert not site.told("No action needed")
+        assert {*re.findall(r"--nodes (\S+)", flat(site.type("qlop status --all")))} == {EQUAL}
