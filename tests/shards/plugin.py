@@ -1,6 +1,7 @@
 """Give pytest the option ``--shard SUITE/NAME``, and connect it to the process that runs shards."""
 
 import ctypes
+import faulthandler
 import os
 import signal
 from pathlib import Path
@@ -12,6 +13,8 @@ from tests.shards import table
 from tests.shards.run import FAILURES
 
 _PR_SET_PDEATHSIG = 1
+_CLEAN_UP_S = 10
+"""After this time, the shard of a killed run ends even if its fixtures hang."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -59,17 +62,20 @@ class _InRun:
     def __init__(self, screen: int) -> None:
         os.set_inheritable(screen, False)
         self._screen = screen
+        self._has_ended = False
 
     def pytest_sessionstart(self, session: pytest.Session) -> None:
         def interrupt(*_: object) -> None:
             session.shouldstop = "the run has ended"  # A command of qlop catches the exception.
+            self._has_ended = True
+            faulthandler.dump_traceback_later(_CLEAN_UP_S, exit=True, file=2)
             raise KeyboardInterrupt
 
         signal.signal(signal.SIGUSR2, interrupt)
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGUSR2)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport | pytest.CollectReport) -> None:
-        if report.failed:
+        if report.failed and not self._has_ended:
             with os.fdopen(self._screen, "w", errors="replace", closefd=False) as screen:
                 screen.write(f"\nFAILED {report.nodeid}\n{report.longreprtext}\n")
 
