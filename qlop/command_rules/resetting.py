@@ -36,7 +36,7 @@ def reset(target: Target, status: Status, stored: Orders, head: Head) -> Restart
         )
     if held := _obstacle(target):
         remedy = held.remedy
-        if held.reason is Hold.TASK_RUNNING:
+        if held.reason is Hold.TASK_RUNNING or guest.vmid in target.builder.tasks:
             remedy = "Wait for that task, or stop it in the task list of PVE. Then try again."
         raise CommandError(f"{want.name} can't be reset now. {held.message}", remedy)
     if guest.power is not Power.RUNNING:

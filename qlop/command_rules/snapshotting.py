@@ -63,11 +63,12 @@ def chosen(target: Target, status: Status, stored: Orders, name: str) -> KeepSna
     existing = [
         timed
         for timed in status.timed_snapshots
-        if timed.guest == guest and timed.exists and timed.order.first in stored.snapshots
+        if timed.guest == guest and timed.exists
+        if timed.order.first in stored.snapshots or timed.order.is_before_update
     ]
     matching = [timed for timed in existing if name in {"", timed.order.snapshot}]
     if len(matching) == 1:
-        return stored.snapshots[matching[0].order.first]
+        return stored.snapshots.get(matching[0].order.first, matching[0].order)
     if matching:
         raise CommandError(f"{guest} has several snapshots with an end.", _choice(existing))
     raise CommandError(

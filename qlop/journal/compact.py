@@ -226,6 +226,8 @@ def _guest_entries(attempt: _Attempt, intended: Intended) -> Iterator[tuple[obje
             yield ("creation", intended.vmid)
     if intended.role is not TrialRole.NONE:
         yield ("trial", replica, intended.role, intended.verb)
+    if intended.verb is Verb.UPDATE_PACKAGES and attempt.was_sent:
+        yield ("update snapshot", replica, expect.SNAPSHOT.get(intended) or "")
     if attempt.outcome is not Outcome.SUCCEEDED:
         return
     yield from _written_entries(intended)
@@ -265,6 +267,8 @@ def _written_entries(intended: Intended) -> Iterator[tuple[object, ...]]:
         yield ("changed", replica)
     if intended.role is TrialRole.SNAPSHOT or intended.verb is Verb.DELETE_SNAPSHOT:
         yield ("snapshot", replica, expect.SNAPSHOT.get(intended) or "")
+    if intended.verb is Verb.DELETE_SNAPSHOT:
+        yield ("update snapshot", replica, expect.SNAPSHOT.get(intended) or "")
     if intended.verb is Verb.PROTECT_BACKUP:
         yield ("protected", replica, expect.VOLUME.get(intended) or "")
 

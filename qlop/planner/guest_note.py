@@ -8,6 +8,7 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import (
     snippets,
 )
+from qlop.rules.changes.snapshot_support import pausing_disk
 from qlop.rules.config import (
     cloud_init_drive,
     password,
@@ -28,6 +29,8 @@ def note(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: G
     if have.unused:
         notes.append(f"detached volumes: {', '.join(sorted(have.unused.values()))}")
     notes.append(rollback_snapshot.note(builder, want, guest, have))
+    if want.snapshots.schedule and (disk := pausing_disk(guest, builder.source.observed)):
+        notes.append(f"each scheduled snapshot can pause the VM for minutes, because {disk}")
     notes.append(snippets.note(builder, want, guest, have))
     notes.append(first_boot.note(guest))
     notes.append(cloud_init_drive.note(want, have))

@@ -236,6 +236,8 @@ def _restart(
             if kept_running(attempt[1].message)
             else f"See `qlop explain {want.name}`."
         )
+        if order.reset:
+            remedy = "Use Stop and then Start in PVE. Stop also ends a QEMU process that does not answer."
         return OrderProgress(Stage.FAILED, message, remedy)
     return _working(order, want, source, status)
 

@@ -35,6 +35,7 @@ MEMBERS = {
     "deleted": VMID,
     "last_runs": GuestPlace(kind=VM, **PLACE),
     "firewalls_of": GuestPlace(kind=VM, **PLACE),
+    "answering": RunPlace(name="web", kind=VM, **PLACE),
     "vmids": 20000,
     "volumes_of": VMID,
     "target_volumes": VolumePlace(storage="local-lvm", **PLACE),
@@ -155,7 +156,7 @@ NOT_AWAITED_BY_PREVIEWS = """
     missing deleted vmid_uses vmids past_of archived site files backup_contents configurations
     migrations node_limits ha_rules balancer replication token_rights mappings awaits_images
     fresh_offers cpus volumes_of target_volumes reused_vmids votes last_runs firewalls_of
-    thin_pools fresh_pools
+    thin_pools fresh_pools answering
 """
 
 

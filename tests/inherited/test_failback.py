@@ -391,7 +391,7 @@ def test_the_demanded_backup_works_on_a_storage_that_keeps_only_one(tmp_path, en
     with enter(tmp_path, "lis") as site:
         site.may_fail.add("back-up")
         site.cluster.world.storages["nas"].options["prune-backups"] = "keep-last=1"
-        lose_node(site, wait_s=200)
+        lose_node(site)
         site.do("node pve2 up", wait_s=90)
 
         back_up(site)

@@ -72,15 +72,13 @@ def test_round_patches_guests_with_apt_and_names_the_others_in_one_message(tmp_p
         site.forget_messages()
 
         bench.skip_to("tue", 22, week=2)
-        bench.wait_until(
-            lambda: all("qmdelsnapshot" in tasks(bench, n) for n in ("erp-db", "lis"))
-        )
+        site.sleep_through(600)
         message = message_after_window(bench)
 
         assert is_patched(bench, "erp-db")
         assert is_patched(bench, "lis")
         assert "qmreboot" in tasks(bench, "erp-db")
-        assert tasks(bench, "lis") == ["qmsnapshot", "qmdelsnapshot"]
+        assert tasks(bench, "lis") == ["qmsnapshot"]
         assert "Updated: erp-db (2 packages), lis (2 packages)." in message
         assert "Waiting for a reboot: lis." in message
         table = rows(bench)
@@ -142,9 +140,15 @@ def test_failures_stop_the_round_and_only_broken_guests_ask(tmp_path, monkeypatc
 
         monkeypatch.setitem(programs.ALL, "apt-get", real_apt)
         bench.run("qlop approve erp-app")
-        bench.wait_until(lambda: not bench.site.guest("erp-app").snapshots)
+        bench.site.sleep_through(420)
         assert is_patched(bench, "erp-app")
         assert rows(bench)["erp-app"]["state"] == "updated"
+
+        before_damage, _ = bench.site.guest("erp-app").snapshots
+        bench.skip_to("sat", 9)
+        bench.site.wait(90)
+        assert [*bench.site.guest("erp-app").snapshots] == [before_damage]
+        assert bench.site.told(f"qlop snapshot erp-app {before_damage} --delete")
 
 
 def test_guest_that_hangs_at_boot_fails_before_the_next_one_begins(tmp_path):
@@ -225,10 +229,12 @@ def test_container_is_patched_over_ssh_and_may_boot_slowly(tmp_path, monkeypatch
         assert tasks(bench, "wiki") == ["vzsnapshot", "vzreboot"], bench.run("qlop patching")
 
         boots_slowly = False
-        bench.wait_until(lambda: not bench.site.guest("wiki").snapshots)
+        bench.site.sleep_through(420)
 
         assert is_patched(bench, "wiki")
         assert rows(bench)["wiki"]["state"] == "updated"
+        bench.skip_to("sat", 9)
+        bench.wait_until(lambda: not bench.site.guest("wiki").snapshots)
 
 
 def test_guest_whose_new_memory_waits_for_a_reboot_is_patched_without_one(tmp_path):
@@ -244,7 +250,7 @@ def test_guest_whose_new_memory_waits_for_a_reboot_is_patched_without_one(tmp_pa
         site.sleep_through(600)
 
         assert is_patched(bench, "erp-app"), bench.run("qlop patching")
-        assert tasks(bench, "erp-app") == ["qmsnapshot", "qmdelsnapshot"], bench.run("qlop status")
+        assert tasks(bench, "erp-app") == ["qmsnapshot"], bench.run("qlop status")
         assert site.guest("erp-app").config["memory"] == "4096"
         assert "Waiting for a reboot: erp-app." in message_after_window(bench)
         bench.run("qlop restart erp-app")

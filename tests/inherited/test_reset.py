@@ -64,3 +64,18 @@ def test_reset_is_dropped_if_the_agent_answers_again_or_pve_takes_too_long(tmp_p
         site.do("faults clear", wait_s=300)
 
         assert not resets(site, APP)
+
+
+def test_refused_or_failed_reset_names_a_step_in_pve(tmp_path):
+    with adopted(tmp_path, APP) as site, failing_actions():
+        site.do("guest 104 backup stall")
+        site.as_root("pvesh create /nodes/pve2/vzdump --vmid 104 --storage nas", wait_s=60)
+        assert "stop it in the task list" in shown(site, f"qlop restart {APP} --reset", fails=True)
+
+        backup = [*site.cluster.world.tasks][-1]
+        site.as_root(f"pvesh delete /nodes/pve2/tasks/{backup}", wait_s=60)
+        site.do(
+            "fault task-fails task=qmreset seconds=0 text='unable to connect to VM 104 qmp socket'"
+        )
+
+        assert "Stop and then Start" in shown(site, f"qlop restart {APP} --reset", fails=True)

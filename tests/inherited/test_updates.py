@@ -47,6 +47,9 @@ def test_linux_vms_of_the_whole_site_are_patched_by_the_manual(guide: Guide, tmp
         bench.grant_as_printed(doctor)
         bench.skip_to("mon", 23)
         bench.wait_until(lambda: all(is_patched(bench, name) for name in WITH_AGENT), minutes=120)
+        bench.site.sleep_through(420)
+        bench.skip_to("sun", 23)
+        bench.skip_to("mon", 23)  # The snapshot of files is on the NAS, and waits for a window.
         bench.wait_until(lambda: [(guest.run, {*guest.snapshots}) for guest in guests] == before)
 
         for name in WITH_AGENT:
@@ -62,6 +65,9 @@ def test_snapshot_of_an_update_is_not_pruned(tmp_path):
         bench.grant_as_printed()
         bench.skip_to("mon", 23)
         bench.wait_until(lambda: is_patched(bench, "mail"))
+        bench.site.sleep_through(420)
+        assert len(bench.site.guest("mail").snapshots) == 3
+        bench.skip_to("fri", 9)
         bench.wait_until(
             lambda: {*bench.site.guest("mail").snapshots} == {"before-upgrade", "works"}
         )

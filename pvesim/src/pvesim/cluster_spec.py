@@ -40,6 +40,8 @@ class Timing:
     destroy_s: float = 1.0
     config_s: float = 0.2
     snapshot_s: float = 1.0
+    qcow2_pause_s_per_gib: float = 0.0
+    """Time for which a VM stands still while a snapshot of qcow2 on a NAS is taken or deleted."""
     allocate_s: float = 0.5
     copy_s_per_gib: float = 4.0
     linked_clone_s: float = 1.5

@@ -30,6 +30,7 @@ from qlop.rules.failback import home_orders, old_disks, returning
 from qlop.rules.failback.returning import Returning
 from qlop.rules.new_vmid import chores
 from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions.signs_of_life import Life, sign_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,6 +41,7 @@ class Wishes:
     skip: frozenset[str] = frozenset()
     rescue: frozenset[str] = frozenset()
     not_replaced: frozenset[str] = frozenset()
+    works: frozenset[str] = frozenset()
     stays: bool = False
     frees: bool = True
     restarts: bool = True
@@ -79,7 +81,9 @@ def refusal(source: PlanInput, wishes: Wishes) -> tuple[str, str] | None:
     entries = _entries(PlanBuilder(source), node)
     known = {name for entry in entries for name in _names(entry)}
     if entries and (
-        unknown := sorted((wishes.skip | wishes.rescue | wishes.not_replaced) - known)
+        unknown := sorted(
+            (wishes.skip | wishes.rescue | wishes.not_replaced | wishes.works) - known
+        )
     ):
         names = ", ".join(entry.name for entry in entries)
         return f"Guest {unknown[0]} does not return to {node}.", f"These do: {names}"
@@ -239,7 +243,7 @@ def _obstacle(entry: Returning, wishes: Wishes) -> str:
         return obstacle
     if not (entry.old_data or entry.old):
         return ""
-    if obstacle := obstacles.against_freeing(entry):
+    if obstacle := obstacles.against_freeing(entry, works=bool(_names(entry) & wishes.works)):
         return obstacle
     return "" if wishes.frees else "Its old disks are kept, so it stays where it is."
 
@@ -259,6 +263,9 @@ def _repair_steps(entry: Returning, guest: ObservedGuest) -> Iterator[str]:
 
 
 def _warnings(entry: Returning, guest: ObservedGuest) -> Iterator[str]:
+    sign = sign_of(entry.builder, guest, entry.want)
+    if sign.life is not Life.APPLICATION:
+        yield f"{sign.text} Try the application first."
     if only_copy := old_disks.only_copies(entry):
         yield only_copy
     if entry.old and entry.relocation and entry.relocation.has_run:

@@ -3,7 +3,6 @@
 from datetime import datetime
 
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.guest.health import Condition
 from qlop.model.guest.program import program_of
 from qlop.model.observed.job_coverage import storages_of_jobs
 from qlop.model.observed.state import ObservedGuest
@@ -14,12 +13,13 @@ from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import relocations
 from qlop.model.plan.twins import choice_text
 from qlop.model.reading import Known
+from qlop.rules.changes import migration
 from qlop.rules.data import judged_backup
 from qlop.rules.dead_node import means
 from qlop.rules.failback.returning import Returning
 from qlop.rules.new_vmid import first_backup
 from qlop.rules.ownership.marks import config_of
-from qlop.rules.preconditions.readiness import readiness_of
+from qlop.rules.preconditions.signs_of_life import Life, sign_of
 from qlop.rules.stops import power_tasks
 
 
@@ -115,11 +115,15 @@ def against_move(entry: Returning, guest: ObservedGuest) -> str:
             f" snapshots, nor migrate the guest with them. {stay} To delete the last snapshot for"
             f" good, run on {guest.node}: `qm delsnapshot {guest.vmid} {snapshot} --force`."
         )
+    # qlop offers a restart for its own moves. A successor may get jobs that allow a live one.
+    needs_live = entry.is_moved_by_root and not entry.old
+    if held := migration.snapshot_hold(entry.builder, guest, needs_live=needs_live):
+        return f"{held.message} {held.remedy} {stay}"
     return ""
 
 
-def against_freeing(entry: Returning) -> str:
-    """Return why the old data of a guest must stay."""
+def against_freeing(entry: Returning, *, works: bool) -> str:
+    """Return why the old data of a guest must stay. With ``works``, a person has seen it work."""
     guest = entry.guest
     if guest is None:
         forget = (
@@ -130,17 +134,31 @@ def against_freeing(entry: Returning) -> str:
         return f"qlop can't tell which guest has taken its place. Start that guest, and no other copy.{forget}"
     if obstacle := _still_needed(entry):
         return obstacle
-    want = entry.want
-    if want is not None and want.power is Power.RUNNING:
-        is_failing = readiness_of(entry.builder, want)[0] is Condition.UNHEALTHY
-        if is_failing or guest.power is not Power.RUNNING:
-            return f"Guest {guest.vmid} does not work. See `qlop explain {want.name}`."
+    if obstacle := _why_down(entry, guest, works=works):
+        return obstacle
     if saved_at(entry, guest) is None:
         return (
             f"Guest {guest.vmid} has no sound backup since it took over."
             f" {_backup_remedy(entry, guest)}"
         )
     return ""
+
+
+def _why_down(entry: Returning, guest: ObservedGuest, *, works: bool) -> str:
+    want = entry.want
+    sign = sign_of(entry.builder, guest, want)
+    if sign.life is not Life.DOWN:
+        return ""
+    if guest.power is Power.STOPPED and want is not None and want.power is Power.STOPPED:
+        return ""
+    if sign.is_only_silent or want is None:
+        if works:
+            return ""
+        return (
+            f"Guest {guest.vmid} may not work. {sign.text} Look at its console."
+            f" If nothing is wrong, add `--works {guest.vmid}`."
+        )
+    return f"Guest {guest.vmid} does not work. {sign.text} See `qlop explain {want.name}`."
 
 
 def _still_needed(entry: Returning) -> str:

@@ -62,6 +62,10 @@ class GuestRun:
     """The number of tasks or packages that were changed, or would be changed."""
     kept_back: int = 0
     """The number of updates that apt does not install."""
+    old_programs: tuple[str, ...] = ()
+    """The programs that still use a library which an update has replaced."""
+    lacks_security: bool = False
+    """apt has no source of security updates, or only one that has stood still for 90 days."""
     needs_reboot: bool = False
     error: str = ""
     was_interrupted: bool = False
@@ -83,7 +87,7 @@ class GuestSystem:
     name: str
     has_apt: bool
     booted_at: datetime | None = None
-    """By the clock of qlop. It is read only if a run has asked for a reboot."""
+    """By the clock of qlop. It is read only if a run has asked for a reboot or a restart."""
 
 
 def run_fingerprint(kind: RunKind, basis: str = "") -> str:

@@ -90,6 +90,17 @@ does nothing. So the network is never the cause."""
 Check = RunningCheck | AgentCheck | NetworkCheck | ProgramCheck
 
 
+_LOGIN_PORTS = frozenset({22, 3389})
+"""SSH and RDP answer in each system that has booted."""
+
+
+def proves_application(check: Check) -> bool:
+    """Return whether a check passes only while an application works, and not just its system."""
+    if isinstance(check, TcpCheck):
+        return check.port not in _LOGIN_PORTS
+    return not isinstance(check, RunningCheck | AgentCheck)
+
+
 def check_text(check: Check) -> str:
     """Return the text of a check for people: ``http :8080/healthz``."""
     match check:

@@ -396,6 +396,8 @@ class History:
     """Guests that are still unhealthy after a bad change was undone."""
     kept_snapshots: Mapping[ReplicaId, frozenset[str]] = field(default_factory=dict)
     """The ``leftovers`` that a person may need, because a failed run was not undone."""
+    update_snapshots: Mapping[ReplicaId, Mapping[str, bool]] = field(default_factory=dict)
+    """The ``leftovers`` from before updates of packages. True: that update has failed."""
     leftovers: Mapping[ReplicaId, frozenset[str]] = field(default_factory=dict)
     """Snapshots for trials that still exist."""
     unprovisioned: Mapping[VmId, datetime] = field(default_factory=dict)

@@ -290,6 +290,8 @@ class Observed:
     guest_tasks: Mapping[VmId, Reading[tuple[ObservedTask, ...]]] = field(default_factory=dict)
     """Tasks of vanished guests, if they were read. They are from the task lists of the nodes,
     which go back further than ``tasks``."""
+    answering: Mapping[VmId, bool] = field(default_factory=dict)
+    """Whether the systems of some guests answer. A guest that could not be asked is left out."""
     firewall_checksums: Mapping[VmId, str] = field(default_factory=dict)
     """The checksums of the firewalls of guests whose change is watched."""
     off_since: Mapping[VmId, datetime | None] = field(default_factory=dict)

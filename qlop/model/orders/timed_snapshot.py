@@ -18,6 +18,9 @@ TAKE_WITHIN = timedelta(minutes=2)
 OLD = timedelta(days=30)
 """When a snapshot without an end is old. It keeps all data that was overwritten since then."""
 
+BEFORE_UPDATE = "update-"
+"""The beginning of ``first`` for qlop's own snapshot before an update of packages."""
+
 _MARK = re.compile(r"Taken by qlop for .*\nqlop-order=(\S+)\s*")
 
 
@@ -38,6 +41,13 @@ class KeepSnapshot(ReplicaOrder):
     first_at: datetime
     deletes: bool = False
     """A person wants it deleted now, whatever the health of the guest is."""
+    stays: bool | None = None
+    """A person keeps the snapshot of an update for good. It has no first order to revoke."""
+
+    @property
+    def is_before_update(self) -> bool:
+        """Return whether qlop has taken the snapshot by itself."""
+        return self.first.startswith(BEFORE_UPDATE)
 
     @property
     def description(self) -> str:

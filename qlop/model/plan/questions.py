@@ -62,6 +62,8 @@ class Questions:
     """Read these files in guests."""
     guest_runs: frozenset[RunPlace] = frozenset()
     """Read the records of runs in these guests."""
+    answering: frozenset[RunPlace] = frozenset()
+    """Read each time whether these guests answer, because their way back is to be deleted."""
     guest_systems: frozenset[RunPlace] = frozenset()
     """With ``guest_runs``: read whether these guests have apt, and when they have booted."""
     migrations: frozenset[MigrationQuestion] = frozenset()

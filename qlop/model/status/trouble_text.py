@@ -72,7 +72,7 @@ def reset_remedy(name: str) -> Remedy:
         _IF_IT_HANGS,
         "press Reset on the page of qlop, or run ",
         command("qlop", "restart", name, "--reset"),
-        ". Data that it has not written yet is then lost.",
+        ". Data that it has not written yet is then lost. If the reset fails, use Stop and Start in PVE.",
     )
 
 

@@ -26,6 +26,7 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.plan.questions import Questions
 from qlop.model.subject import SURVIVE_KINDS, SubjectKind
+from qlop.observer.plan_questions.answering import AnsweringReader
 from qlop.observer.plan_questions.backup_contents import BackupContentReader
 from qlop.observer.plan_questions.backup_search import BackupSearcher
 from qlop.observer.plan_questions.guest_permissions import GuestPermissionReader
@@ -63,6 +64,7 @@ class AnswerReader:
         self._systems = SystemReader(RunReader(api, logins), clock, lambda: self._guest_runs.found)
         self._guest_systems = InGuestReader(self._systems.read, is_busy=lambda _: False)
         self._boots = InGuestReader(partial(read_boot, api, clock), is_busy=lambda _: True)
+        self._answering = AnsweringReader(api, RunReader(api, logins).runs)
         self._images = ImageReader(api)
         self._guest_tasks = GuestTaskReader(api)
         self._last_runs = LastRunReader(api)
@@ -191,6 +193,7 @@ class AnswerReader:
         await self._backup_contents.read_due(now, asked.backup_contents, overview)
         await self._guest_runs.read_due(now, asked.guest_runs)
         await self._guest_systems.read_due(now, self._systems.answering(asked.guest_systems))
+        await self._answering.read_due(now, asked.answering)
         await self._boots.read_due(now, asked.boots)
         await self._images.read_due(now, asked, overview)
         await self.guest_files.read_due(now, asked.guest_files)
@@ -303,6 +306,7 @@ class AnswerReader:
             disabled_storages=self._disabled.found,
             guest_runs=self._guest_runs.found,
             guest_systems=self._guest_systems.found,
+            answering=self._answering.found,
             boots=self._boots.found,
             images=self._images.found,
             guest_files=self.guest_files.found,

@@ -47,6 +47,18 @@ if test -e "/boot/vmlinuz-$(uname -r)"; then
   test "$(ls -v /boot/vmlinuz-* | tail -n 1)" = "/boot/vmlinuz-$(uname -r)" || echo 1 > "$1/reboot"
 fi
 """
+_REMARKS = r"""touch "$1/remarks"
+if test -d /var/lib/apt/lists/partial; then
+  find /var/lib/apt/lists -maxdepth 1 -name '*security*Release' -mtime -90 | grep -q . || printf ' no-security' >> "$1/remarks"
+fi
+if test -e /proc/self/maps; then
+  for maps in $(grep -l -s -E ' /(usr/)?lib[^ ]*\.so[.0-9]*(\.dpkg-new)? \(deleted\)$' /proc/[0-9]*/maps); do
+    cat "$(dirname "$maps")/comm"
+  done | tr -c 'A-Za-z0-9._\n-' _ | sort -u | head -n 20 | sed 's/^/ restart=/' | tr -d '\n' >> "$1/remarks"
+fi
+"""
+"""Debian restarts no program after an update of its library, and asks for no reboot. apt succeeds
+without a source of security updates, and gives each list the time that it has on its server."""
 
 
 def log_path(kind: RunKind) -> str:
@@ -101,7 +113,7 @@ def run(action: RunAction, heading: str) -> str:
     summary = ""
     if action.run in {RunKind.UPDATE, RunKind.UPDATE_CHECK}:
         cause = f"grep -a -E '{_APT_CAUSE}' {log} | head -n 1"
-        summary = """$(grep -a ' not upgraded' "$1/updates" | head -n 1)"""
+        summary = """$(grep -a ' not upgraded' "$1/updates" | head -n 1)$(cat "$1/remarks")"""
 
     def record(rest: str) -> str:
         others = f"grep -a -v '^{action.run.value} ' {RECORDS}"
@@ -150,7 +162,7 @@ def update_job(kind: RunKind) -> str:
 grep '^Inst ' "$1/updates"
 grep -c '^Inst ' "$1/updates" > "$1/changes"
 {install}
-{_NEEDS_REBOOT}"""
+{_REMARKS}{_NEEDS_REBOOT}"""
 
 
 def provision_job(action: RunAction, digest: str) -> str:

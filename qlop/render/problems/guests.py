@@ -18,6 +18,7 @@ from qlop.model.status.problem import DOWN, Delay, Doubt, Problem, Problems, Pro
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
 from qlop.model.status.waits import Unseen, backup_keys, key_of, need_in
+from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.render.problems import nodes
 from qlop.render.status_tables import is_unseen
@@ -49,6 +50,11 @@ def down_key(guest: GuestRecord) -> str:
 
 
 def _guest_down(status: Status, guest: GuestRecord, outage: Outage) -> Problem:
+    updates = [timed.order for timed in guest.timed_snapshots if timed.order.is_before_update]
+    if updates and outage.cause in {Cause.HUNG, Cause.UNHEALTHY}:
+        last = max(updates, key=lambda order: order.first_at)
+        hint = f"Its packages were updated at {utc_text(last.first_at)}, after snapshot {last.snapshot}."
+        outage = replace(outage, detail=f"{outage.detail} {hint}".strip())
     problem = problem_of(outage, down_key(guest), Proof.WORKING)
     troubled = guest.troubled
     if troubled is not None:

@@ -25,7 +25,14 @@ from qlop.rules.builder import backoff
 from qlop.rules.builder.capacity import Capacity, promised_bytes, storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, in_sequence, on_guest
-from qlop.rules.changes import ha_move, leftovers, pending_changes, power, replication_targets
+from qlop.rules.changes import (
+    ha_move,
+    leftovers,
+    pending_changes,
+    power,
+    replication_targets,
+    ways_to_move,
+)
 from qlop.rules.config import allowed_changes, can_start, device_check
 from qlop.rules.ownership import ha, ownership
 from qlop.rules.ownership.marks import config_of
@@ -144,8 +151,9 @@ def _why_not_movable(
     return (
         unread
         or local_device_hold(guest, have, builder.source.observed)
-        or unmovable_disks_hold(guest, builder.source.observed)
+        or unmovable_disks_hold(builder, guest)
         or replication_targets.unread_hold(builder, guest)
+        or snapshot_hold(builder, guest, needs_live=True)
         or ha_move.unread_hold(builder, guest)
     )
 
@@ -370,10 +378,35 @@ UNLINK = (
 )
 
 
+def snapshot_hold(builder: PlanBuilder, guest: ObservedGuest, *, needs_live: bool) -> Held | None:
+    """Return why its snapshots keep a guest from moving in its present state."""
+    if "parent" not in config_of(guest).options:
+        return None
+    in_snapshots = ways_to_move.in_snapshots(builder, guest)
+    if held := unmovable_disks_hold(builder, guest, in_snapshots):
+        return held
+    why = ways_to_move.why_not_live(guest, builder.source.observed, in_snapshots)
+    if not (why and needs_live and mode_of(guest) is MigrationMode.ONLINE):
+        return None
+    return Held(
+        reason=Hold.UNSUPPORTED_CHANGE,
+        message=f"The guest can't move live, because {why}.",
+        remedy=remedy_if_not_live(builder, guest),
+    )
+
+
+def remedy_if_not_live(builder: PlanBuilder, guest: ObservedGuest) -> str:
+    """Return what lets a VM move that PVE can't migrate while it runs."""
+    if way := ways_to_move.way_to_end_snapshots(builder, guest):
+        return f"{way} Or shut the guest down in PVE, and start it again when it has moved."
+    return "Shut it down in PVE. Start it again when it has moved."
+
+
 def unmovable_disks_hold(
-    guest: ObservedGuest, observed: Observed, in_snapshots: Collection[str] = ()
+    builder: PlanBuilder, guest: ObservedGuest, in_snapshots: Collection[str] = ()
 ) -> Held | None:
     """Return why a local volume can't move. Unused volumes move with the guest too."""
+    observed = builder.source.observed
     have, is_container = config_of(guest), guest.kind is GuestKind.CONTAINER
     used = [disk.volume for disk in have.disks.values() if disk.storage and not disk.is_cdrom]
     if is_container and "parent" in have.options:
@@ -392,7 +425,7 @@ def unmovable_disks_hold(
             remedy = UNLINK
         elif volume in in_snapshots and not keeps:
             why = "has snapshots, and PVE can't move them from this storage"
-            remedy = (
+            remedy = ways_to_move.way_to_end_snapshots(builder, guest) or (
                 "Delete the snapshots in PVE. If the manifest has any, remove them there first."
             )
         elif is_container and owner and owner != guest.vmid:

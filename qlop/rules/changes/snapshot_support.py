@@ -9,7 +9,7 @@ from collections import Counter
 
 from qlop.model.archives.retention import is_scheduled
 from qlop.model.guest.device import is_local_path
-from qlop.model.guest.guest import Disk, GuestKind
+from qlop.model.guest.guest import Disk, GuestKind, Power
 from qlop.model.ids import StorageId
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
@@ -18,6 +18,7 @@ from qlop.model.reading import Known
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import MIB, format_size
 from qlop.rules.builder.capacity import Capacity, storage_on
+from qlop.rules.ownership.marks import config_of
 
 SNAPSHOTS_MAX = 20
 """How many snapshots a guest may have before qlop takes no more. PVE has no limit, but every
@@ -80,6 +81,30 @@ def refusal(
                 why += f", and each snapshot on LVM needs {format_size(doubled[name])}"
             return why
     return ""
+
+
+def pausing_disk(guest: ObservedGuest, observed: Observed) -> str:
+    """Return the disk for which QEMU stands still while it takes or deletes a snapshot, or "".
+
+    The snapshot is inside the qcow2 file. Over a network, that work takes minutes or hours
+    (footnote 2 of the storage types in PVE's manual).
+    """
+    if guest.kind is not GuestKind.VM or guest.power is Power.STOPPED:
+        return ""
+    for slot, disk in sorted(config_of(guest).disks.items()):
+        is_small = disk.is_cdrom or slot.startswith(("efidisk", "tpmstate"))
+        if is_small or disk.storage is None or _format(disk) != "qcow2":
+            continue
+        storage = storage_on(observed, disk.storage, guest.node)
+        if storage is not None and storage.shared and storage.holds_files:
+            return f"{slot} is qcow2 on {disk.storage}"
+    return ""
+
+
+def pause_note(guest: ObservedGuest, observed: Observed) -> str:
+    """Return the same as the end of the reason of an action."""
+    disk = pausing_disk(guest, observed)
+    return f"; taking and deleting a snapshot pause the VM, because {disk}" if disk else ""
 
 
 def volume_remedy(guest: ObservedGuest, have: GuestConfig, observed: Observed) -> str:

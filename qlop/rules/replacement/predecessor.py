@@ -24,14 +24,16 @@ from qlop.model.messages.text import not_ready_text, sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Converged, Held, Hold
+from qlop.rules.builder.approvals import approval_hold
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.builder.proposal import Proposal, precondition_of, unchanged_guest
+from qlop.rules.builder.proposal import Proposal, in_sequence, precondition_of, unchanged_guest
 from qlop.rules.changes import power
 from qlop.rules.config import existing_volumes
 from qlop.rules.ownership.lineage import was_used
 from qlop.rules.ownership.marks import config_of, mark_of
 from qlop.rules.ownership.ownership import previous
 from qlop.rules.preconditions.readiness import readiness_of
+from qlop.rules.preconditions.signs_of_life import Life, sign_of
 from qlop.rules.replacement import approved_time, blockers, handover, unwanted
 
 
@@ -169,6 +171,21 @@ def last_guest_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGue
         message=f"The guest was {why}. It is not changed while {want.name} has no guest in use.",
         remedy=f"For details: `qlop explain {want.name}`.",
     )
+
+
+def last_look(builder: PlanBuilder, replica: ReplicaId, deletion: ProposedAction) -> Held | None:
+    """Return the question before a replaced guest is deleted, if the guest in use may be down."""
+    want, active = builder.wanted.get(replica), builder.ownership.owned.get(replica)
+    if want is None or active is None or want.power is not Power.RUNNING:
+        return None
+    sign = sign_of(builder, active, want)
+    if sign.life is not Life.DOWN:
+        return None
+    doubt = f"guest {active.vmid}, which has replaced it, does not answer"
+    (planned,) = in_sequence(
+        [replace(deletion, reason=f"{deletion.reason}; but {doubt}")], *replica
+    )
+    return approval_hold(builder, planned, f"to delete the guest, because {doubt}")
 
 
 def retire(

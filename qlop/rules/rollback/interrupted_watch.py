@@ -5,6 +5,7 @@ A person, a backup or the node may stop a watched guest. The watch begins again 
 
 from datetime import datetime
 
+from qlop.model.action.traits import kept_running
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.observed.state import ObservedGuest
@@ -26,9 +27,7 @@ def is_paused(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) ->
     if guest.power in {Power.RUNNING, Power.UNKNOWN}:
         return False
     off = why_off(builder, guest, must_know=not trial.failed)
-    if (slow := power_tasks.slow_shutdown(builder, guest)) and power_tasks.is_person(
-        builder, slow.user
-    ):
+    if power_tasks.slow_shutdown(builder, guest):
         return True  # PVE does not start a guest whose reboot has timed out.
     return off.cause is not Cause.CRASH and not (
         trial.failed and off.cause in {Cause.QLOP, Cause.UNKNOWN}
@@ -66,6 +65,12 @@ def resumed_at(
         for task in power_tasks.recent(builder, guest)
         if task.verb in _INTERRUPTIONS and task.started_at - ahead > applied_at
     ]
-    if ends or builder.source.has_booted_since(guest.node, applied_at + ahead):
+    # After a reboot that has timed out, only the next start completes the change.
+    was_slow = any(
+        kept_running(task.exit_status)
+        for task in power_tasks.recent(builder, guest)
+        if task.verb in power_tasks.REBOOTS
+    )
+    if ends or was_slow or builder.source.has_booted_since(guest.node, applied_at + ahead):
         ends += filter(None, [started_after(builder, guest, applied_at)])
     return max(ends, default=None)

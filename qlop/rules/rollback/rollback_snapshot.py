@@ -20,6 +20,7 @@ from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.capacity import storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import snapshot_support, snapshots
+from qlop.rules.preconditions.signs_of_life import Life, sign_of
 
 
 def prepare(
@@ -69,7 +70,8 @@ def prepare(
                 have,
                 name,
                 memory=memory,
-                reason="the change that follows can then be undone",
+                reason="the change that follows can then be undone"
+                + snapshot_support.pause_note(guest, builder.source.observed),
             ),
             role=TrialRole.SNAPSHOT,
         )
@@ -123,17 +125,34 @@ def cleanup(
     replica, history = want.replica, builder.source.history
     names = history.leftovers.get(replica, frozenset())
     names -= history.kept_snapshots.get(replica, frozenset())
+    names -= history.update_snapshots.get(replica, {}).keys()  # These have an end of their own.
     if not names or builder.trial(want, guest) is not None or replica in history.lost:
         return ()
     if not isinstance(guest.snapshots, Known):
         return ()
     names -= needed_by_replication(builder, want, guest).keys()
     names -= undeletable_with_tpm(builder, want, guest, have).keys()
-    return tuple(
+    steps = tuple(
         _deletion(want, guest, have, snapshot, "the change is complete")
         for snapshot in guest.snapshots.value
         if snapshot.ours and snapshot.name in names and snapshot.name not in want.snapshots.keep
     )
+    if not steps or _awaits_window(builder, want, guest):
+        return ()
+    if want.power is Power.RUNNING and sign_of(builder, guest, want).life is Life.DOWN:
+        return ()
+    return steps
+
+
+def _awaits_window(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
+    """Return whether a deletion would pause the VM outside its windows.
+
+    Without windows, the deletion belongs to the change, whose plan has named the pause.
+    """
+    if not (want.windows and snapshot_support.pausing_disk(guest, builder.source.observed)):
+        return False
+    is_open, _ = builder.window(want.windows)
+    return not is_open
 
 
 def note(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> str:
@@ -146,6 +165,8 @@ def note(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: G
     leftovers = builder.source.history.leftovers.get(want.replica, frozenset())
     stuck = undeletable_with_tpm(builder, want, guest, have)
     notes += [why for name, why in stuck.items() if name in leftovers]
+    if leftovers and _awaits_window(builder, want, guest):
+        notes.append("qlop deletes its snapshots only in a window, because that pauses the VM")
     if rollback.mode is RollbackMode.NONE or not isinstance(guest.snapshots, Known):
         return "; ".join(notes)
     needed_room = builder.capacity.was_used

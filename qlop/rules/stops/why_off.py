@@ -123,6 +123,11 @@ def _from_tasks(
         return Off(Cause.PERSON, rollback.user, rollback.started_at - builder.source.cluster_ahead)
     if guest.power is Power.UNKNOWN or (task is None and not must_know):
         return Off(Cause.UNKNOWN)
+    slow = power_tasks.slow_shutdown(builder, guest) if guest.power is Power.STOPPED else None
+    if slow and slow.verb in REBOOTS and not power_tasks.is_person(builder, slow.user):
+        if slow.upid != memory.recalled(builder, guest, memory.OUTLIVED):
+            # PVE does not start a guest whose reboot has timed out.
+            return Off(Cause.QLOP, slow.user, slow.started_at - builder.source.cluster_ahead, slow)
     if _is_rebooting(builder, guest, task):
         return Off(Cause.UNKNOWN, is_settling=True)
     if (

@@ -314,3 +314,35 @@ def test_run_is_not_restarted_with_the_services(tmp_path: Path) -> None:
         assert guest.run("cat /srv/runs") == "run\n"
         if HAS_SYSTEMD:
             assert guest.run("journalctl -o cat | grep -c 'Started qlop-run'") == "1\n"
+
+
+def test_program_with_a_replaced_library_is_named_without_a_reboot(machine: Machine) -> None:
+    with_real_apt(machine)
+    machine.sh(
+        "cp /usr/lib/*/libm.so.6 /usr/lib/libapp.so.1;"
+        " LD_PRELOAD=/usr/lib/libapp.so.1 setsid sleep 600 >/dev/null 2>&1 </dev/null &"
+        " until grep -qs libapp $(pgrep -x sleep | sed 's,.*,/proc/&/maps,') /dev/null; do :; done"
+    )
+    offer(machine, "mkdir -p app/usr/lib; cp /usr/lib/libapp.so.1 app/usr/lib")
+    assert run(machine, replace(RUN, run=RunKind.UPDATE_CHECK)).old_programs == ()
+
+    update = run(machine, replace(RUN, run=RunKind.UPDATE))
+
+    assert (update.error, update.old_programs, update.needs_reboot) == ("", ("sleep",), False)
+
+
+@pytest.mark.parametrize(("days", "lacks"), [(None, True), (1, False), (200, True)])
+def test_missing_or_dead_source_of_security_updates_is_noticed(machine, days, lacks) -> None:
+    with_real_apt(machine)
+    if days is not None:
+        machine.sh(
+            "cp -r /srv/apt /srv/security; cd /srv/security;"
+            ' { date -uR | sed "s/^/Date: /"; echo SHA256:;'
+            ' echo " $(sha256sum <Packages | cut -c-64) $(wc -c <Packages) Packages"; } > Release;'
+            f" touch -d '{days} days ago' Release;"
+            " echo 'deb [trusted=yes] copy:/srv/security ./' >> /etc/apt/sources.list"
+        )
+
+    check = run(machine, replace(RUN, run=RunKind.UPDATE_CHECK))
+
+    assert (check.error, check.lacks_security) == ("", lacks)

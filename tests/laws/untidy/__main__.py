@@ -1,6 +1,6 @@
 """Let a node die on many untidy sites, and print each violation of the law.
 
-python -m tests.laws.untidy --sites 300 --seed 7 [--jobs 2] [--only 12,31] [--transcript]
+python -m tests.laws.untidy --sites 300 --seed 7 [--jobs 2] [--only 12,31] [--transcript] [--failover]
 """
 
 import argparse
@@ -11,13 +11,13 @@ import multiprocessing
 import sys
 import tempfile
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 import pytest
 
 from qlop.system import workers
-from tests.laws.untidy import drawing, law
+from tests.laws.untidy import drawing, failover, law
 from tests.warm_start import programs
 
 _say = functools.partial(print, flush=True)
@@ -30,7 +30,8 @@ def main() -> int:
     counts: Counter[str] = Counter()
     steps: Counter[int] = Counter()
     failed = []
-    for number, result in _results(options.seed, numbers, options.jobs):
+    play = functools.partial(_play_failover if options.failover else _play, options.seed)
+    for number, result in _results(play, numbers, options.jobs):
         if options.transcript:
             _say(f"=== site {number}", *result.transcript, sep="\n")
         for fault in result.faults:
@@ -57,6 +58,7 @@ def _options() -> argparse.Namespace:
     parser.add_argument("--jobs", type=int, default=1, help="the number of processes")
     parser.add_argument("--only", type=_numbers, help="the numbers of the sites, with commas")
     parser.add_argument("--transcript", action="store_true", help="print each step and message")
+    parser.add_argument("--failover", action="store_true", help="play the work after a failover")
     return parser.parse_args()
 
 
@@ -64,8 +66,9 @@ def _numbers(text: str) -> list[int]:
     return [int(number) for number in text.split(",")]
 
 
-def _results(seed: int, numbers: Sequence[int], jobs: int) -> Iterator[tuple[int, law.Result]]:
-    play = functools.partial(_play, seed)
+def _results(
+    play: Callable, numbers: Sequence[int], jobs: int
+) -> Iterator[tuple[int, law.Result]]:
     gc.freeze()  # The collector need not visit the imported modules again and again.
     gc.set_threshold(50_000)
     with _warm_workers():
@@ -88,6 +91,11 @@ def _warm_workers() -> Iterator[None]:
 def _play(seed: int, number: int) -> tuple[int, law.Result]:
     with tempfile.TemporaryDirectory() as root:
         return number, law.play(Path(root), drawing.draw(seed, number))
+
+
+def _play_failover(seed: int, number: int) -> tuple[int, law.Result]:
+    with tempfile.TemporaryDirectory() as root:
+        return number, failover.play(Path(root), failover.draw(seed, number))
 
 
 if __name__ == "__main__":

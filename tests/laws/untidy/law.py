@@ -152,7 +152,7 @@ def bring_home(site: UntidySite, known: Collection[tuple[str, str]] = ()) -> Non
         if any(person.LOWER_RESERVE in remedy for remedy in remedies):
             person.give_up_reserve(site)
         if any(person.FAILBACK in remedy for remedy in remedies):
-            person.run(site, person.FAILBACK)
+            person.fail_back(site)
         else:
             person.follow(site, " ".join(remedies))
         site.wait(40)

@@ -33,6 +33,18 @@ def run(site: UntidySite, line: str) -> str:
     return shown
 
 
+def fail_back(site: UntidySite) -> None:
+    """Run the failback. Look at the console of each guest for which its plan asks that."""
+    shown = " ".join(run(site, FAILBACK).split())
+    flags = []
+    for vmid in dict.fromkeys(re.findall(r"`--works (\d+)`", shown)):
+        guest = site.world.guests[int(vmid)]
+        if site.witness.working(name_of(guest)) or not guest.is_running:
+            flags.append(f"--works {vmid}")
+    if flags:
+        run(site, f"{FAILBACK} {' '.join(flags)}")
+
+
 def proposed_flags(shown: str, wanted: Collection[str]) -> str:
     """Return the first flag that the plan names for each wanted guest, by its name or VMID."""
     flags: dict[str, str] = {}

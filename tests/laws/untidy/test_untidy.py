@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from tests.inherited.site import part
-from tests.laws.untidy import drawing, law
+from tests.laws.untidy import drawing, failover, law
 from tests.laws.untidy.drawing import USER, VICTIM, Layout
 
 pytestmark = [pytest.mark.real, pytest.mark.slow(reason="runs a daemon")]
@@ -18,6 +18,15 @@ def test_drawn_site_keeps_its_promises_and_ends_as_before(tmp_path, pytestconfig
     seed = int(pytestconfig.option.hypothesis_seed)
 
     result = law.play(tmp_path, drawing.draw(seed, number))
+
+    assert result.faults == [], result.text()
+
+
+@pytest.mark.parametrize("number", range(6))
+def test_work_after_a_failover_keeps_the_last_data(tmp_path, pytestconfig, number):
+    seed = int(pytestconfig.option.hypothesis_seed)
+
+    result = failover.play(tmp_path, failover.draw(seed, number))
 
     assert result.faults == [], result.text()
 

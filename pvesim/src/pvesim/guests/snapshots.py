@@ -3,6 +3,7 @@
 It follows ``PVE/AbstractConfig.pm`` of ``pve-guest-common``.
 """
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 
 from pvesim.core.call import Call, Handlers, check_lock, write
@@ -200,6 +201,24 @@ def _freeze_and_copy(call: Call, task: Task, guest: Guest, name: str) -> Worker:
         volumes.reserve_for_snapshot(world, volume, name)
         volume.snapshots[name] = world.saved(volume.software)
     yield world.spec.timing.snapshot_s
+    yield from _stand_still(world, guest)
+
+
+def _stand_still(world: World, guest: Guest) -> Iterator[float]:
+    """Block a running VM while QEMU works on the snapshots inside its qcow2 files on a NAS."""
+    run = guest.run
+    size = 0
+    for _, volume in _saved_volumes(world, guest, guest.config):
+        if volume.format == "qcow2" and world.storages[volume.storage].type in {"nfs", "cifs"}:
+            size += volume.size_bytes
+    seconds = size / 2**30 * world.spec.timing.qcow2_pause_s_per_gib
+    if run is None or run.hung or not seconds:
+        return
+    run.hung = True
+    try:
+        yield seconds
+    finally:
+        run.hung = False
 
 
 def _drop(world: World, guest: Guest, section: dict[str, str], name: str) -> None:
@@ -407,6 +426,7 @@ def _delete(call: Call, task: Task) -> Worker:
     write(world, guest)
     world.release_lock(task, guest_lock(call.vmid))
     yield world.spec.timing.snapshot_s
+    yield from _stand_still(world, guest)
     yield from world.hold(task, guest_lock(call.vmid))
     _drop(world, guest, section, name)
     for other in (guest.config, *guest.snapshots.values()):

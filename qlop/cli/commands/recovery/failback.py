@@ -60,6 +60,15 @@ class FailbackOptions:
             " May be given several times.",
         ),
     ] = None
+    works: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--works",
+            metavar="NAME",
+            help="You have seen that nothing is wrong with this guest, although it gives qlop no answer."
+            " May be given several times.",
+        ),
+    ] = None
     stay: Annotated[
         bool, typer.Option("--stay", help="Leave all working guests where they are, for good.")
     ] = False
@@ -104,7 +113,7 @@ def failback(
 
     The command shows its plan, asks, and prints at most one block for root. The old disks have the
     last data from before the failure. They are freed only if you confirm that, and if the guest in
-    use has a sound backup. After an interruption, run the same command again.
+    use is not down and has a sound backup. After an interruption, run the same command again.
 
     Exit codes: 0 all is done, 2 a dry run has steps, 3 guests are left for later, 1 error.
     """
@@ -113,6 +122,7 @@ def failback(
         skip=frozenset(chosen.skip or ()),
         rescue=frozenset(chosen.rescue or ()),
         not_replaced=frozenset(chosen.not_replaced or ()),
+        works=frozenset(chosen.works or ()),
         stays=chosen.stay,
         frees=chosen.frees or not chosen.yes,
         restarts=chosen.restarts or not chosen.yes,

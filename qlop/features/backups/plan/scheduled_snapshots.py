@@ -61,6 +61,7 @@ def plan_scheduled(
     if due is not None and is_taken:
         name = snapshot_name(due, schedule.zone)
         reason = f"scheduled ({schedule.text})"
+        reason += snapshot_support.pause_note(guest, builder.source.observed)
         steps += (snapshots.creation_step(want, guest, have, name, memory=False, reason=reason),)
     if why and (remedy := snapshot_support.volume_remedy(guest, have, builder.source.observed)):
         why = f"{why}. {remedy}"

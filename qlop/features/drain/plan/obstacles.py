@@ -10,15 +10,13 @@ from qlop.model.action.traits import kept_running
 from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.owner_mark import is_ours
-from qlop.model.ids import StorageId
 from qlop.model.messages.text import sentence
-from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules import stranded_actions
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.changes import migration, power, replication_targets
+from qlop.rules.changes import migration, power, replication_targets, ways_to_move
 from qlop.rules.config import device_check
 from qlop.rules.ownership import marks, ownership
 from qlop.rules.ownership.marks import config_of
@@ -41,17 +39,8 @@ def examine(builder: PlanBuilder, moves: Sequence[Move]) -> None:
         move.held = _state_hold(builder, move) or _plan_hold(builder, move)
         if move.held is not None:
             continue
-        guest, have = move.guest, config_of(move.guest)
-        asked.append(
-            MigrationQuestion(
-                vmid=guest.vmid,
-                kind=guest.kind,
-                node=guest.node,
-                power=guest.power,
-                digest=have.digest,
-                is_ha=power.is_ha_managed(guest),
-            )
-        )
+        guest = move.guest
+        asked.append(ways_to_move.question(guest))
         check = builder.source.observed.migrations.get(guest.vmid)
         if isinstance(check, Unknown):
             move.held = Held(
@@ -66,7 +55,7 @@ def examine(builder: PlanBuilder, moves: Sequence[Move]) -> None:
             move.held = held
             continue
         move.not_live = _not_live(builder, move)
-        move.held = _hardware_hold(builder, move) or _interruption_hold(move)
+        move.held = _hardware_hold(builder, move) or _interruption_hold(builder, move)
         move.held = move.held or _first_copy_hold(builder, move)
     builder.ask(Questions(migrations=frozenset(asked)))
 
@@ -164,7 +153,7 @@ def _hardware_hold(builder: PlanBuilder, move: Move) -> Held | None:
         )
     if held := device_check.tie_hold(move.want, guest, have):
         return replace(held, reason=Hold.DRAIN)
-    if held := migration.unmovable_disks_hold(guest, observed, move.check.in_snapshots):
+    if held := migration.unmovable_disks_hold(builder, guest, move.check.in_snapshots):
         return replace(held, reason=Hold.DRAIN)
     if move.check.companions and not move.is_moved_by_ha:
         return blocked(
@@ -199,19 +188,7 @@ def _not_live(builder: PlanBuilder, move: Move) -> str:
         return f"it uses the mapped device {move.check.mapped_devices[0]}"
     if devices := _ONLY_WHILE_RUNNING.intersection(move.check.devices):
         return f"it uses {min(devices)}"
-    guest, observed = move.guest, builder.source.observed
-    disks = config_of(guest).disks.values()
-    left_out = {disk.volume for disk in disks if disk.properties.get("replicate") == "0"}
-    for volume in move.check.in_snapshots:
-        if not (
-            replication_targets.jobs_of(guest, observed)
-            and replication_targets.is_replicable(
-                StorageId(volume.partition(":")[0]), guest, observed
-            )
-            and volume not in left_out
-        ):
-            return f"its local disk {volume} has snapshots"
-    return ""
+    return ways_to_move.why_not_live(move.guest, builder.source.observed, move.check.in_snapshots)
 
 
 def has_failed(builder: PlanBuilder, move: Move) -> bool:
@@ -224,7 +201,7 @@ def _errors(builder: PlanBuilder, move: Move) -> list[str]:
     return [one.message for action, one in failures if does(action, Verb.MIGRATE, move.name)]
 
 
-def _interruption_hold(move: Move) -> Held | None:
+def _interruption_hold(builder: PlanBuilder, move: Move) -> Held | None:
     if move.runs_qlop and move.mode is not MigrationMode.ONLINE:
         return Held(
             reason=Hold.RUNS_QLOP,
@@ -237,6 +214,6 @@ def _interruption_hold(move: Move) -> Held | None:
     if move.not_live and not may_stop:
         return blocked(
             f"The guest can't move live, because {move.not_live}.",
-            "Shut it down in PVE. Start it again when it has moved.",
+            migration.remedy_if_not_live(builder, move.guest),
         )
     return None

@@ -19,6 +19,7 @@ from qlop.rules.builder.proposal import Proposal
 from qlop.rules.preconditions.readiness import condition_of
 from qlop.rules.rollback import interrupted_watch
 from qlop.rules.rollback import trial as trials
+from qlop.rules.stops import power_tasks
 
 ANSWER_WITHIN = timedelta(minutes=10)
 """The least time for a boot, which may check the file systems."""
@@ -32,6 +33,14 @@ def is_silent(target: RunGuest) -> bool:
     if target.place.address:
         return target.unread not in {"", NO_LOGIN, NOT_READ.reason}
     return agent_limits.SILENT in target.unread
+
+
+def is_shutting_down(builder: PlanBuilder, target: RunGuest) -> bool:
+    """Return whether a guest may still follow a reboot that has timed out."""
+    if power_tasks.slow_shutdown(builder, target.guest) is None:
+        return False
+    builder.replan_at(builder.source.now + _VERDICT_WITHIN)
+    return True
 
 
 def answers_with_error(target: RunGuest) -> bool:
@@ -75,6 +84,8 @@ def is_awaited(builder: PlanBuilder, target: RunGuest) -> bool:
     trial = builder.trial(target.want, target.guest)
     if trial is None or trial.bad or trial.run is None or trial.run.kind is not RunKind.UPDATE:
         return False
+    if is_shutting_down(builder, target):
+        return True
     limit = _answer_limit(builder, target, trial) + _VERDICT_WITHIN
     if builder.source.now >= limit:
         return False  # A guest on a dead node gets no verdict, and would block the round.

@@ -1,5 +1,6 @@
 """Say why a round of patching leaves out a guest, and what a person can do about it."""
 
+from collections import Counter
 from dataclasses import replace
 
 from qlop.features.software.plan import unreachable
@@ -9,14 +10,20 @@ from qlop.model.features.software import PatchedGuest, PatchSetup, PatchState
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.guest_run import NO_LOGIN
 from qlop.model.guest.option import is_windows
+from qlop.model.ids import StorageId
 from qlop.model.messages.text import sentence
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
+from qlop.model.units import rounded_size
 from qlop.model.verdict import Hold
 from qlop.rules.builder import missing_privilege
+from qlop.rules.builder.capacity import storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import snapshot_support
+from qlop.rules.new_vmid import first_backup
 from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions.signs_of_life import checks_application
 from qlop.rules.preconditions.suspend import hold_of_guest
 
 _WINDOWS = "It runs Windows."
@@ -85,14 +92,48 @@ def by_reads(builder: PlanBuilder, target: RunGuest) -> PatchedGuest | None:
     return None
 
 
+def _lack_for_days(builder: PlanBuilder, target: RunGuest) -> str:
+    """Return which storage lacks the room for a snapshot that stays for days, beside the others."""
+    if checks_application(builder, target.want):
+        return ""
+    keeping = [target.guest]
+    for replica, names in builder.source.history.update_snapshots.items():
+        other = builder.ownership.owned.get(replica)
+        if other is not None and other is not target.guest and isinstance(other.snapshots, Known):
+            if any(snapshot.name in names for snapshot in other.snapshots.value):
+                keeping.append(other)
+    for name in sorted(_growth(target.guest)):
+        storage = storage_on(builder.source.observed, name, target.guest.node)
+        assert storage is not None, "a snapshot is possible"
+        sharing = (guest for guest in keeping if storage.shared or guest.node == storage.node)
+        needed = sum(_growth(guest)[name] for guest in sharing)
+        if needed > builder.capacity.storage_free(storage):
+            return (
+                f"storage {name} needs {rounded_size(needed)} free for the snapshots of three days"
+            )
+    return ""
+
+
+def _growth(guest: ObservedGuest) -> Counter[StorageId]:
+    """Return how much a snapshot is assumed to grow in three days: a twentieth of each disk."""
+    sizes: Counter[StorageId] = Counter()
+    for disk in config_of(guest).disks.values():
+        if disk.storage and not disk.is_cdrom:
+            sizes[disk.storage] += (disk.size_bytes or 0) // 20
+    return sizes
+
+
 def for_now(builder: PlanBuilder, target: RunGuest) -> PatchedGuest | None:
     """Return the row of a guest that is suspended, or can't get its snapshot."""
     guest, updates = target.guest, target.service.os_updates
     if held := hold_of_guest(builder.orders, target.want, (guest.node,)):
         return _row(target, held.message, "End this order before the window.")
+    if first_backup.due(builder, target.want, guest) is not None:
+        backup = f"Wait for its first backup, or run `qlop backup {target.want.name}`."
+        return _row(target, "It has no backup since its recovery.", backup)
     if updates is None or not updates.takes_snapshot:
         return None
-    if target.want.replica in builder.source.history.leftovers:
+    if builder.trial(target.want, guest) is not None:
         return None  # Its own snapshot may have taken the last room.
     needed_room = builder.capacity.was_used
     why = snapshot_support.refusal(
@@ -102,6 +143,7 @@ def for_now(builder: PlanBuilder, target: RunGuest) -> PatchedGuest | None:
         builder.capacity,
         memory=target.service.rollback.memory,
     )
+    why = why or _lack_for_days(builder, target)
     if not builder.window(updates.windows)[0]:
         builder.capacity.was_used = needed_room  # Or each cycle of the month needs a new plan.
     if not why:

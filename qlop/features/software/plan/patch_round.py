@@ -15,7 +15,7 @@ from qlop.model.features.software import PatchedGuest, PatchRound, PatchState
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState, run_fingerprint
 from qlop.model.history.trial import TrialResult
 from qlop.model.ids import GuestName
-from qlop.model.messages.text import sentence
+from qlop.model.messages.text import first_names, sentence
 from qlop.model.reading import Known
 from qlop.model.times.windows import spans_around
 from qlop.model.verdict import Converged, held_in
@@ -118,7 +118,7 @@ class RoundPlan:
         failed: failed_runs.Failures,
     ) -> tuple[PatchedGuest, Proposal]:
         if row.state in {PatchState.UPDATED, PatchState.CURRENT}:
-            return row, Proposal()
+            return self._with_remarks(row, target), Proposal()
         if excluded := left_out.for_now(self._builder, target):
             return excluded, Proposal()
         if self._round is None or not self._round.is_open:
@@ -149,6 +149,23 @@ class RoundPlan:
         if check.changes or (check.needs_reboot and updates.may_reboot):
             return row
         return replace(row, state=PatchState.CURRENT, kept_back=check.kept_back)
+
+    def _with_remarks(self, row: PatchedGuest, target: RunGuest) -> PatchedGuest:
+        """Add why a guest may be open to attacks, although apt has nothing left to install."""
+        run = self._run(target, RunKind.UPDATE) or self._run(target, RunKind.UPDATE_CHECK)
+        if run is None:
+            return row
+        reasons, remedies = [], []
+        if run.lacks_security:
+            reasons.append("apt has no current source of security updates.")
+            remedies.append("Check its sources, and whether its release is still supported.")
+        system = self._builder.source.observed.guest_systems.get(target.guest.vmid)
+        booted_at = system.value.booted_at if isinstance(system, Known) else None
+        if run.old_programs and (booted_at is None or booted_at < run.at):
+            names = first_names(run.old_programs, 5)
+            reasons.append(f"These programs use a replaced library until their restart: {names}.")
+            remedies.append(f"Restart them, or run `qlop restart {row.name}`.")
+        return replace(row, reason=" ".join(reasons), remedy=" ".join(remedies))
 
     def _run(self, target: RunGuest, kind: RunKind) -> GuestRun | None:
         """Return the last run of a guest, if it belongs to this round."""

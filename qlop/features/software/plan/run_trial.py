@@ -59,6 +59,10 @@ def plan_trial(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -
 
 
 def _watch(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -> Proposal:
+    if after_update.is_shutting_down(builder, one):
+        return trials.verifying(
+            "The guest is still shutting down. qlop then starts it, and checks it."
+        )
     record = _record(one, run)
     if record is None and not one.unread:
         # The run never began, or a person has restored the guest. Nothing is left to undo.

@@ -39,7 +39,9 @@ class SystemReader:
         """Return the system of a guest."""
         runs = self.records().get(place.vmid)
         system = parse_release(await self.files.text(place, "/etc/os-release"))
-        if isinstance(runs, Known) and not any(run.needs_reboot for run in runs.value.values()):
+        if isinstance(runs, Known) and not any(
+            run.needs_reboot or run.old_programs for run in runs.value.values()
+        ):
             return system
         # PVE's uptime is the age of the process, which a reboot inside a VM does not end.
         uptime = re.match(r"[0-9]{1,9}", await self.files.text(place, "/proc/uptime"))

@@ -51,6 +51,8 @@ def parse_records(text: str) -> GuestRuns:
             changes=int(found["changes"] or 0),
             needs_reboot=found["reboot"] == "1",
             kept_back=_kept_back(found["error"]),
+            old_programs=tuple(re.findall(r" restart=([\w.-]{1,15})", found["error"])[:20]),
+            lacks_security=" no-security" in found["error"],
             error=_summary(printable(found["error"])) if found["state"] == "failed" else "",
         )
         for found in _RECORD.finditer(text[:RECORDS_CHARS_MAX])

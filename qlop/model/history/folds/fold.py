@@ -209,6 +209,7 @@ class HistoryFold:
                 restarted=frozenset(self._healing.orders),
                 bad=dict(self._trials.bad),
                 lost=frozenset(self._trials.lost),
+                update_snapshots=self._trials.update_snapshots(),
                 kept_snapshots=self._trials.kept_snapshots(),
                 leftovers=dict(self._trials.leftovers),
                 unprovisioned=dict(self._guest_runs.unprovisioned),

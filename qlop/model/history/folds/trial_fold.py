@@ -37,6 +37,7 @@ class Trials:
         self.leftovers: dict[ReplicaId, frozenset[str]] = {}
         self.unbooted: dict[VmId, frozenset[str]] = {}
         self._kept: dict[tuple[ReplicaId, RunKind], frozenset[str]] = {}
+        self._of_updates: dict[ReplicaId, dict[str, bool]] = {}
         self._vmids: dict[ReplicaId, VmId] = {}  # The guests to which the other fields apply.
 
     def kept_snapshots(self) -> dict[ReplicaId, frozenset[str]]:
@@ -46,6 +47,10 @@ class Trials:
             if existing := names & self.leftovers.get(replica, frozenset()):
                 found[replica] = existing | found.get(replica, frozenset())
         return found
+
+    def update_snapshots(self) -> dict[ReplicaId, dict[str, bool]]:
+        """Return the snapshots from before updates, and whether each update has failed."""
+        return {replica: dict(names) for replica, names in self._of_updates.items() if names}
 
     def judge(self, judged: TrialJudged) -> None:
         """Add the result of a trial."""
@@ -71,6 +76,8 @@ class Trials:
             self.lost.add(replica)
             if ended is not None and ended.run is not None:
                 self._kept[replica, ended.run.kind] = self.leftovers.get(replica, frozenset())
+                if ended.snapshot in self._of_updates.get(replica, {}):
+                    self._of_updates[replica][ended.snapshot] = True
 
     def end(self, in_flight: Inflight, finished: Finished) -> None:
         """Update the trial of a guest after the end of an action, successful or not."""
@@ -128,6 +135,9 @@ class Trials:
             self._kept.pop((replica, software.kind_of(intended)), None)
         if intended.role is not TrialRole.APPLY:
             return
+        has_snapshot = _snapshot(intended) in self.leftovers.get(replica, ())
+        if intended.verb is Verb.UPDATE_PACKAGES and has_snapshot:
+            self._of_updates.setdefault(replica, {}).setdefault(_snapshot(intended), False)
         timeout = timedelta(seconds=expect.TIMEOUT.read(intended))
         self.trials[replica] = Trial(
             fingerprint=fingerprint,
@@ -154,6 +164,7 @@ class Trials:
             leftovers |= {snapshot}
         if intended.verb is Verb.DELETE_SNAPSHOT:
             leftovers -= {snapshot}
+            self._of_updates.get(replica, {}).pop(snapshot, None)
         if leftovers:
             self.leftovers[replica] = leftovers
         visible = is_visible(intended.verb, intended.impact) or expect.COMPLETION.is_in(intended)
@@ -178,6 +189,7 @@ class Trials:
             return
         self.trials.pop(replica, None)
         self.leftovers.pop(replica, None)
+        self._of_updates.pop(replica, None)
         self.lost.discard(replica)
 
 

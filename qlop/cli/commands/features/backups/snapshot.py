@@ -57,7 +57,8 @@ def snapshot(
     The command waits until the snapshot exists, also in a script. Exit codes: 0 done, 1 failed, 3 not
     done yet.
 
-    At the end, qlop deletes the snapshot if the health checks of the guest pass. Otherwise it asks.
+    At the end, qlop deletes the snapshot if a health check of the application passes. Otherwise it
+    asks. With qcow2 on a network storage, taking and deleting a snapshot can pause a VM for minutes.
     """
     wishes = {"take": span, "extend": extend, "delete": delete, "keep": keep}
     steps = [step for step, wish in wishes.items() if wish]

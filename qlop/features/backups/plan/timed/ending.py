@@ -3,36 +3,33 @@
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from qlop.features.backups.plan.timed import of_updates
 from qlop.model.action import expect
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition, RunningCheck
 from qlop.model.guest.impact import Impact
 from qlop.model.hold_table import STOPS_CARE
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState
 from qlop.model.times.local_time import utc_text
+from qlop.model.times.windows import Window
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import snapshots
+from qlop.rules.changes.snapshot_support import pausing_disk
 from qlop.rules.ownership.marks import config_of
-from qlop.rules.preconditions import suspend
+from qlop.rules.preconditions import signs_of_life, suspend
 from qlop.rules.preconditions.idle import idle_guest
+from qlop.rules.preconditions.signs_of_life import Life, checks_application
 
 PATIENCE = timedelta(minutes=5)
 """How long after the end a guest may take to pass its checks. Then only a person decides."""
-
-
-def has_checks(builder: PlanBuilder, want: DesiredGuest) -> bool:
-    """Return whether a health check could show a failed update."""
-    checks = builder.source.desired.services[want.service].checks
-    return any(not isinstance(check, RunningCheck) for check in checks)
+_PROOFS = {Life.APPLICATION: "the health checks pass", Life.SYSTEM: "the guest answers"}
 
 
 def plan_end(
     builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot, snapshot: ObservedSnapshot
 ) -> tuple[SnapshotState, str]:
     """Add the deletion of a snapshot if it is due. Return its state, with a message."""
-    name, end, now = f"Snapshot {snapshot.name}", utc_text(order.ends_at), builder.source.now
+    name = f"Snapshot {snapshot.name}"
     if order.deletes:
         if idle_guest(builder, want, STOPS_CARE):
             _delete(builder, want, order, snapshot, f"ordered by {order.by}")
@@ -44,46 +41,92 @@ def plan_end(
     if snapshot.stage:
         return SnapshotState.ASKING, f"{name} is incomplete, so nothing can be rolled back to it."
 
-    is_checked = has_checks(builder, want)
-    if now < order.ends_at:
+    state, message = _plan_complete(builder, want, order, snapshot)
+    if disk := pausing_disk(builder.ownership.owned[order.replica], builder.source.observed):
+        message += f" Its deletion can pause the VM for minutes, because {disk}."
+    return state, message
+
+
+def _plan_complete(
+    builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot, snapshot: ObservedSnapshot
+) -> tuple[SnapshotState, str]:
+    """Do the same for a snapshot to which the guest could go back."""
+    name, end = f"Snapshot {snapshot.name}", utc_text(order.ends_at)
+    if order.is_before_update:
+        kind = "failed update" if of_updates.has_failed(builder, order) else "update"
+        name += f", from before the {kind} of {utc_text(order.first_at)},"
+        if why := of_updates.why_needed(builder, want, order):
+            return SnapshotState.KEPT, f"{name} exists. {why}"
+
+    needed = _needed_life(builder, want, order)
+    pauses = bool(pausing_disk(builder.ownership.owned[order.replica], builder.source.observed))
+    windows = _windows(builder, want, order)
+    if builder.source.now < order.ends_at:
         builder.replan_at(order.ends_at)
-        then = (
-            "deletes it if the health checks pass" if is_checked else "asks whether to delete it"
-        )
+        then = "asks whether to delete it"
+        if needed is not None and (windows or not pauses):
+            when = " in a window" if pauses else ""
+            then = f"deletes it{when} if {_PROOFS[needed]}"
         return SnapshotState.KEPT, f"{name} exists, and is kept until {end}. Then qlop {then}."
 
     ended = f"{name} has reached its end, {end}."
-    if not is_checked:
+    if needed is None:
         return SnapshotState.ASKING, f"{ended} No health check shows whether the guest works."
+    if pauses and not windows:
+        return SnapshotState.ASKING, f"{ended} The guest has no window, so choose a quiet time."
+    if pauses and not builder.window(windows)[0]:
+        return SnapshotState.KEPT, f"{ended} qlop deletes it in a window if {_PROOFS[needed]}."
+
+    # A person who was asked relies on the snapshot, unless qlop has announced its deletion.
     deadline = order.ends_at + PATIENCE
-    doubt = _doubt(builder, order, deadline)
-    if doubt and now >= deadline:
+    doubt = _doubt(builder, want, needed)
+    if not (order.is_before_update or pauses):
+        doubt = doubt or _was_asked(builder, order, deadline)
+    elif doubt:
+        doubt += f" qlop still deletes the snapshot when {_PROOFS[needed]}."
+    if doubt and builder.source.now >= deadline:
         return SnapshotState.ASKING, f"{ended} {doubt}"
     if doubt:
         builder.replan_at(deadline)
         return SnapshotState.ENDING, f"{ended} qlop waits for the health checks."
-    return SnapshotState.ENDING, f"{ended} {_delete_if_confirmed(builder, want, order, snapshot)}"
+    what = _delete_if_confirmed(builder, want, order, snapshot, needed)
+    return SnapshotState.ENDING, f"{ended} {what}"
 
 
-def _doubt(builder: PlanBuilder, order: KeepSnapshot, deadline: datetime) -> str:
-    """Return why the guest may still need its snapshot, empty if it is healthy."""
-    observed = builder.source.observed
-    health = observed.health.get(order.vmid)
-    if observed.guests[order.vmid].power not in {Power.RUNNING, Power.UNKNOWN}:
-        return "The guest is not running."
-    if health is None or health.condition is Condition.UNKNOWN:
-        return "The health of the guest is unknown."
-    if health.condition is Condition.UNHEALTHY:
-        return "The guest fails its health checks."
-    if health.since >= deadline:  # A person who was asked relies on the snapshot until the answer.
-        return (
-            "The guest is healthy now, but qlop has not seen that for the whole time since then."
-        )
-    return ""
+def _needed_life(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> Life | None:
+    """Return what must answer before qlop deletes the snapshot. None: only a person decides."""
+    if checks_application(builder, want):
+        return Life.APPLICATION
+    if order.is_before_update and not of_updates.has_failed(builder, order):
+        return Life.SYSTEM
+    return None
+
+
+def _windows(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> tuple[Window, ...]:
+    updates = builder.source.desired.services[want.service].os_updates
+    if order.is_before_update and updates is not None:
+        return (*want.windows, *updates.windows)
+    return want.windows
+
+
+def _doubt(builder: PlanBuilder, want: DesiredGuest, needed: Life) -> str:
+    """Return why the guest may still need its snapshot, empty if it works."""
+    sign = signs_of_life.sign_of(builder, builder.ownership.owned[want.replica], want)
+    return "" if sign.life is needed else sign.text
+
+
+def _was_asked(builder: PlanBuilder, order: KeepSnapshot, deadline: datetime) -> str:
+    if builder.source.observed.health[order.vmid].since < deadline:
+        return ""
+    return "The guest is healthy now, but qlop has not seen that for the whole time since then."
 
 
 def _delete_if_confirmed(
-    builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot, snapshot: ObservedSnapshot
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    order: KeepSnapshot,
+    snapshot: ObservedSnapshot,
+    needed: Life,
 ) -> str:
     """Check the guest once more, and add the deletion after that. Return what happens."""
     guest = builder.source.observed.guests[order.vmid]
@@ -91,9 +134,8 @@ def _delete_if_confirmed(
         return f"It stays for now: {held.message}"
     if idle_guest(builder, want) is None:
         return "qlop deletes it after the present work on the guest."
-    builder.recheck.add(order.vmid)
-    if builder.source.observed.health[order.vmid].is_confirmed:
-        _delete(builder, want, order, snapshot, "its time has ended, and the health checks pass")
+    if signs_of_life.is_confirmed(builder, guest, want):
+        _delete(builder, want, order, snapshot, f"its time has ended, and {_PROOFS[needed]}")
     return "qlop checks the guest once more, and then deletes it."
 
 
@@ -109,5 +151,9 @@ def _delete(
     step = snapshots.deletion_step(
         want, guest, config_of(guest), snapshot, impact=Impact.DATA_LOSS, reason=reason
     )
+    if order.is_before_update:
+        # It has the owner mark, and its deletion is part of the update that the manifest allows.
+        builder.add_care(want, [replace(step, impact=Impact.NONE)])
+        return
     identity = expect.TAKEN_FOR.of(order.first) | expect.TAKEN_AT.of(snapshot.taken_at)
     builder.add_care(want, [replace(step, expects=identity)])

@@ -93,6 +93,8 @@ def plan_snapshot(
     if is_possible:
         builder.add_care(want, [step])
     message = f"Snapshot {order.snapshot} does not exist yet. Do not begin.{why}"
+    if disk := snapshot_support.pausing_disk(guest, source.observed):
+        message += f" The snapshot can pause the VM for minutes, because {disk}."
     return state(state=SnapshotState.TAKING, message=message)
 
 

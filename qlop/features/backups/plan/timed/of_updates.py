@@ -1,0 +1,80 @@
+"""Give the snapshot from before an update of packages an end, as if a person had ordered it.
+
+The order is derived from the journal. Only a person's later decision is stored.
+"""
+
+from collections.abc import Iterator
+from datetime import timedelta
+
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.ids import OrderId
+from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
+from qlop.model.orders.orders import NO_END
+from qlop.model.orders.timed_snapshot import BEFORE_UPDATE, KeepSnapshot
+from qlop.model.reading import Known
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.preconditions.signs_of_life import checks_application
+from qlop.rules.rollback import rollback_snapshot
+
+KEPT_WITHOUT_CHECK = timedelta(days=3)
+"""Without a check, only users notice a broken application. They need a working day for that."""
+
+
+def orders(builder: PlanBuilder) -> Iterator[KeepSnapshot]:
+    """Yield the order of each such snapshot about which no person has decided."""
+    for replica, names in sorted(builder.source.history.update_snapshots.items()):
+        want, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
+        if want is None or guest is None or not isinstance(guest.snapshots, Known):
+            continue
+        for snapshot in guest.snapshots.value:
+            if snapshot.name not in names or snapshot.name in want.snapshots.keep:
+                continue
+            order_id = id_of(guest, snapshot)
+            if order_id is None or order_id in builder.orders.snapshots:
+                continue
+            assert snapshot.taken_at is not None, "it has an id"
+            at = snapshot.taken_at - builder.source.cluster_ahead
+            yield KeepSnapshot(
+                id=order_id,
+                at=at,
+                by="qlop",
+                reason="an update of packages",
+                until=NO_END,
+                service=want.service,
+                index=want.index,
+                name=want.name,
+                vmid=guest.vmid,
+                hardware_id=config_of(guest).hardware_id,
+                snapshot=snapshot.name,
+                ends_at=at if checks_application(builder, want) else at + KEPT_WITHOUT_CHECK,
+                first=order_id,
+                first_at=at,
+            )
+
+
+def id_of(guest: ObservedGuest, snapshot: ObservedSnapshot) -> OrderId | None:
+    """Return the id of the first order of a snapshot, None if qlop has not taken it."""
+    if not snapshot.ours or snapshot.taken_at is None:
+        return None
+    return OrderId(f"{BEFORE_UPDATE}{guest.vmid}-{snapshot.taken_at.timestamp():.0f}")
+
+
+def has_failed(builder: PlanBuilder, order: KeepSnapshot) -> bool:
+    """Return whether the update after this snapshot has failed, also if a later one has not."""
+    return builder.source.history.update_snapshots.get(order.replica, {}).get(
+        order.snapshot, False
+    )
+
+
+def why_needed(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> str:
+    """Return what the snapshot waits for beside its end, empty if nothing."""
+    history, guest = builder.source.history, builder.ownership.owned[order.replica]
+    if builder.trial(want, guest) is not None:
+        return "qlop still watches the guest."
+    is_kept = order.snapshot in history.kept_snapshots.get(order.replica, ())
+    if is_kept or order.replica in history.lost:
+        return "It stays until the failed update or change has succeeded."
+    reasons = rollback_snapshot.needed_by_replication(builder, want, guest)
+    reasons |= rollback_snapshot.undeletable_with_tpm(builder, want, guest, config_of(guest))
+    return f"The {reasons[order.snapshot]}." if order.snapshot in reasons else ""

@@ -1,0 +1,66 @@
+"""Say how snapshots limit the move of a guest. A commit, a drain and a failback all ask here."""
+
+from collections.abc import Iterable
+
+from qlop.model.ids import StorageId
+from qlop.model.observed.migration import MigrationQuestion
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import power, replication_targets
+from qlop.rules.ownership.marks import config_of
+
+
+def question(guest: ObservedGuest) -> MigrationQuestion:
+    """Return the question to PVE whether a guest can move."""
+    return MigrationQuestion(
+        vmid=guest.vmid,
+        kind=guest.kind,
+        node=guest.node,
+        power=guest.power,
+        digest=config_of(guest).digest,
+        is_ha=power.is_ha_managed(guest),
+    )
+
+
+def in_snapshots(builder: PlanBuilder, guest: ObservedGuest) -> tuple[str, ...]:
+    """Return the local volumes that are part of a snapshot. If PVE does not say, all of them are."""
+    observed, have = builder.source.observed, config_of(guest)
+    if "parent" not in have.options:
+        return ()
+    builder.ask(Questions(migrations=frozenset({question(guest)})))
+    check = observed.migrations.get(guest.vmid)
+    if isinstance(check, Known):
+        return check.value.in_snapshots
+    return tuple(observed.local_disks_of(have))
+
+
+def why_not_live(guest: ObservedGuest, observed: Observed, volumes: Iterable[str]) -> str:
+    """Return which of these volumes with snapshots can't move live. Replicated ones can."""
+    disks = config_of(guest).disks.values()
+    left_out = {disk.volume for disk in disks if disk.properties.get("replicate") == "0"}
+    has_jobs = bool(replication_targets.jobs_of(guest, observed))
+    for volume in volumes:
+        storage = StorageId(volume.partition(":")[0])
+        is_replicated = has_jobs and replication_targets.is_replicable(storage, guest, observed)
+        if not is_replicated or volume in left_out:
+            return f"its local disk {volume} has snapshots"
+    return ""
+
+
+def way_to_end_snapshots(builder: PlanBuilder, guest: ObservedGuest) -> str:
+    """Return how a person deletes the snapshots that have an end, empty if the guest has none."""
+    replica = builder.replicas.get(guest.vmid)
+    want = builder.wanted.get(replica) if replica else None
+    if want is None or not isinstance(guest.snapshots, Known):
+        return ""
+    timed = {*builder.source.history.update_snapshots.get(want.replica, ())}
+    for order in builder.orders.snapshots.values():
+        if order.vmid == guest.vmid and order.stays:
+            timed.discard(order.snapshot)
+        elif order.vmid == guest.vmid:
+            timed.add(order.snapshot)
+    names = [snapshot.name for snapshot in guest.snapshots.value if snapshot.name in timed]
+    commands = " and ".join(f"`qlop snapshot {want.name} {name} --delete`" for name in names)
+    return f"If the guest works, end qlop's snapshot early: {commands}." if names else ""

@@ -1,0 +1,97 @@
+"""Answer whether a guest works, before its way back is deleted: old disks, or a snapshot.
+
+The answer only delays deletions. It never causes a healing or a rollback.
+"""
+
+from dataclasses import dataclass
+from enum import Enum
+
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_run import RunPlace
+from qlop.model.guest.health import Condition, RunningCheck, proves_application
+from qlop.model.ids import GuestName
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.questions import Questions
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.ownership.marks import config_of
+
+
+class Life(Enum):
+    """How much of a guest is known to work."""
+
+    APPLICATION = "application"
+    SYSTEM = "system"
+    UNKNOWN = "unknown"
+    DOWN = "down"
+
+
+@dataclass(frozen=True, slots=True)
+class Sign:
+    """What is known of a guest, with a sentence for people."""
+
+    life: Life
+    text: str
+    is_only_silent: bool = False
+    """It is down by the silence of its agent alone. A person may know that it has no agent."""
+
+
+NO_CHECK = "No health check shows whether its application works."
+_SYSTEM = Sign(Life.SYSTEM, f"The system of the guest answers. {NO_CHECK}")
+_UNKNOWN = Sign(Life.UNKNOWN, "The health of the guest is unknown.")
+
+
+def checks_application(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    """Return whether a health check could show that the application of a guest is down."""
+    return any(map(proves_application, builder.source.desired.services[want.service].checks))
+
+
+def sign_of(builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest | None) -> Sign:
+    """Return whether a guest works. Without a result of checks, the guest itself is asked now."""
+    if guest.power is Power.UNKNOWN:
+        return _UNKNOWN
+    if guest.power is not Power.RUNNING:
+        return Sign(Life.DOWN, "The guest is not running.")
+
+    health = builder.source.observed.health.get(guest.vmid)
+    if want is None or not _has_checks(builder, want):
+        return _asked(builder, guest) or Sign(Life.UNKNOWN, NO_CHECK)
+    if health is None or health.condition is Condition.UNKNOWN:
+        asked = _asked(builder, guest)
+        return asked if asked and asked.life is Life.DOWN else _UNKNOWN
+    if health.condition is Condition.UNHEALTHY:
+        return Sign(Life.DOWN, "The guest fails its health checks.")
+    if checks_application(builder, want):
+        return Sign(Life.APPLICATION, "The application of the guest answers.")
+    return _SYSTEM
+
+
+def is_confirmed(builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest) -> bool:
+    """Repeat the checks of a guest that seems to work, and return whether each has passed again."""
+    if not _has_checks(builder, want):
+        return True  # Its own answer is from this observation.
+    builder.recheck.add(guest.vmid)
+    return builder.source.observed.health[guest.vmid].is_confirmed
+
+
+def _has_checks(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    checks = builder.source.desired.services[want.service].checks
+    return any(not isinstance(check, RunningCheck) for check in checks)
+
+
+def _asked(builder: PlanBuilder, guest: ObservedGuest) -> Sign | None:
+    """Return the answer of the guest agent, or of the login for updates. None without one."""
+    logins = (place for place in builder.questions.guest_runs if place.address)
+    place = next((login for login in logins if login.vmid == guest.vmid), None)
+    if config_of(guest).runs_with_agent:
+        name = GuestName(guest.name)
+        place = RunPlace(name=name, vmid=guest.vmid, kind=guest.kind, node=guest.node)
+    if place is None:
+        return None
+    builder.ask(Questions(answering=frozenset({place})))
+    answers = builder.source.observed.answering.get(guest.vmid)
+    if answers is None:
+        return None
+    if answers:
+        return _SYSTEM
+    return Sign(Life.DOWN, "The guest agent does not answer.", is_only_silent=True)
