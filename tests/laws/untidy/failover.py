@@ -4,6 +4,7 @@ If the printed protection ran before the node booted, the last data stays until 
 up. Otherwise qlop tells of each loss.
 """
 
+import json
 import random
 import re
 import traceback
@@ -17,6 +18,7 @@ from tests.laws.untidy import person
 from tests.laws.untidy.drawing import VICTIM, Layout, name_of
 from tests.laws.untidy.law import Result
 from tests.laws.untidy.site import UntidySite, move_in, without_qlop
+from tests.simulated import node_commands
 
 _NODES = ("pve1", "pve2", VICTIM)
 _LOSS = re.compile(r"old disk: \w+ of (\S+) is gone without a person's word")
@@ -129,7 +131,8 @@ def _check_end(site: UntidySite, case: Case) -> None:
         if guest is None or guest.node != VICTIM:
             site.report(f"as before: {name} does not work at home")
     ha = site.world.ha
-    is_off = [group.get("nofailback") == "1" for group in ha.groups.values()]
+    groups = [ha.groups.get(service.options.get("group"), {}) for service in ha.services.values()]
+    is_off = [group.get("nofailback") == "1" for group in groups]
     is_off += [service.options.get("failback") == "0" for service in ha.services.values()]
     is_off += [job.options.get("disable") == "1" for job in site.world.replications.values()]
     if any(is_off):
@@ -196,5 +199,22 @@ class _Work:
             site.note(f"STATUS {problem['code']}: {problem['message']} {problem['remedy']}")
         if not self._follows_status:
             problems = [problem for problem in problems if problem["code"] != "replica-started"]
-        person.follow(site, " ".join(problem["remedy"] for problem in problems))
+        remedies = " ".join(problem["remedy"] for problem in problems)
+        for sid, rule in dict.fromkeys(
+            re.findall(r"Remove (?:(\S+) from )?the HA rule (\w+)", remedies)
+        ):
+            self._leave_rule(sid, rule)
+        person.follow(site, remedies)
         site.wait(120)
+
+    def _leave_rule(self, sid: str, rule: str) -> None:
+        """Take a guest out of an HA rule, or all if ``sid`` is empty."""
+        path = f"/cluster/ha/rules/{rule}"
+        listed = json.loads(node_commands.read(self._site.cluster, ["pvesh", "get", path]))
+        others = ",".join(other for other in listed["resources"].split(",") if other != sid)
+        if sid and others:
+            self._site.as_root(
+                f"pvesh set {path} --type node-affinity --resources {others}", wait_s=0
+            )
+        else:
+            self._site.as_root(f"pvesh delete {path}", wait_s=0)
