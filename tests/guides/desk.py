@@ -131,6 +131,10 @@ class Desk(Machine):
         self._beside(asyncio.sleep(seconds))
         self.cluster.advance(self.now().timestamp())
 
+    def read_secrets(self) -> None:
+        """Let the daemon read its secret files, as it does every two seconds outside these tests."""
+        self._beside(self._daemon._secrets.read())  # noqa: SLF001
+
     def _qlop(self, words: list[str], answer: str, *, fails: bool = False) -> str:
         screen = _Screen()
         with pytest.MonkeyPatch.context() as patch:
@@ -207,7 +211,7 @@ class Desk(Machine):
             patch.setattr(owner, name, _without_time(getattr(owner, name)))
         patch.setattr(asyncio.events, "new_event_loop", lambda: _PatientLoop(self, self._idle))
         patch.setattr(Daemon, "_handle_signals", lambda _: None)
-        # Each read needs a thread, and no test at a desk replaces the file of a secret.
+        # Each read needs a thread. A test that writes a secret calls `read_secrets`.
         patch.setattr(rotation, "READ_EVERY_S", 3600.0)
         # The seed of the run decides when the cycles begin, so that a failure can be repeated.
         jitter = random.Random(os.environ.get("PYTHONHASHSEED", str(FIXED_SEED)))

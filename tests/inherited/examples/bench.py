@@ -125,6 +125,7 @@ class Bench:
 
     def store_local_secret(self, name: str, value: str) -> None:
         write_private(self.site.root / "secrets" / name, value)
+        self.site.read_secrets()
 
     def push(self) -> None:
         """Commit the clone, and fail if the daemon refuses a manifest."""

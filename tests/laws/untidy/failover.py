@@ -210,7 +210,11 @@ class _Work:
     def _leave_rule(self, sid: str, rule: str) -> None:
         """Take a guest out of an HA rule, or all if ``sid`` is empty."""
         path = f"/cluster/ha/rules/{rule}"
-        listed = json.loads(node_commands.read(self._site.cluster, ["pvesh", "get", path]))
+        listed = json.loads(
+            node_commands.read(
+                self._site.cluster, ["pvesh", "get", path, "--output-format", "json"]
+            )
+        )
         others = ",".join(other for other in listed["resources"].split(",") if other != sid)
         if sid and others:
             self._site.as_root(
