@@ -82,6 +82,19 @@ leave_ha() {
 }
 """
 
+# A new subvolume belongs to the root of the node (`create_disks` in PVE/LXC.pm changes that).
+# pvesh reaches other nodes in the same way. A failure must not keep the container down.
+_OWN = r"""
+own() {
+  ids=$(awk -F'[ :=]+' '/^\[/ { exit } /^unprivileged: 1/ { root = 100000 } $1 == "lxc.idmap" && $3 == 0 { map[$2] = $4 }
+    END { print ("u" in map ? map["u"] : root + 0) ":" ("g" in map ? map["g"] : root + 0) }' $file)
+  step="chown $ids \$(pvesm path $2)"
+  perl -MPVE::SSHInfo -e 'PVE::Cluster::cfs_update(); $node = PVE::SSHInfo::get_ssh_info(shift);
+    exec @{PVE::SSHInfo::ssh_info_to_command($node)}, @ARGV; exit 1' $1 "$step" </dev/null ||
+    echo "$id can't write to its new volume yet. Run on $1: $step"
+}
+"""
+
 _END = """
 [ -z "$failed" ] || stop "could not finish$failed. See qlop status, or run qlop restore again."
 echo "Done. Copies of the files are in $saved."
@@ -99,6 +112,8 @@ def block(node: NodeName, moves: Sequence[ConfigMove], until: datetime) -> str:
         lines.append(_AROUND_START.strip())
     if any(move.guard for move in moves):
         lines.append(twin_guard.FUNCTIONS)
+    if any(move.new_subvolumes for move in moves):
+        lines.append(_OWN.strip())
     if any(move.leaves_ha for move in moves):
         lines.append(_LEAVE_HA.strip())
     # PVE HA may move its guests at any moment, and the start of a container may take a minute.
@@ -138,6 +153,8 @@ def _steps(dead: NodeName, move: ConfigMove) -> Iterator[str]:
         yield f"run {move.guard.text}"
     for step in move.before:
         yield f"run {step.text}"
+    for volume in move.new_subvolumes:
+        yield shlex.join(("own", move.target, volume))
     if _leaves_working_node(dead, move):
         yield "is_off"
     if move.node != move.target:

@@ -146,6 +146,8 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
             return f"{'reset' if is_reset else 'restart'} {_guest(order)}"
         case kind.BackUp(storage=storage):
             return f"back up {_guest(order)} to {storage}"
+        case KeepSnapshot(stays=True):
+            return f"keep snapshot {order.snapshot} of {_guest(order)}"
         case KeepSnapshot(deletes=True):
             return f"delete snapshot {order.snapshot} of {_guest(order)}"
         case KeepSnapshot():

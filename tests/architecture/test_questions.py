@@ -125,6 +125,7 @@ FILLED_IN_OTHER_TESTS = {
     "health": "the cycle adds it",
     "hidden_backups": "only the status reads it",
     "deleted_damage": "the status adds it",
+    "answering": "it needs a running agent",
     "tasks": "it needs a task",
     "logged_at": "it needs a line in the cluster log",
     "edits": "it needs a line in the cluster log",

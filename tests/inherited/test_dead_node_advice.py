@@ -94,3 +94,19 @@ def test_guest_that_a_person_has_started_is_not_left_out(tmp_path):
         site.wait(90)
 
         assert (site.guest("lis").node, site.guest("lis").is_running) == ("pve1", True)
+
+
+def test_empty_volume_is_given_to_the_root_of_its_container(tmp_path):
+    (proxy,) = part("proxy").guests
+    config = {**proxy.config, "unprivileged": "1", "mp0": "tank:1,mp=/cache,replicate=0"}
+    with adopted(
+        tmp_path, spec=replace(part("proxy"), guests=(replace(proxy, config=config),))
+    ) as site:
+        volume = site.guest("proxy").config["mp0"].partition(",")[0]
+        site.do("node pve2 down", wait_s=120)
+
+        plan = site.type("qlop restore --node pve2 --node-is-off --no-wait --from-replica proxy")
+        result = pasted_block.paste(site.cluster, pasted_block.block_in(plan))
+
+        node = site.guest("proxy").node
+        assert f"over SSH on {node}: chown 100000:100000 $(pvesm path {volume})" in result.output

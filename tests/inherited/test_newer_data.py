@@ -172,3 +172,70 @@ def test_advised_rule_has_the_nodes_with_the_disks(tmp_path):
         assert site.guest("erp-db").node == "pve1"
         assert not site.told("No action needed")
         assert {*re.findall(r"--nodes (\S+)", flat(site.type("qlop status --all")))} == {EQUAL}
+
+
+def test_guest_is_not_taken_home_by_its_partner(tmp_path):
+    with adopted(tmp_path, spec=site_of(has_second=True)) as site:
+        both = "--resources vm:103,vm:106 --affinity positive"
+        site.as_root(f"ha-manager rules add resource-affinity near {both}")
+        lose_home(site, EQUAL)
+        protect(site)
+        site.do("node pve3 up", wait_s=100)
+        site.type("qlop backup erp-db --storage nas")
+
+        said = flat(site.type("qlop failback pve3 --no-wait --yes --free-old-disks --skip lis"))
+        assert "( node=" not in said
+        assert "would take lis along" in said
+
+        fail_back(site)
+        assert [guest.node for guest in site.cluster.world.guests.values()] == ["pve3"] * 2
+
+
+def test_ha_ignores_the_guest_if_the_datacenter_lets_it_choose_nodes(tmp_path):
+    with adopted(tmp_path, spec=site_of()) as site:
+        site.as_root("pvesh set /cluster/options --ha shutdown_policy=migrate")
+        lose_home(site, EQUAL)
+        protect(site)
+        site.do("node pve3 up", wait_s=100)
+        service = site.cluster.world.ha.services["vm:103"]
+        assert service.options["state"] == "ignored"
+
+        fail_back(site)
+
+        assert (site.guest("erp-db").node, service.state) == ("pve3", "started")
+        assert has_failback(site)
+
+
+@pytest.mark.parametrize("has_order", [False, True])
+def test_second_failover_onto_the_old_disks_protects_the_other_node(tmp_path, has_order):
+    with adopted(tmp_path, spec=site_of()) as site:
+        lose_home(site, EQUAL)
+        protect(site)
+        if has_order:
+            site.type("qlop restore --node pve3 --node-is-off --no-wait")
+        site.do("node pve3 up", wait_s=120)
+        site.do("node pve2 down", wait_s=330)
+        site.do("node pve2 up", wait_s=120)
+        site.type("qlop backup erp-db --storage nas")
+
+        for node in ("pve2", "pve3"):
+            assert "pvesr enable" not in site.type(f"qlop failback {node} --yes --no-wait")
+        assert "give up its old disks" in flat(site.type("qlop failback pve2 --dry-run"))
+
+
+def test_end_of_a_drain_keeps_the_disks_of_a_node_that_died_in_it(tmp_path):
+    with adopted(tmp_path, spec=site_of()) as site:
+        site.as_root(f"ha-manager rules add node-affinity erp --resources vm:103 --nodes {EQUAL}")
+        site.do(f"guest 103 write {FILE} new")
+        site.type("qlop drain pve3 --yes --no-wait")
+        site.do("node pve3 maintenance on")
+        while site.cluster.world.ha.services["vm:103"].state != "migrate":
+            site.wait(1)
+        site.do("node pve3 down", wait_s=330)
+        protect(site)
+        site.do("node pve3 up", wait_s=200)
+
+        site.type("qlop undrain pve3 --no-wait")
+        site.do("node pve3 maintenance off", wait_s=200)
+
+        assert has_file(site)

@@ -113,6 +113,20 @@ def test_snapshot_of_a_patch_ends_with_what_is_known_of_its_guest(tmp_path):
 
         assert with_snapshot() == ["booking", "zabbix"]
         assert len(site.told(QUESTION)) == 1
+        site.in_gui("booking", "POST", "/status/reset")
+        site.wait(180)
+        assert with_snapshot() == ["booking", "zabbix"]
+
+
+def test_snapshot_on_a_nas_does_not_wait_silently_for_the_next_month(tmp_path):
+    with before_round(tmp_path, "files") as bench:
+        patch(bench)
+
+        bench.skip_to("sat", 9)
+        bench.site.wait(90)
+
+        assert bench.site.guest("files").snapshots
+        assert bench.site.told("Choose a quiet time")
 
 
 def test_round_leaves_out_a_guest_without_room_for_three_days(tmp_path):

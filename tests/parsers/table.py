@@ -364,6 +364,9 @@ CLUSTER: Mapping[str, Parser] = {
         migration.parse_limits, [{"rule": "a", "strict": 1, "resources": "vm:100", "nodes": "b:1"}]
     ),
     "HA balancer": of_json(migration.parse_balancer, {"crs": {"ha-auto-rebalance": 1}}),
+    "unasked moves": of_json(
+        migration.parse_unasked_moves, {"ha": {"shutdown_policy": "migrate"}}
+    ),
     "HA resources": of_json(migration.parse_resources, [{"sid": "vm:100", "group": "a"}]),
     "HA groups": of_json(
         partial(migration.parse_groups, members={VmId(100): "a"}),

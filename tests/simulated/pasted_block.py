@@ -25,6 +25,7 @@ for program in ha-manager pct pvesh pvesm pvesr pveum qm sleep; do
 done
 mv() {{ pvesim mv "$@" && command mv "$@"; }}
 sed() {{ command sed "$@" && ! grep -q ^lock: "$3" && pvesim qm unlock "$(basename "$3" .conf)"; }}
+perl() {{ echo "over SSH on $4: $5"; }}
 date() {{ command date -d "@$(<now)" "$@"; }}
 """
 

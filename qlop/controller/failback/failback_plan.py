@@ -154,14 +154,15 @@ def _with_ha_failback(row: GuestReturn, entry: Returning, rows: list[GuestReturn
         return row
     if entry.is_away and row.migration is None:
         return row
-    groups = source.observed.node_limits.groups
-    moving = {other.vmid for other in rows if other.migration is not None} | {guest.vmid}
-    for vmid, group in groups.items():
-        member = source.observed.guests.get(vmid)
-        if member is None or group != groups.get(guest.vmid) or vmid in moving:
-            continue
-        if newer_data.open_to_ha(source, member):
-            return row  # On PVE 8, the option protects the old disks of the whole group.
+    moving = {other.vmid for other in rows if other.migration is not None}
+    for member in (guest, *entry.ha_group, *newer_data.partners(source.observed, guest)):
+        if member.vmid not in moving and newer_data.open_to_ha(source, member):
+            return row
+    for member in entry.ha_group:
+        if member.vmid not in moving and newer_data.is_outranked(
+            source.observed, member, member.node
+        ):
+            return row
     return replace(
         row,
         steps=(*row.steps, "turn the failback of PVE HA on again"),
@@ -185,7 +186,7 @@ def _unreadable(source: PlanInput, node: NodeName) -> Iterator[GuestReturn]:
 def _guest(entry: Returning, wishes: Wishes) -> GuestReturn:
     guest = entry.guest
     row = GuestReturn(name=entry.name, vmid=guest.vmid if guest else None)
-    obstacle = _obstacle(entry, wishes)
+    obstacle = _obstacle(entry, wishes) or _obstacle_of_partner(entry, wishes)
     if obstacle or guest is None:
         return replace(row, obstacle=obstacle)
     if entry.lacks_disks:
@@ -246,6 +247,26 @@ def _obstacle(entry: Returning, wishes: Wishes) -> str:
     if obstacle := obstacles.against_freeing(entry, works=bool(_names(entry) & wishes.works)):
         return obstacle
     return "" if wishes.frees else "Its old disks are kept, so it stays where it is."
+
+
+def _obstacle_of_partner(entry: Returning, wishes: Wishes) -> str:
+    """Return why a guest waits for another one, which PVE HA would take along."""
+    source = entry.builder.source
+    if entry.guest is None or not entry.goes_home or wishes.stays:
+        return ""
+    if entry.guest.ha_state:
+        entry.builder.ask(Questions(ha_rules=True))
+    for partner in newer_data.partners(source.observed, entry.guest):
+        entries = _entries(entry.builder, entry.node)
+        other = next((listed for listed in entries if listed.guest is partner), None)
+        if other is None:
+            is_held = entry.node in newer_data.nodes_of(source, partner)
+        else:
+            needs_restart = migration.mode_of(partner) is MigrationMode.RESTART
+            is_held = bool(_obstacle(other, wishes)) or (needs_restart and not wishes.restarts)
+        if is_held:
+            return f"An HA rule would take {partner.name} along, which is left for later."
+    return ""
 
 
 def _repair_steps(entry: Returning, guest: ObservedGuest) -> Iterator[str]:

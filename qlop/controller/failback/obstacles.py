@@ -99,7 +99,8 @@ def against_move(entry: Returning, guest: ObservedGuest) -> str:
     """Return why the guest must not move home, or PVE would refuse that. The old disks are then kept too."""
     source = entry.builder.source
     entry.builder.ask(Questions(replication=True))
-    if entry.relocation is None and (why := newer_data.move_refusal(source, guest, entry.node)):
+    if entry.relocation is None and entry.node in newer_data.nodes_of(source, guest):
+        why = newer_data.move_refusal(source, guest, entry.node)
         return f"{entry.node} {why}. {newer_data.way_to_give_up(source, guest)}"
 
     stay = "To leave the guests where they are, add `--stay`."

@@ -79,11 +79,13 @@ def _relocation(
     guest, earlier = stranded.guest, stranded.earlier
     jobs = {job.id for job in root_work.jobs_to_disable(plan, row, stranded)}
     was_in_ha = root_work.is_moved_by_root(row) and power.is_ha_managed(guest)
-    had_ha_failback = newer_data.has_ha_failback(plan.source.observed, guest)
+    had_ha_failback: bool | None = newer_data.has_ha_failback(plan.source.observed, guest)
+    ran_in_ha = row.way is Way.HA and bool(stranded.local)
     if earlier is not None:  # Its block may have done this already.
         jobs.update(earlier.jobs)
         was_in_ha |= bool(earlier.was_in_ha)
-        had_ha_failback |= bool(earlier.had_ha_failback)
+        had_ha_failback = earlier.had_ha_failback
+        ran_in_ha |= bool(earlier.ran_in_ha)
     had_onboot = earlier.had_onboot if earlier is not None else None
     if row.way is Way.OFF:
         had_onboot = had_onboot or stranded.hardware.starts_at_boot
@@ -102,7 +104,8 @@ def _relocation(
         kept=row.kept or None,
         was_in_ha=was_in_ha or None,
         had_onboot=had_onboot,
-        had_ha_failback=had_ha_failback or None,
+        had_ha_failback=had_ha_failback,
+        ran_in_ha=ran_in_ha or None,
         is_unmanaged=is_unmanaged or None,
         job_targets=_job_targets(plan, stranded) or None,
     )

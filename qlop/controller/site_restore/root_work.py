@@ -5,7 +5,9 @@ from collections.abc import Iterator
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.stranded import Stranded
 from qlop.model.guest.guest import Power
+from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.remedy import Command, command
+from qlop.model.observed.last_known import KnownDrive
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.plan import newer_data
 from qlop.model.plan.config_move import ConfigMove
@@ -80,6 +82,7 @@ def _move(plan: NodePlan, row: Comeback, stranded: Stranded) -> ConfigMove:
             no_failback=_no_failback(plan, stranded),
         )
     assert row.node is not None, "a guest that leaves has a node"
+    empty = [*_empty_disks(plan, row, stranded)]
     return ConfigMove(
         vmid=guest.vmid,
         kind=guest.kind,
@@ -87,7 +90,8 @@ def _move(plan: NodePlan, row: Comeback, stranded: Stranded) -> ConfigMove:
         target=row.node,
         jobs=ids,
         leaves_ha=power.is_ha_managed(guest),
-        before=tuple(_empty_disks(plan, row, stranded)),
+        before=tuple(_allocation(row.node, guest.vmid, disk) for disk in empty),
+        new_subvolumes=tuple(disk.volume for disk in empty if "subvol-" in disk.volume),
         after=tuple(_after_move(plan, row, stranded)),
         parks=row.way is Way.OFF,
         guard=_guard(plan, row, stranded),
@@ -98,12 +102,11 @@ def _move(plan: NodePlan, row: Comeback, stranded: Stranded) -> ConfigMove:
 def _no_failback(plan: NodePlan, stranded: Stranded) -> Command | None:
     """Return the command that keeps PVE HA from moving a guest back onto its old disks."""
     guest, observed = stranded.guest, plan.source.observed
-    if not stranded.local or power.is_in_own_ha(plan.builder, guest):
+    if power.is_in_own_ha(plan.builder, guest) or not plan.ha_nodes(stranded):
         return None
-    for node in plan.ha_nodes(stranded):
-        if newer_data.ha_moves_back(observed, guest, node, plan.node):
-            return newer_data.ha_failback(observed, guest, is_on=False)
-    return None
+    if not (stranded.local or newer_data.partners(observed, guest)):
+        return None
+    return newer_data.no_failback(observed, guest)
 
 
 def _guard(plan: NodePlan, row: Comeback, stranded: Stranded) -> Command | None:
@@ -120,8 +123,8 @@ def _is_started_by_root(plan: NodePlan, row: Comeback, stranded: Stranded) -> bo
     return stranded.want is None and has_disks and plan.should_run(stranded)
 
 
-def _empty_disks(plan: NodePlan, row: Comeback, stranded: Stranded) -> Iterator[Command]:
-    """Yield a new volume for each disk that a replica lacks. The configuration keeps its names."""
+def _empty_disks(plan: NodePlan, row: Comeback, stranded: Stranded) -> Iterator[KnownDrive]:
+    """Yield the disks that a replica lacks."""
     if row.way is not Way.REPLICA or row.node is None:
         return
     vmid = stranded.guest.vmid
@@ -130,12 +133,17 @@ def _empty_disks(plan: NodePlan, row: Comeback, stranded: Stranded) -> Iterator[
             continue
         if means.is_absent(plan.builder, vmid, disk.volume, row.node) is False:
             continue
-        storage, _, path = disk.volume.partition(":")
-        name = path.rpartition("/")[2]
-        options = ["--vmid", str(vmid), "--filename", name, "--size", str(disk.size_bytes // _KIB)]
-        if name.startswith("subvol-"):
-            options += ["--format", "subvol"]
-        yield command("pvesh", "create", f"/nodes/{row.node}/storage/{storage}/content", *options)
+        yield disk
+
+
+def _allocation(node: NodeName, vmid: VmId, disk: KnownDrive) -> Command:
+    """Return the command for an empty volume. The configuration keeps its name."""
+    storage, _, path = disk.volume.partition(":")
+    name = path.rpartition("/")[2]
+    options = ["--vmid", str(vmid), "--filename", name, "--size", str(disk.size_bytes // _KIB)]
+    if name.startswith("subvol-"):
+        options += ["--format", "subvol"]
+    return command("pvesh", "create", f"/nodes/{node}/storage/{storage}/content", *options)
 
 
 def _has_lost_onboot(stranded: Stranded) -> bool:

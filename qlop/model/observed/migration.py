@@ -61,6 +61,10 @@ class NodeLimits:
     rules: tuple[HaRule, ...] | None = None
     """None if they were not read. PVE 8 has groups instead."""
     groups: Mapping[VmId, str] = field(default_factory=dict)
+    has_only_groups: bool = False
+    """This is PVE 8."""
+    moves_unasked: bool = False
+    """An option of the datacenter lets PVE HA choose a new node for a guest, whatever its failback."""
     without_failback: frozenset[VmId] = frozenset()
     """The guests that stay where they are when a node with a higher priority comes online."""
 

@@ -433,7 +433,9 @@ class Relocate(BaseOrder):
     is_noticed: bool | None = None
     """PVE HA or a person has started the replica. qlop gave the order, to protect the old disks."""
     had_ha_failback: bool | None = None
-    """PVE HA could move the guest home, before root forbade that."""
+    """PVE HA could move the guest home, before root forbade that. Orders up to 1.4 do not say."""
+    ran_in_ha: bool | None = None
+    """PVE HA has recovered the guest. Root may let HA ignore it later, to protect the old disks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

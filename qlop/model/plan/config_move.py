@@ -23,6 +23,8 @@ class ConfigMove:
     before: tuple[Command, ...] = ()
     after: tuple[Command, ...] = ()
     """More commands around the move. Each works on any node."""
+    new_subvolumes: tuple[str, ...] = ()
+    """The empty volumes of ``before`` that must belong to the root of a container."""
     starts: bool = False
     """The last of them starts the guest."""
     parks: bool = False

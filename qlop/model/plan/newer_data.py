@@ -4,9 +4,10 @@ The fact is the ``Relocate`` order of the guest. ``qlop restore --node`` gives i
 when PVE HA or a person has started a replica. Each move, and each advice to move, asks here.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 
-from qlop.model.ids import NodeName
+from qlop.model.guest.guest import Power
+from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.remedy import Command, Remedy, chained, command
 from qlop.model.observed.ha_objects import IGNORED, sid_of
 from qlop.model.observed.replication import ReplicationJob, by_target
@@ -39,8 +40,10 @@ def resting_jobs(observed: Observed, guest: ObservedGuest) -> dict[NodeName, Rep
 
 def move_refusal(source: PlanInput, guest: ObservedGuest, node: NodeName) -> str:
     """Return why a guest must not migrate to a node, as a text after the node's name."""
-    if node not in nodes_of(source, guest):
+    if node not in forbidden_nodes(source, guest):
         return ""
+    if node not in nodes_of(source, guest):
+        return "has the old disks of a guest that an HA rule would move along"
     moved = relocation_of(source, guest.vmid)
     if moved is None or node != moved.order.node:
         return "may have newer data of the guest, because the replication to it is disabled"
@@ -59,10 +62,16 @@ def way_to_give_up(source: PlanInput, guest: ObservedGuest) -> Remedy:
 
 def open_to_ha(source: PlanInput, guest: ObservedGuest) -> list[NodeName]:
     """Return those nodes that PVE HA may choose. An offline one counts, because it may boot."""
+    return _allowed_by_ha(source.observed, guest, nodes_of(source, guest))
+
+
+def _allowed_by_ha(
+    observed: Observed, guest: ObservedGuest, nodes: Collection[NodeName]
+) -> list[NodeName]:
     if guest.ha_state in {"", IGNORED}:
         return []
-    rule = source.observed.node_limits.strict.get(guest.vmid)
-    return sorted(node for node in nodes_of(source, guest) if rule is None or rule.allows(node))
+    rule = observed.node_limits.strict.get(guest.vmid)
+    return sorted(node for node in nodes if rule is None or rule.allows(node))
 
 
 def protection(
@@ -75,22 +84,64 @@ def protection(
             commands.append(command("pvesr", "delete", job.id, "--force"))  # Only its entry goes.
         elif node in nodes and job.is_enabled:
             commands.append(command("pvesr", "disable", job.id))
-    if any(ha_moves_back(observed, guest, guest.node, node) for node in nodes):
-        commands.append(ha_failback(observed, guest, is_on=False))
+    if not _allowed_by_ha(observed, guest, nodes):
+        return commands
+    for member in (guest, *partners(observed, guest)):
+        if step := no_failback(observed, member):
+            commands.append(step)
+    if observed.node_limits.moves_unasked and guest.power is Power.RUNNING:
+        commands.append(command("ha-manager", "set", sid_of(guest), "--state", IGNORED))
     return commands
 
 
-def ha_moves_back(
-    observed: Observed, guest: ObservedGuest, present: NodeName, home: NodeName
-) -> bool:
-    """Return whether PVE HA migrates a guest from ``present`` as soon as ``home`` is online.
+def partners(observed: Observed, guest: ObservedGuest) -> list[ObservedGuest]:
+    """Return the guests that PVE HA moves together with this one."""
+    vmids: set[VmId] = set()
+    for group in observed.node_limits.together.values():
+        if guest.vmid in group:
+            vmids |= group - {guest.vmid}
+    return [observed.guests[vmid] for vmid in sorted(vmids & observed.guests.keys())]
 
-    See ``select_service_node`` in PVE/HA/Manager.pm. A node outside the rule has the priority -1.
+
+def forbidden_nodes(source: PlanInput, guest: ObservedGuest) -> frozenset[NodeName]:
+    """Return the nodes with newer data of a guest, or of one that moves with it."""
+    others = (nodes_of(source, partner) for partner in partners(source.observed, guest))
+    return nodes_of(source, guest).union(*others)
+
+
+def endangered_by_mode(
+    source: PlanInput, node: NodeName, *, enables: bool
+) -> Iterator[tuple[ObservedGuest, NodeName]]:
+    """Yield each guest, with its old node, that a switch of HA's maintenance mode could move there.
+
+    The end of the mode brings back the guests that had to leave, unless their failback is off.
     """
-    if not has_ha_failback(observed, guest):
-        return False
+    for guest in source.observed.guests.values():
+        for old_node in open_to_ha(source, guest):
+            if enables and guest.node == node:
+                yield guest, old_node
+            if not enables and old_node == node and has_ha_failback(source.observed, guest):
+                yield guest, old_node
+
+
+def is_outranked(observed: Observed, guest: ObservedGuest, node: NodeName) -> bool:
+    """Return whether the failback of PVE HA would take a guest away from a node."""
     priorities = observed.node_limits.priorities.get(guest.vmid, {})
-    return priorities.get(home, -1) > priorities.get(present, -1)
+    return max(priorities.values(), default=-1) > priorities.get(node, -1)
+
+
+def no_failback(observed: Observed, guest: ObservedGuest) -> Command | None:
+    """Return the command that turns the failback off, None if it is off or does not exist.
+
+    Equal priorities are no protection. PVE HA also returns a guest after a maintenance, and gives
+    it the rule of its partners (``select_service_node`` in PVE/HA/Manager.pm).
+    """
+    limits = observed.node_limits
+    if not has_ha_failback(observed, guest):
+        return None
+    if limits.has_only_groups and guest.vmid not in limits.groups:
+        return None
+    return ha_failback(observed, guest, is_on=False)
 
 
 def has_ha_failback(observed: Observed, guest: ObservedGuest) -> bool:

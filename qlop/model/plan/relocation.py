@@ -198,7 +198,8 @@ class Relocation:
     @property
     def awaits_ha(self) -> bool:
         """Return whether PVE HA still ignores the guest, as root has told it."""
-        return bool(self.order.was_in_ha and self.guest and self.guest.ha_state == IGNORED)
+        belongs_to_ha = self.order.was_in_ha or self.order.ran_in_ha
+        return bool(belongs_to_ha and self.guest and self.guest.ha_state == IGNORED)
 
     @property
     def has_run(self) -> bool:
@@ -374,8 +375,10 @@ class Relocation:
             return False
         if self.awaits_ha:
             return False
-        if not self.is_moved and order.is_noticed:
-            return not self.disabled_jobs
+        known = self.source.history.last_known.get(order.vmid)
+        if not self.is_moved and (order.is_noticed or (known and known.ran_after == order.id)):
+            # A second failure may have brought it back. The other node then has the newer data.
+            return True
         if not self.is_moved:
             is_old = self.source.now >= order.at + BLOCK_LASTS
             return is_old and not (self.is_confirmed or self.disabled_jobs)

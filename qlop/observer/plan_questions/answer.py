@@ -205,8 +205,9 @@ class AnswerReader:
         await self._mappings.read_due(now, asked.mappings, online)
         often = asked.ha_rules or asked.ha_services
         has_rules = often or (asked.node_limits and len(overview.nodes) > 1)
+        after_failure = asked.ha_rules or len(online) < len(overview.nodes)
         if has_rules and await self._node_limits.read_due(
-            now, often=often, nodes_online=len(online)
+            now, often=often, nodes_online=len(online), after_failure=after_failure
         ):
             self._protection.forget()
         if asked.past_of:

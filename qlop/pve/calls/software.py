@@ -54,11 +54,12 @@ fi
 if test -e /proc/self/maps; then
   for maps in $(grep -l -s -E ' /(usr/)?lib[^ ]*\.so[.0-9]*(\.dpkg-new)? \(deleted\)$' /proc/[0-9]*/maps); do
     cat "$(dirname "$maps")/comm"
-  done | tr -c 'A-Za-z0-9._\n-' _ | sort -u | head -n 20 | sed 's/^/ restart=/' | tr -d '\n' >> "$1/remarks"
+  done | grep -v -x -E 'sh|flock|timeout' | tr -c 'A-Za-z0-9._\n-' _ | sort -u | head -n 20 | sed 's/^/ restart=/' | tr -d '\n' >> "$1/remarks"
 fi
 """
 """Debian restarts no program after an update of its library, and asks for no reboot. apt succeeds
-without a source of security updates, and gives each list the time that it has on its server."""
+without a source of security updates, and gives each list the time that it has on its server.
+The three excluded programs are the run itself."""
 
 
 def log_path(kind: RunKind) -> str:

@@ -78,6 +78,15 @@ def parse_balancer(payload: Json) -> bool:
     return flag(row_of(row_of(payload).get("crs") or {}), "ha-auto-rebalance")
 
 
+@reading_of("the options of the cluster")
+def parse_unasked_moves(payload: Json) -> bool:
+    """Return whether PVE HA moves guests for the balance, at their start, or at a node's shutdown."""
+    scheduler = row_of(row_of(payload).get("crs") or {})
+    if flag(scheduler, "ha-auto-rebalance") or flag(scheduler, "ha-rebalance-on-start"):
+        return True
+    return text(row_of(row_of(payload).get("ha") or {}), "shutdown_policy") == "migrate"
+
+
 @reading_of("the preconditions of a migration")
 def parse_preconditions(payload: Json) -> MigrationCheck:
     """Return the preconditions. PVE also lists allowed nodes as not allowed, without a reason."""
@@ -260,4 +269,8 @@ async def _rules(api: PveApi, timeout_s: float) -> Known[NodeLimits] | Unknown:
         return Unknown(f"no answer within {timeout_s:.0f} s")
     except PortError as error:
         is_missing = error.status == HTTPStatus.NOT_IMPLEMENTED
-        return parse_limits([]) if is_missing else Unknown(str(error))
+        return (
+            Known(NodeLimits(rules=(), has_only_groups=True))
+            if is_missing
+            else Unknown(str(error))
+        )

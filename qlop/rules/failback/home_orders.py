@@ -6,6 +6,7 @@ from dataclasses import replace
 from qlop.model.guest.guest import Power
 from qlop.model.ids import OrderId, VmId
 from qlop.model.orders.orders import NO_END, Head, Order, ReturnHome, Revoke
+from qlop.model.plan import newer_data
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.relocation import Relocation
 from qlop.model.reading import Known
@@ -93,6 +94,7 @@ def _recovered_by_ha(source: PlanInput) -> Iterator[Returning]:
             continue
         guest = source.observed.guests.get(vmid)
         if guest and guest.power is Power.RUNNING and isinstance(guest.config, Known):
+            is_partner = bool(newer_data.partners(source.observed, guest))
             yield Returning(
                 builder=PlanBuilder(source),
                 name=known.name,
@@ -100,6 +102,7 @@ def _recovered_by_ha(source: PlanInput) -> Iterator[Returning]:
                 since=confirmed_at.get(node, source.now),
                 guest=guest,
                 is_noticed=node not in confirmed_at,
+                had_ha_failback=is_partner and newer_data.has_ha_failback(source.observed, guest),
             )
 
 

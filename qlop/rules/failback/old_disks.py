@@ -108,7 +108,7 @@ def _at_risk(builder: PlanBuilder) -> Iterator[Finding]:
         if order.is_noticed:
             continue  # The message of the failover has the same commands.
         if commands := newer_data.protection(builder.source.observed, guest, {order.node}):
-            cause = "PVE HA would move the guest back"
+            cause = "PVE HA may move the guest back"
             if moved.harmful_jobs:
                 cause = "its replication job is enabled or being removed"
             when = "Before the node boots, run on another one: "

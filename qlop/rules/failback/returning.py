@@ -7,12 +7,14 @@ from functools import cached_property
 
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import is_cloud_init_drive
+from qlop.model.guest.means import Means
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.observed import listed_volumes
 from qlop.model.observed.ha_objects import IGNORED
 from qlop.model.observed.replication import ReplicationJob, turned
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders.orders import ReturnHome
+from qlop.model.orders.orders import Relocate, ReturnHome
+from qlop.model.plan import newer_data
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import Relocation
@@ -109,7 +111,23 @@ class Returning:
         if self.is_away and not self.goes_home:
             return False
         self.builder.ask(Questions(ha_rules=True))
-        return self.guest.vmid in self.builder.source.observed.node_limits.without_failback
+        observed, orders = self.builder.source.observed, self.builder.orders
+        for member in self.ha_group:
+            stays = member.vmid not in orders.relocations and member.vmid not in orders.returns
+            if stays and newer_data.is_outranked(observed, member, member.node):
+                return False  # PVE HA would move a guest that a person has left where it is.
+        return self.guest.vmid in observed.node_limits.without_failback
+
+    @property
+    def ha_group(self) -> list[ObservedGuest]:
+        """Return the other guests of its HA group. On PVE 8, they share their failback."""
+        observed = self.builder.source.observed
+        groups = observed.node_limits.groups
+        if self.guest is None or self.guest.vmid not in groups:
+            return []
+        vmids = {vmid for vmid, group in groups.items() if group == groups[self.guest.vmid]}
+        vmids = (vmids & observed.guests.keys()) - {self.guest.vmid}
+        return [observed.guests[vmid] for vmid in sorted(vmids)]
 
     @cached_property
     def misdirected_jobs(self) -> dict[ReplicationJob, NodeName]:
@@ -282,8 +300,14 @@ def of_relocation(builder: PlanBuilder, relocation: Relocation) -> Returning:
         relocation=None if relocation.is_over else relocation,
         lacks_disks=lacks_disks,
         is_noticed=bool(relocation.order.is_noticed),
-        had_ha_failback=bool(relocation.order.had_ha_failback),
+        had_ha_failback=_had_ha_failback(relocation.order),
     )
+
+
+def _had_ha_failback(order: Relocate) -> bool:
+    if order.had_ha_failback is None:  # With 1.4, people turned it off by the manual.
+        return order.means is Means.REPLICA and not order.was_in_ha
+    return order.had_ha_failback
 
 
 def _successor(builder: PlanBuilder, relocation: Relocation) -> ObservedGuest | None:

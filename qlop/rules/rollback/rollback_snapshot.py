@@ -271,7 +271,8 @@ def _awaited(builder: PlanBuilder, guest: ObservedGuest, since: datetime) -> str
     if not isinstance(found, Known):
         return "qlop can read the replication jobs" + (f" ({found.reason})" if found else "")
     if newer_data.nodes_of(builder.source, guest):
-        return "its replication works again after the failover"
+        way = newer_data.way_to_give_up(builder.source, guest).removesuffix(".")
+        return f"its replication works again. A target may have newer data. {way}"
     return " and ".join(
         f"replication job {job.id} to {job.target} has succeeded again"
         + ("" if job.is_enabled else f" (it is disabled: `pvesr enable {job.id}`)")

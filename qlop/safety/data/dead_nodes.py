@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from qlop.model.action import action as act
 from qlop.model.cluster.cluster_object import ENABLE, HA_MODE
 from qlop.model.guest.means import Means
+from qlop.model.ids import NodeName
 from qlop.model.messages.finding import Finding
 from qlop.model.plan import newer_data
 from qlop.model.plan.plan import Plan, PlanInput
@@ -42,12 +43,14 @@ def _check_moves(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         action = planned.action
         nodes = []
         if isinstance(action, act.MigrateGuest) and action.vmid in guests:
-            if action.target in newer_data.nodes_of(source, guests[action.vmid]):
+            if action.target in newer_data.forbidden_nodes(source, guests[action.vmid]):
                 nodes.append(action.target)
-        elif isinstance(action, act.EditObject) and action.options.get(HA_MODE) == ENABLE:
-            for guest in guests.values():
-                if guest.node == action.about.name:
-                    nodes += newer_data.open_to_ha(source, guest)
+        elif isinstance(action, act.EditObject) and HA_MODE in action.options:
+            enables = action.options[HA_MODE] == ENABLE
+            found = newer_data.endangered_by_mode(
+                source, NodeName(action.about.name), enables=enables
+            )
+            nodes += [node for _, node in found]
         if nodes:
             yield refused(planned, "data-loss", f"moves a guest with old disks on {nodes[0]}")
 

@@ -34,6 +34,7 @@ from tests.features.protections.cluster_look import (
 
 MOVED = replace(DB, node=b.PVE2)
 TURNED = job(target=b.PVE1, source=b.PVE2, synced_at=None)
+NO_FAILBACK = ("ha-manager", "set", "vm:100", "--failback", "0")
 START = ReplicaStart(
     vmid=100,
     old_node=b.PVE1,
@@ -54,6 +55,13 @@ WITHOUT_JOB = replace(START, harmful_jobs=(), protection=())
 OVERWRITTEN = replace(WITHOUT_JOB, better_on=frozenset())
 DISABLED = replace(WITHOUT_JOB, disabled_jobs=("100-0",))
 REMOVED = replace(WITHOUT_JOB, protection=(("pvesr", "delete", "100-0", "--force"),))
+
+
+def in_ha(start):
+    """Return a start whose guest PVE HA may still move home."""
+    if start is None or not start.better_on:
+        return start
+    return replace(start, protection=(*start.protection, NO_FAILBACK))
 
 
 def follow(report, observed, now=b.NOW):
@@ -101,7 +109,7 @@ def allows(minutes):
     ],
 )
 def test_move_to_a_replica_is_noticed(after, start):
-    assert failover(DB, after, ago(180)) == start
+    assert failover(DB, after, ago(180)) == in_ha(start)
 
 
 @pytest.mark.parametrize(
@@ -110,7 +118,7 @@ def test_move_to_a_replica_is_noticed(after, start):
 def test_stopped_guest_lacks_nothing_if_it_was_copied_after_its_stop(copied_at, start):
     stopped = replace(DB, power=Power.STOPPED, ha_state="stopped")
 
-    assert failover(stopped, replace(stopped, node=b.PVE2), copied_at) == start
+    assert failover(stopped, replace(stopped, node=b.PVE2), copied_at) == in_ha(start)
 
 
 @pytest.mark.parametrize(
@@ -134,7 +142,7 @@ def test_start_is_kept_for_a_day_and_as_long_as_the_old_disks(jobs, days, start)
         ProtectionReport(replica_starts={100: START}), observed, b.NOW + timedelta(days=days)
     )
 
-    assert report.replica_starts.get(100) == start
+    assert report.replica_starts.get(100) == in_ha(start)
 
 
 @pytest.mark.parametrize(

@@ -300,5 +300,9 @@ def test_only_an_update_releases_the_snapshot_of_a_failed_update() -> None:
     for run, expected in ((playbook, ()), (update, ("delete-snapshot",))):
         records += [*ended(run, Outcome.SUCCEEDED), three.judged(TrialResult.GOOD)]
         source = site([DONE] * 3, fold(records))
-        observed = replace(source.observed, guests={**source.observed.guests, first.vmid: first})
+        health = {
+            vmid: replace(old, is_confirmed=True) for vmid, old in source.observed.health.items()
+        }
+        guests = {**source.observed.guests, first.vmid: first}
+        observed = replace(source.observed, guests=guests, health=health)
         assert planning.verbs(planning.audited(replace(source, observed=observed))) == expected

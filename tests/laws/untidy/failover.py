@@ -46,7 +46,10 @@ def draw(seed: int, number: int) -> Case:
     by_root = []
     for index, group in enumerate(dice.choice([[sids], [[sid] for sid in sids]])):
         ranks = ",".join([f"{VICTIM}:2", *(f"{node}:{dice.randint(1, 2)}" for node in targets)])
-        by_root += _rule(f"rule{index}", group, ranks, dice.randint(0, 1), version)
+        strict = dice.randint(0, 1)
+        if len(targets) == 2 and not strict:
+            ranks = dice.choice([ranks, VICTIM])
+        by_root += _rule(f"rule{index}", group, ranks, strict, version)
 
     is_watched = dice.random() < 0.25
     jobs = ["hang", "restart_qlop"]

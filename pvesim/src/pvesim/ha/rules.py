@@ -115,6 +115,9 @@ def choose(world: World, service: Service, *, elsewhere: bool = False) -> str:
         named = {name: value for name, value in priorities(rule).items() if name in allowed}
         if rule.get("affinity") == "negative":
             named = dict.fromkeys(allowed - named.keys(), 0)
+        is_allowed_here = service.node in allowed and rule.get("strict") != "1"
+        if is_allowed_here and not _fails_back(world, service):
+            named.setdefault(service.node, -1)
         if named:
             best = max(named.values())
             stays = service.node in named and not _fails_back(world, service)
@@ -129,6 +132,8 @@ def choose(world: World, service: Service, *, elsewhere: bool = False) -> str:
     allowed -= _used_by(world, [o for one in group for o in companions(world, one, "negative")])
     together = _nodes_of(world, companions(world, service.sid, "positive")) & allowed
     allowed = together or allowed
+    if service.node in allowed and not _fails_back(world, service):
+        return service.node
     if service.left_for_maintenance in allowed:
         return service.left_for_maintenance
     if service.node in allowed:

@@ -16,9 +16,10 @@ from qlop.model.desired.change_policy import PLACEMENT, ChangeMode
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
+from qlop.model.messages.remedy import Remedy
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan import newer_data
-from qlop.model.plan.plan import PlannedObject, RestartedGuest
+from qlop.model.plan.plan import PlanInput, PlannedObject, RestartedGuest
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.approvals import approval_hold
@@ -39,7 +40,7 @@ def plan_mode(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> He
     if refusal := _newer_data_hold(builder, node):
         for move in moves:
             if move.held is None:
-                move.held = _moved_alone(move, refusal)
+                move.held = _moved_alone(builder.source, move, refusal)
                 move.target = None
         return refusal
     held = _plan(builder, node, moves)
@@ -51,24 +52,32 @@ def plan_mode(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> He
 
 
 def _newer_data_hold(builder: PlanBuilder, node: NodeName) -> Held | None:
-    """Return why nobody may enable the mode: PVE HA could move a guest onto its old disks."""
+    """Return why nobody may switch the mode: PVE HA could move a guest onto its old disks."""
     source = builder.source
-    if node not in builder.capacity.drained or builder.capacity.node(node).maintenance:
+    enables = node in builder.capacity.drained
+    if enables == builder.capacity.node(node).maintenance:
         return None
-    for guest in source.observed.guests.values():
-        if guest.node == node and (nodes := newer_data.open_to_ha(source, guest)):
-            return blocked(
-                f"Do not enable the maintenance mode of PVE HA. It may move {guest.name} to"
-                f" {nodes[0]}, and overwrite the data that this guest lacks since its failover.",
-                newer_data.way_to_give_up(source, guest),
-            )
+    for guest, old_node in newer_data.endangered_by_mode(source, node, enables=enables):
+        remedy = newer_data.way_to_give_up(source, guest)
+        if not enables and (step := newer_data.no_failback(source.observed, guest)):
+            remedy = Remedy("First run on any node: ", step, ".")
+        return blocked(
+            f"Do not {ENABLE if enables else DISABLE} the maintenance mode of PVE HA. It may move"
+            f" {guest.name} to {old_node}, and overwrite the data that this guest lacks since its"
+            " failover.",
+            remedy,
+        )
     return None
 
 
-def _moved_alone(move: Move, refusal: Held) -> Held:
-    """Return that hold with the command for a guest that has a safe node."""
-    if move.target is None or move.check.companions:
+def _moved_alone(source: PlanInput, move: Move, refusal: Held) -> Held:
+    """Return that hold with the command for a guest that has a safe node, and would stay there."""
+    guest = move.guest
+    if move.target is None or move.check.companions or move.is_return:
         return refusal
+    if newer_data.has_ha_failback(source.observed, guest):
+        if newer_data.is_outranked(source.observed, guest, move.target):
+            return refusal
     migrate = f"ha-manager migrate {ha_id(move.guest)} {move.target}"
     return blocked(refusal.message, f"To move only this guest, run on any node: `{migrate}`.")
 

@@ -42,5 +42,6 @@ def orders(source: PlanInput, status: Status) -> Iterator[Relocate]:
             jobs=tuple(sorted({*start.harmful_jobs, *start.disabled_jobs})),
             is_unmanaged=name is None or guest.config.value.mark is None or None,
             is_noticed=True,
-            had_ha_failback=start.had_ha_failback or None,
+            had_ha_failback=start.had_ha_failback,
+            ran_in_ha=start.by_ha or None,
         )

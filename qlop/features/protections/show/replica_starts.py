@@ -168,6 +168,7 @@ def _remedy(start: ReplicaStart, status: Status) -> str:
         f"{has_data} Do not migrate the guest there yet. To save them, {rescue} Then ",
         afterwards,
         ", which overwrites them.",
+        " Then turn the failback of PVE HA on again." if start.had_ha_failback else "",
     )
 
 

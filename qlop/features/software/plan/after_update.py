@@ -5,14 +5,14 @@ The records in a guest are read again after each action, so known ones are newer
 
 from datetime import datetime, timedelta
 
-from qlop.features.software.plan.run_steps import RunGuest
+from qlop.features.software.plan.run_steps import RunGuest, snapshots_before_failure
 from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.guest_run import NO_LOGIN, RunKind, RunState
 from qlop.model.guest.health import Condition
 from qlop.model.history.trial import Trial, TrialResult
 from qlop.model.messages.text import sentence
-from qlop.model.reading import NOT_READ, Known
+from qlop.model.reading import NOT_READ
 from qlop.model.times.local_time import utc_text
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal
@@ -69,9 +69,7 @@ def way_back(builder: PlanBuilder, target: RunGuest) -> str:
     remedy = "Look at its console in PVE. Its boot menu may offer the previous kernel."
     if target.guest.kind is GuestKind.CONTAINER:
         remedy = "Look at its console in PVE."
-    own = builder.source.history.leftovers.get(target.want.replica, frozenset())
-    listed = target.guest.snapshots.value if isinstance(target.guest.snapshots, Known) else ()
-    if names := [snapshot.name for snapshot in listed if snapshot.name in own]:
+    if names := snapshots_before_failure(builder, target):
         remedy += (
             f" To go back, roll back to snapshot {' or '.join(names)} in PVE."
             " All data written since then is lost."

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from qlop.features.software.plan.run_steps import RunGuest
+from qlop.features.software.plan.run_steps import RunGuest, snapshots_before_failure
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.guest_run import RunKind, RunState, run_fingerprint
 from qlop.model.ids import GuestName
@@ -56,7 +56,7 @@ def second_attempt(
     key = approval_id(approval_key(step.action))
     name, history = one.want.name, builder.source.history
     if one.want.replica in {*history.lost, *history.kept_snapshots}:
-        kept = ", ".join(sorted(history.leftovers.get(one.want.replica, ())))
+        kept = ", ".join(snapshots_before_failure(builder, one))
         failure += " The guest was not repaired." + (f" Snapshot {kept} is kept." if kept else "")
     remedy = (
         f"See `qlop output {name}`, and correct the cause. To try again: `qlop approve {key}`."

@@ -163,7 +163,9 @@ class RoundPlan:
         booted_at = system.value.booted_at if isinstance(system, Known) else None
         if run.old_programs and (booted_at is None or booted_at < run.at):
             names = first_names(run.old_programs, 5)
-            reasons.append(f"These programs use a replaced library until their restart: {names}.")
+            reasons.append(
+                f"After the update, these programs still used a replaced library: {names}."
+            )
             remedies.append(f"Restart them, or run `qlop restart {row.name}`.")
         return replace(row, reason=" ".join(reasons), remedy=" ".join(remedies))
 

@@ -120,3 +120,16 @@ def with_snapshot(builder: PlanBuilder, one: RunGuest, step: ProposedAction) -> 
         return Proposal(held=snapshot)
     expects = {**step.expects, **expect.SNAPSHOT.of(name)}
     return Proposal(steps=(*snapshot, replace(step, role=TrialRole.APPLY, expects=expects)))
+
+
+def snapshots_before_failure(builder: PlanBuilder, target: RunGuest) -> list[str]:
+    """Return the snapshots that undo a failed run. Those of earlier, good updates lose more data."""
+    history, replica = builder.source.history, target.want.replica
+    trial = builder.trial(target.want, target.guest)
+    names = {*history.leftovers.get(replica, ())}
+    for name, has_failed in history.update_snapshots.get(replica, {}).items():
+        if not has_failed and (trial is None or trial.snapshot != name):
+            names.discard(name)
+    if isinstance(target.guest.snapshots, Known):
+        return [listed.name for listed in target.guest.snapshots.value if listed.name in names]
+    return sorted(names)

@@ -79,6 +79,8 @@ class ReplicaStart:
     """The jobs that will overwrite that data."""
     disabled_jobs: tuple[str, ...] = ()
     """The jobs that would do so."""
+    removed_jobs: tuple[str, ...] = ()
+    """Only in files up to 1.4. ``protection`` has their commands."""
     protection: tuple[tuple[str, ...], ...] = ()
     """The words of the commands that still have to run, so that this data stays."""
     has_order: bool = False

@@ -22,6 +22,8 @@ from qlop.rules.preconditions.signs_of_life import Life, checks_application
 
 PATIENCE = timedelta(minutes=5)
 """How long after the end a guest may take to pass its checks. Then only a person decides."""
+_WINDOW_WITHIN = timedelta(days=7)
+"""A snapshot grows, and keeps its guest from moving. So it waits for no later window unasked."""
 _PROOFS = {Life.APPLICATION: "the health checks pass", Life.SYSTEM: "the guest answers"}
 
 
@@ -75,7 +77,13 @@ def _plan_complete(
     if pauses and not windows:
         return SnapshotState.ASKING, f"{ended} The guest has no window, so choose a quiet time."
     if pauses and not builder.window(windows)[0]:
-        return SnapshotState.KEPT, f"{ended} qlop deletes it in a window if {_PROOFS[needed]}."
+        opens_at = builder.window(windows)[1]
+        later = f"qlop deletes it in the next window if {_PROOFS[needed]}"
+        if opens_at is None or opens_at - order.ends_at > _WINDOW_WITHIN:
+            return SnapshotState.ASKING, f"{ended} Choose a quiet time. Otherwise {later}."
+        return SnapshotState.KEPT, f"{ended} At {utc_text(opens_at)}, {later}."
+    if needed is Life.SYSTEM and (why := of_updates.why_suspect(builder, order)):
+        return SnapshotState.ASKING, f"{ended} {why}"
 
     # A person who was asked relies on the snapshot, unless qlop has announced its deletion.
     deadline = order.ends_at + PATIENCE

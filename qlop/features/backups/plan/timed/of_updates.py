@@ -11,11 +11,13 @@ from qlop.model.ids import OrderId
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.orders.orders import NO_END
 from qlop.model.orders.timed_snapshot import BEFORE_UPDATE, KeepSnapshot
+from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions.signs_of_life import checks_application
 from qlop.rules.rollback import rollback_snapshot
+from qlop.rules.stops import power_tasks
 
 KEPT_WITHOUT_CHECK = timedelta(days=3)
 """Without a check, only users notice a broken application. They need a working day for that."""
@@ -65,6 +67,16 @@ def has_failed(builder: PlanBuilder, order: KeepSnapshot) -> bool:
     return builder.source.history.update_snapshots.get(order.replica, {}).get(
         order.snapshot, False
     )
+
+
+def why_suspect(builder: PlanBuilder, order: KeepSnapshot) -> str:
+    """Return why an answer of the system is not enough: the update may have made the guest hang."""
+    builder.ask(Questions(deleted=frozenset({order.vmid})))
+    since = order.first_at + builder.source.cluster_ahead
+    for task in power_tasks.known(builder, builder.ownership.owned[order.replica]):
+        if task.verb in {"qmreset", "qmstop", "vzstop"} and task.started_at > since:
+            return "The guest was reset or stopped by force since its update."
+    return ""
 
 
 def why_needed(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> str:
