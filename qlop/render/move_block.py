@@ -147,8 +147,8 @@ def _steps(dead: NodeName, move: ConfigMove) -> Iterator[str]:
         yield f"leave_ha {'vm' if move.kind is GuestKind.VM else 'ct'}:{move.vmid}"
     for job in move.jobs:
         yield shlex.join(("run", "pvesr", "disable", job))
-    if move.no_failback is not None:
-        yield f"run {move.no_failback.text}"
+    for step in move.for_ha:
+        yield f"run {step.text}"
     if move.guard is not None:  # Also a refused guest must not be started by PVE HA, or copied.
         yield f"run {move.guard.text}"
     for step in move.before:

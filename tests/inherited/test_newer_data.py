@@ -140,15 +140,17 @@ def test_first_message_protects_the_disks_and_failback_undoes_that(tmp_path, ent
         assert not site.told("overwritten or gone")
 
 
-def test_guest_that_stays_is_not_moved_by_ha(tmp_path):
+@pytest.mark.parametrize("nodes", [EQUAL, HOME_FIRST])
+def test_guest_that_stays_is_not_moved_by_ha(tmp_path, nodes):
     with adopted(tmp_path, spec=site_of()) as site:
-        lose_home(site, HOME_FIRST)
+        lose_home(site, nodes)
         protect(site)
         site.do("node pve3 up", wait_s=100)
 
         fail_back(site, "--stay")
 
         assert (site.guest("erp-db").node, has_file(site)) == ("pve2", False)
+        assert has_failback(site) is (nodes == EQUAL)
         assert "failback" not in site.type("qlop status")
         assert not site.told("overwritten or gone")
 
@@ -165,13 +167,16 @@ def test_loss_without_a_word_is_told_once(tmp_path, nodes):
         assert not site.told("qlop failback")
 
 
-def test_advised_rule_has_the_nodes_with_the_disks(tmp_path):
-    with adopted(tmp_path, "erp-db") as site:
+@pytest.mark.parametrize(("version", "verb"), [("9.1.5", "rules add"), ("8.4.1", "groupadd")])
+def test_advised_rule_has_the_nodes_with_the_disks(tmp_path, version, verb):
+    with adopted(tmp_path, spec=site_of(version)) as site:
         site.do("node pve3 down", wait_s=420)
 
         assert site.guest("erp-db").node == "pve1"
         assert not site.told("No action needed")
-        assert {*re.findall(r"--nodes (\S+)", flat(site.type("qlop status --all")))} == {EQUAL}
+        assert {
+            *re.findall(rf"{verb} .*?--nodes (\S+)", flat(site.type("qlop status --all")))
+        } == {EQUAL}
 
 
 def test_guest_is_not_taken_home_by_its_partner(tmp_path):
@@ -192,10 +197,12 @@ def test_guest_is_not_taken_home_by_its_partner(tmp_path):
 
 
 def test_ha_ignores_the_guest_if_the_datacenter_lets_it_choose_nodes(tmp_path):
-    with adopted(tmp_path, spec=site_of()) as site:
+    with watched(tmp_path, spec=site_of()) as site:
         site.as_root("pvesh set /cluster/options --ha shutdown_policy=migrate")
         lose_home(site, EQUAL)
         protect(site)
+        site.wait(240)
+        follow(site, " ".join(site.told("would destroy data")))
         site.do("node pve3 up", wait_s=100)
         service = site.cluster.world.ha.services["vm:103"]
         assert service.options["state"] == "ignored"
@@ -237,5 +244,21 @@ def test_end_of_a_drain_keeps_the_disks_of_a_node_that_died_in_it(tmp_path):
 
         site.type("qlop undrain pve3 --no-wait")
         site.do("node pve3 maintenance off", wait_s=200)
+
+        assert has_file(site)
+
+
+def test_block_also_protects_a_guest_that_was_off(tmp_path):
+    with adopted(tmp_path, spec=site_of()) as site:
+        site.as_root(
+            f"ha-manager rules add node-affinity erp --resources vm:103 --nodes {HOME_FIRST}"
+        )
+        site.do(f"guest 103 write {FILE} new")
+        site.as_root("ha-manager set vm:103 --state stopped", wait_s=60)
+        site.do("node pve3 down", wait_s=330)
+        pasted(site, site.type("qlop restore --node pve3 --node-is-off --no-wait"))
+        site.do("node pve3 up", wait_s=100)
+
+        site.as_root("ha-manager set vm:103 --state started", wait_s=200)
 
         assert has_file(site)

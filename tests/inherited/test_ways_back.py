@@ -114,7 +114,10 @@ def test_snapshot_of_a_patch_ends_with_what_is_known_of_its_guest(tmp_path):
         assert with_snapshot() == ["booking", "zabbix"]
         assert len(site.told(QUESTION)) == 1
         site.in_gui("booking", "POST", "/status/reset")
-        site.wait(180)
+        for _ in range(15):  # The reset leaves the short task list of the cluster.
+            site.in_gui(APP, "POST", "/snapshot", snapname="busy")
+            site.in_gui(APP, "DELETE", "/snapshot/busy")
+        site.wait(90)
         assert with_snapshot() == ["booking", "zabbix"]
 
 

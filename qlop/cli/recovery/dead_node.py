@@ -132,8 +132,7 @@ def _bare_commands(move: ConfigMove) -> list[Plain]:
     if move.leaves_ha:
         return []  # Only the block can wait for PVE HA.
     steps = [*(command("pvesr", "disable", job) for job in move.jobs), *move.before]
-    if move.no_failback is not None:
-        steps.append(move.no_failback)
+    steps += move.for_ha
     if move.node != move.target:
         steps.append(move.command)
     return [step.text for step in (*steps, *move.after)]

@@ -152,11 +152,12 @@ def _with_ha_failback(row: GuestReturn, entry: Returning, rows: list[GuestReturn
     source, guest = entry.builder.source, entry.guest
     if guest is None or row.obstacle or not entry.lacks_ha_failback:
         return row
-    if entry.is_away and row.migration is None:
+    if entry.is_away and row.migration is None and entry.is_outranked:
         return row
     moving = {other.vmid for other in rows if other.migration is not None}
+    freed = moving | {other.vmid for other in rows if other.frees}
     for member in (guest, *entry.ha_group, *newer_data.partners(source.observed, guest)):
-        if member.vmid not in moving and newer_data.open_to_ha(source, member):
+        if member.vmid not in freed and newer_data.open_to_ha(source, member):
             return row
     for member in entry.ha_group:
         if member.vmid not in moving and newer_data.is_outranked(
@@ -289,6 +290,8 @@ def _warnings(entry: Returning, guest: ObservedGuest) -> Iterator[str]:
         yield f"{sign.text} Try the application first."
     if only_copy := old_disks.only_copies(entry):
         yield only_copy
+    if entry.relocation and (nodes := entry.relocation.order.earlier_nodes):
+        yield f"The data that {' and '.join(nodes)} has kept since an earlier failure is given up too."
     if entry.old and entry.relocation and entry.relocation.has_run:
         yield (
             f"Guest {entry.old.vmid} has also run on {entry.old.node}, until it was replaced."

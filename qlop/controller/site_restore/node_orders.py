@@ -81,6 +81,14 @@ def _relocation(
     was_in_ha = root_work.is_moved_by_root(row) and power.is_ha_managed(guest)
     had_ha_failback: bool | None = newer_data.has_ha_failback(plan.source.observed, guest)
     ran_in_ha = row.way is Way.HA and bool(stranded.local)
+    # The commands of an earlier message may have turned the failback off.
+    other = plan.source.orders.relocations.get(guest.vmid)
+    for order in (other, plan.source.orders.returns.get(guest.vmid)):
+        if order is not None and order.had_ha_failback:
+            had_ha_failback = True
+    earlier_nodes = set()
+    if other is not None and other.volumes:
+        earlier_nodes = {other.node, *(other.earlier_nodes or ())} - {plan.node}
     if earlier is not None:  # Its block may have done this already.
         jobs.update(earlier.jobs)
         was_in_ha |= bool(earlier.was_in_ha)
@@ -105,6 +113,7 @@ def _relocation(
         was_in_ha=was_in_ha or None,
         had_onboot=had_onboot,
         had_ha_failback=had_ha_failback,
+        earlier_nodes=tuple(sorted(earlier_nodes)) or None,
         ran_in_ha=ran_in_ha or None,
         is_unmanaged=is_unmanaged or None,
         job_targets=_job_targets(plan, stranded) or None,

@@ -31,7 +31,7 @@ def pending(plan: NodePlan) -> list[ConfigMove]:
             or move.leaves_ha
             or move.before
             or move.after
-            or move.no_failback
+            or move.for_ha
         ):
             moves.append(move)
     return moves
@@ -79,7 +79,7 @@ def _move(plan: NodePlan, row: Comeback, stranded: Stranded) -> ConfigMove:
             node=guest.node,
             target=guest.node,
             jobs=ids,
-            no_failback=_no_failback(plan, stranded),
+            for_ha=_for_ha(plan, stranded),
         )
     assert row.node is not None, "a guest that leaves has a node"
     empty = [*_empty_disks(plan, row, stranded)]
@@ -99,14 +99,11 @@ def _move(plan: NodePlan, row: Comeback, stranded: Stranded) -> ConfigMove:
     )
 
 
-def _no_failback(plan: NodePlan, stranded: Stranded) -> Command | None:
-    """Return the command that keeps PVE HA from moving a guest back onto its old disks."""
-    guest, observed = stranded.guest, plan.source.observed
-    if power.is_in_own_ha(plan.builder, guest) or not plan.ha_nodes(stranded):
-        return None
-    if not (stranded.local or newer_data.partners(observed, guest)):
-        return None
-    return newer_data.no_failback(observed, guest)
+def _for_ha(plan: NodePlan, stranded: Stranded) -> tuple[Command, ...]:
+    """Return the commands that keep PVE HA from moving a guest back onto its old disks."""
+    if not stranded.local or power.is_in_own_ha(plan.builder, stranded.guest):
+        return ()
+    return tuple(newer_data.protection_from_ha(plan.source.observed, stranded.guest, {plan.node}))
 
 
 def _guard(plan: NodePlan, row: Comeback, stranded: Stranded) -> Command | None:

@@ -434,6 +434,8 @@ class Relocate(BaseOrder):
     """PVE HA or a person has started the replica. qlop gave the order, to protect the old disks."""
     had_ha_failback: bool | None = None
     """PVE HA could move the guest home, before root forbade that. Orders up to 1.4 do not say."""
+    earlier_nodes: tuple[NodeName, ...] | None = None
+    """The nodes that still kept data of the guest from earlier failures."""
     ran_in_ha: bool | None = None
     """PVE HA has recovered the guest. Root may let HA ignore it later, to protect the old disks."""
 

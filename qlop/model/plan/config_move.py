@@ -16,8 +16,8 @@ class ConfigMove:
     node: NodeName
     target: NodeName
     jobs: tuple[str, ...] = ()
-    no_failback: Command | None = None
-    """The command that keeps PVE HA from moving the guest home."""
+    for_ha: tuple[Command, ...] = ()
+    """The commands that keep PVE HA from moving the guest home."""
     leaves_ha: bool = False
     """PVE HA is first told to ignore the guest."""
     before: tuple[Command, ...] = ()

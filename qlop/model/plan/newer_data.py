@@ -22,7 +22,8 @@ def nodes_of(source: PlanInput, guest: ObservedGuest) -> frozenset[NodeName]:
     moved = relocation_of(source, guest.vmid)
     if moved is not None and moved.is_moved:
         nodes.add(moved.order.node)
-    return frozenset(nodes)
+        nodes.update(moved.order.earlier_nodes or ())
+    return frozenset(nodes - {guest.node})
 
 
 def resting_jobs(observed: Observed, guest: ObservedGuest) -> dict[NodeName, ReplicationJob]:
@@ -84,13 +85,25 @@ def protection(
             commands.append(command("pvesr", "delete", job.id, "--force"))  # Only its entry goes.
         elif node in nodes and job.is_enabled:
             commands.append(command("pvesr", "disable", job.id))
+    return [*commands, *protection_from_ha(observed, guest, nodes)]
+
+
+def protection_from_ha(
+    observed: Observed, guest: ObservedGuest, nodes: Collection[NodeName]
+) -> list[Command]:
+    """Return the part of it that keeps PVE HA from moving the guest to these nodes."""
     if not _allowed_by_ha(observed, guest, nodes):
-        return commands
+        return []
+    commands = []
     for member in (guest, *partners(observed, guest)):
         if step := no_failback(observed, member):
             commands.append(step)
-    if observed.node_limits.moves_unasked and guest.power is Power.RUNNING:
-        commands.append(command("ha-manager", "set", sid_of(guest), "--state", IGNORED))
+    keeps_failback = has_ha_failback(observed, guest) and no_failback(observed, guest) is None
+    may_return = any(observed.nodes[node].maintenance for node in observed.nodes.keys() & nodes)
+    if observed.node_limits.moves_unasked or (keeps_failback and may_return):
+        # PVE HA would not start an ignored guest.
+        if guest.power is Power.RUNNING and guest.node not in nodes:
+            commands.append(command("ha-manager", "set", sid_of(guest), "--state", IGNORED))
     return commands
 
 
@@ -137,8 +150,8 @@ def no_failback(observed: Observed, guest: ObservedGuest) -> Command | None:
     it the rule of its partners (``select_service_node`` in PVE/HA/Manager.pm).
     """
     limits = observed.node_limits
-    if not has_ha_failback(observed, guest):
-        return None
+    if not has_ha_failback(observed, guest) or guest.ha_state == "error":
+        return None  # In that state, PVE refuses the command, and moves nothing.
     if limits.has_only_groups and guest.vmid not in limits.groups:
         return None
     return ha_failback(observed, guest, is_on=False)

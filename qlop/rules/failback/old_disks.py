@@ -105,8 +105,8 @@ def _at_risk(builder: PlanBuilder) -> Iterator[Finding]:
         order, guest = moved.order, moved.guest
         if guest is None or not (moved.is_moved and moved.old_volumes):
             continue
-        if order.is_noticed:
-            continue  # The message of the failover has the same commands.
+        if order.is_noticed and moved.harmful_jobs:
+            continue  # Nobody has followed the message of the failover, which has these commands.
         if commands := newer_data.protection(builder.source.observed, guest, {order.node}):
             cause = "PVE HA may move the guest back"
             if moved.harmful_jobs:

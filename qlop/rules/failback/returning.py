@@ -108,15 +108,24 @@ class Returning:
         """Return whether PVE HA is still forbidden to move the guest home, and may do so again."""
         if self.guest is None or not self.had_ha_failback:
             return False
-        if self.is_away and not self.goes_home:
-            return False
         self.builder.ask(Questions(ha_rules=True))
+        if self.is_away and not self.goes_home and self.is_outranked:
+            return False
         observed, orders = self.builder.source.observed, self.builder.orders
         for member in self.ha_group:
             stays = member.vmid not in orders.relocations and member.vmid not in orders.returns
             if stays and newer_data.is_outranked(observed, member, member.node):
                 return False  # PVE HA would move a guest that a person has left where it is.
         return self.guest.vmid in observed.node_limits.without_failback
+
+    @property
+    def is_outranked(self) -> bool:
+        """Return whether the failback of PVE HA would take the guest in use from its node."""
+        observed, guest = self.builder.source.observed, self.guest
+        if guest is None:
+            return False
+        members = (guest, *newer_data.partners(observed, guest))
+        return any(newer_data.is_outranked(observed, member, guest.node) for member in members)
 
     @property
     def ha_group(self) -> list[ObservedGuest]:

@@ -271,7 +271,7 @@ def _failed_homes(move: Move, source: PlanInput) -> set[NodeName]:
 def _remedy(guest: ObservedGuest, nodes: str, observed: Observed) -> str:
     """Return how to add a strict rule. PVE allows only one node rule for each guest."""
     sid, name, rules = power.ha_id(guest), f"replica-{guest.vmid}", observed.node_limits.rules
-    if rules is None:
+    if rules is None or observed.node_limits.has_only_groups:
         return (
             f"Allow only {nodes}. On PVE 8, run: `ha-manager groupadd {name} --nodes {nodes}"
             f" --restricted 1 && ha-manager set {sid} --group {name}`."

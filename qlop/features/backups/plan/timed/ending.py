@@ -82,8 +82,6 @@ def _plan_complete(
         if opens_at is None or opens_at - order.ends_at > _WINDOW_WITHIN:
             return SnapshotState.ASKING, f"{ended} Choose a quiet time. Otherwise {later}."
         return SnapshotState.KEPT, f"{ended} At {utc_text(opens_at)}, {later}."
-    if needed is Life.SYSTEM and (why := of_updates.why_suspect(builder, order)):
-        return SnapshotState.ASKING, f"{ended} {why}"
 
     # A person who was asked relies on the snapshot, unless qlop has announced its deletion.
     deadline = order.ends_at + PATIENCE
@@ -91,12 +89,14 @@ def _plan_complete(
     if not (order.is_before_update or pauses):
         doubt = doubt or _was_asked(builder, order, deadline)
     elif doubt:
-        doubt += f" qlop still deletes the snapshot when {_PROOFS[needed]}."
+        doubt += f" qlop may still delete the snapshot when {_PROOFS[needed]}."
     if doubt and builder.source.now >= deadline:
         return SnapshotState.ASKING, f"{ended} {doubt}"
     if doubt:
         builder.replan_at(deadline)
         return SnapshotState.ENDING, f"{ended} qlop waits for the health checks."
+    if needed is Life.SYSTEM and (why := of_updates.why_suspect(builder, order)):
+        return SnapshotState.ASKING, f"{ended} {why}"
     what = _delete_if_confirmed(builder, want, order, snapshot, needed)
     return SnapshotState.ENDING, f"{ended} {what}"
 

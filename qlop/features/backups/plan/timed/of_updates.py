@@ -72,6 +72,8 @@ def has_failed(builder: PlanBuilder, order: KeepSnapshot) -> bool:
 def why_suspect(builder: PlanBuilder, order: KeepSnapshot) -> str:
     """Return why an answer of the system is not enough: the update may have made the guest hang."""
     builder.ask(Questions(deleted=frozenset({order.vmid})))
+    if not isinstance(builder.source.observed.guest_tasks.get(order.vmid), Known):
+        return "qlop can't read in the tasks of PVE whether the guest was reset since."
     since = order.first_at + builder.source.cluster_ahead
     for task in power_tasks.known(builder, builder.ownership.owned[order.replica]):
         if task.verb in {"qmreset", "qmstop", "vzstop"} and task.started_at > since:
