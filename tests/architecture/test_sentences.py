@@ -44,6 +44,7 @@ FOREIGN = {
     "observer/cluster/change_log.py": 1,
     "observer/health/ask.py": 3,
     "observer/health/programs.py": 1,
+    "observer/plan_questions/answering.py": 1,
     "observer/plan_questions/backup_contents.py": 1,
     "pve/calls/lease_calls.py": 1,
     "pve/parsers/parse.py": 2,

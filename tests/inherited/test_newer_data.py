@@ -262,3 +262,37 @@ def test_block_also_protects_a_guest_that_was_off(tmp_path):
         site.as_root("ha-manager set vm:103 --state started", wait_s=200)
 
         assert has_file(site)
+
+
+def test_partner_on_shared_storage_gets_its_failback_again(tmp_path):
+    spec = part("erp-db", "pacs")
+    spec = replace(spec, guests=[replace(guest, node="pve3") for guest in spec.guests])
+    with adopted(tmp_path, spec=spec) as site:
+        rule = "--resources vm:103,vm:107 --affinity positive"
+        site.as_root(f"ha-manager rules add resource-affinity near {rule}")
+        lose_home(site, EQUAL)
+        protect(site)
+        site.do("node pve3 up", wait_s=120)
+        assert has_file(site)
+
+        fail_back(site)
+
+        assert has_failback(site)
+
+
+def test_end_of_a_maintenance_keeps_the_disks_on_pve_8_without_a_group(tmp_path):
+    with adopted(tmp_path, spec=site_of("8.4.1")) as site:
+        site.do("node pve1 maintenance on", wait_s=30)
+        site.do(f"guest 103 write {FILE} new")
+        site.do("node pve3 maintenance on")
+        while site.cluster.world.ha.services["vm:103"].state != "migrate":
+            site.wait(1)
+        site.do("node pve3 down", wait_s=330)
+        protect(site)
+        site.do("node pve3 up", wait_s=200)
+
+        follow(site, " ".join(site.told("would destroy data")))
+        site.do("node pve3 maintenance off", wait_s=120)
+
+        assert has_file(site)
+        assert site.guest("erp-db").node == "pve2"

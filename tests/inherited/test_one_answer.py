@@ -201,6 +201,8 @@ def test_damaged_pool_that_vanishes_is_not_resolved(enter):
 
 def test_failover_that_does_not_come_is_sent_again(enter):
     with enter("erp-db") as site:
+        rule = "--resources vm:103 --nodes pve2,pve3 --strict 1"
+        site.as_root(f"ha-manager rules add node-affinity erp {rule}", wait_s=330)
         site.do("node pve3 down", wait_s=100)
         site.do("crm down", wait_s=900)
 

@@ -445,6 +445,8 @@ IN_FAULT_TRIALS = (
 
 ON_THE_INHERITED_SITE = (
     "changes/unconfirmed_values: qlop approve",
+    "changes/ways_to_move: qlop snapshot",
+    "drain/ha_mode: commands",
     "gates/forced_stop: qm started",
     "gates/forced_stop: qm stopped",
     "rollback/late_rollback: commands",
@@ -455,7 +457,7 @@ ON_THE_INHERITED_SITE = (
     "rollback/undo: qm disabled",
     "rollback/undo: qm started",
 )
-"""The tests of notes and rollbacks in ``tests/inherited`` run them. The states are those of HA."""
+"""The tests in ``tests/inherited`` run them. The states are those of HA."""
 
 NOT_HOLDS = (
     "changes/pending_changes: qm set",  # tests/rules/restore/test_old_tag.py runs it.
@@ -483,6 +485,8 @@ NOT_HOLDS = (
     "images/plan_images: pvesm free",
     "restore_tests/restore_proof: commands",
     "restore_tests/restore_proof: qlop restore",
+    "software/left_out: qlop backup",
+    "software/patch_round: qlop restart",
     "guest_note: qm set",
     "backups/scheduled_snapshots: qm delsnapshot",
     "changes/snapshots: qm delsnapshot",

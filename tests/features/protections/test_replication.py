@@ -69,6 +69,7 @@ def test_remedy_after_a_failover_keeps_the_old_disks_although_qlop_died_too(tmp_
         assert not site.told("is disabled")
         assert "`qlop failback pve2`" in of_code(site, "replica-started")[0]["remedy"]
         site.as_root("pvesr enable 100-0")
+        site.as_root("ha-manager set vm:100 --failback 1")
         site.sleep_through(400)
         assert job.last_sync
         assert alarms(site) == []
@@ -217,11 +218,11 @@ def test_disks_on_the_nfs_server_of_a_node_get_no_promise(tmp_path):
 def test_forgotten_job_is_sent_and_its_old_disks_count_at_the_second_failure(tmp_path):
     with entered(watched, tmp_path, replicated()) as site:
         site.do("node pve2 down", wait_s=360)
-        site.as_root("pvesr disable 100-0")
+        run_pvesr(site, site.told("its replica, and lacks")[0], "pve1")
         site.type("qlop accept erp replica-started -r known")
         site.do("node pve2 up")
         skip(site, 30 * HOUR)
-        site.sleep_through(540)
+        site.sleep_through(720)
         assert site.told("The replication of erp is still disabled")
         said = status(site)["risks"]["losses"][0]
 

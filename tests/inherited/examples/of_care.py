@@ -262,6 +262,7 @@ SOFTWARE = (
         needs=(PRIVILEGES,),
         act=lambda bench: bench.skip_to("mon", 23),
         effect=lambda bench: not bench.file("erp-app", packages.UPDATES),
+        after_removal=lambda bench: bench.skip_to("sat", 9),  # The snapshot has ended.
     ),
     Case(
         examples={"daily.md#patch-all-guests-each-month": "cluster"},
@@ -270,6 +271,7 @@ SOFTWARE = (
         needs=(PRIVILEGES,),
         act=lambda bench: bench.skip_to("tue", 22, week=2),
         effect=lambda bench: not bench.file("erp-app", packages.UPDATES),
+        after_removal=lambda bench: bench.skip_to("sat", 9),  # The snapshot has ended.
     ),
 )
 

@@ -105,7 +105,7 @@ def test_adopted_guest_is_healed(start: str, name: str) -> None:
 
 
 def test_timed_snapshot_is_deleted_and_its_imitation_stays() -> None:
-    site = _check("cluster; snapshot db & snapshot app; imitate app; wait 200").site
+    site = _check("cluster window; snapshot db & snapshot app; imitate app; wait 200").site
 
     assert len(site.truth.snapshots) == 2
     assert [len(site.truth.guest(name).snapshots) for name in ("db", "app")] == [0, 1]

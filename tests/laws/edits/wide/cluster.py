@@ -100,6 +100,9 @@ VARIANTS = {
     },
 }
 """The words that edit the first manifests."""
+_ONLY_PINNED = {
+    "window": dict.fromkeys(VMS, "set windows [{name: day, cron: '0 3 * * *', duration: 12h}]")
+}
 
 _TEMPLATE = {
     "name": "debian",
@@ -126,7 +129,7 @@ def first_manifests(words: Collection[str], inherited: tuple[str, ...]) -> Servi
     for name, spec in imported(inherited).items():
         services[name] = manifests.edited(spec, _AFTER_IMPORT)
     for word in words:
-        edits = {} if word in {*GRANTS, "adopted"} else VARIANTS[word]
+        edits = {} if word in {*GRANTS, "adopted"} else (VARIANTS | _ONLY_PINNED)[word]
         for name in edits.keys() & services.keys():
             services[name] = manifests.edited(services[name], edits[name])
     return services
