@@ -146,15 +146,16 @@ class Returning:
         """
         if self.relocation is None or self.guest is None:
             return {}
-        misdirected = {}
+        misdirected, taken = {}, set()
         for target, job in self._jobs_of_people(self.guest).items():
             wanted = self.relocation.target_at_home(job)
-            if (
-                job.id in self.disabled_jobs
-                and turned(target, self.guest.node, self.node) != wanted
-            ):
+            at_home = turned(target, self.guest.node, self.node)
+            if job.id in self.disabled_jobs and at_home != wanted:
                 misdirected[job] = wanted
-        return misdirected
+            else:
+                taken.add(at_home)
+        # After a migration, jobs have only exchanged their targets. PVE allows one for each node.
+        return misdirected if taken.isdisjoint(misdirected.values()) else {}
 
     @cached_property
     def needs_job_home(self) -> bool:

@@ -113,7 +113,7 @@ def _incident(site: UntidySite, case: Case) -> None:
         site.wait(90)
     site.wait(120)
     _check_losses(site, is_protected=bool(case.protection))
-    _check_end(site, case)
+    _check_end(site, case, may_stay=set() if case.protection else work.placed)
 
 
 def _check_losses(site: UntidySite, *, is_protected: bool) -> None:
@@ -128,10 +128,10 @@ def _check_losses(site: UntidySite, *, is_protected: bool) -> None:
         site.report(f"message: the old disks of {name} were not lost without a word")
 
 
-def _check_end(site: UntidySite, case: Case) -> None:
+def _check_end(site: UntidySite, case: Case, may_stay: set[str]) -> None:
     for name in map(name_of, case.layout.spec.guests):
         guest = site.witness.working(name)
-        if guest is None or guest.node != VICTIM:
+        if guest is None or (guest.node != VICTIM and name not in may_stay):
             site.report(f"as before: {name} does not work at home")
     ha = site.world.ha
     groups = [ha.groups.get(service.options.get("group"), {}) for service in ha.services.values()]
@@ -148,6 +148,8 @@ class _Work:
     def __init__(self, site: UntidySite, *, follows_status: bool) -> None:
         self._site = site
         self._follows_status = follows_status
+        self.placed: set[str] = set()
+        """The guests that the person has sent away from their home. That ends their return."""
 
     def boot(self, _name: str, node: str) -> None:
         self._site.do(f"node {node} up", wait_s=240)
@@ -171,11 +173,15 @@ class _Work:
         site = self._site
         site.command(f"qlop drain {node} --yes --no-wait")
         self._follow()
+        at_home = (guest.config for guest in site.world.guests.values() if guest.node == VICTIM)
+        self.placed.update(config.get("name") or config["hostname"] for config in at_home)
         site.command(f"qlop undrain {node} --no-wait")
         site.do(f"node {node} maintenance off")
         self._follow()
 
     def commit(self, name: str, node: str) -> None:
+        if node != VICTIM:
+            self.placed.add(name)
         self._with(name, {"placement": {"nodes": [node]}})
 
     def patch(self, _name: str, _node: str) -> None:
@@ -204,7 +210,7 @@ class _Work:
             problems = [problem for problem in problems if problem["code"] != "replica-started"]
         remedies = " ".join(problem["remedy"] for problem in problems)
         for sid, rule in dict.fromkeys(
-            re.findall(r"Remove (?:(\S+) from )?the HA rule (\w+)", remedies)
+            re.findall(r"Remove (?:(\S+) from )?the HA rule ([\w-]+)", remedies)
         ):
             self._leave_rule(sid, rule)
         person.follow(site, remedies)

@@ -31,6 +31,13 @@ def test_work_after_a_failover_keeps_the_last_data(tmp_path, pytestconfig, numbe
     assert result.faults == [], result.text()
 
 
+@pytest.mark.parametrize("number", [9, 23], ids=["move-and-rule", "exchanged-targets"])
+def test_drain_after_a_failover_leaves_the_way_home_open(tmp_path, number):
+    result = failover.play(tmp_path, failover.draw(270103, number))
+
+    assert result.faults == [], result.text()
+
+
 def test_return_of_a_node_with_nine_guests_takes_three_steps_at_most(tmp_path):
     """Five guests need their backups, one its replica, and PVE HA takes one. Two are unmanaged."""
     managed = ["erp-db", "lis", "billing", "pharmacy", "zabbix", "intranet", "wiki"]
