@@ -208,12 +208,10 @@ class _Work:
             site.note(f"STATUS {problem['code']}: {problem['message']} {problem['remedy']}")
         if not self._follows_status:
             problems = [problem for problem in problems if problem["code"] != "replica-started"]
-        remedies = " ".join(problem["remedy"] for problem in problems)
-        for sid, rule in dict.fromkeys(
-            re.findall(r"Remove (?:(\S+) from )?the HA rule ([\w-]+)", remedies)
-        ):
-            self._leave_rule(sid, rule)
-        person.follow(site, remedies)
+        for remedy in dict.fromkeys(problem["remedy"] for problem in problems):
+            for sid, rule in re.findall(r"Remove (?:(\S+) from )?the HA rule ([\w-]+)", remedy):
+                self._leave_rule(sid, rule)
+            person.follow(site, remedy)
         site.wait(120)
 
     def _leave_rule(self, sid: str, rule: str) -> None:

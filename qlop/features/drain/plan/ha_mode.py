@@ -48,8 +48,7 @@ def plan_mode(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> He
     for move in moves:
         if move.held is None:
             refused = _replication_hold(builder, move)
-            move.held = refused or _return_hold(builder, move, node) or held
-            move.target, move.is_refused_again = None, bool(refused)
+            move.held, move.target, move.is_refused_again = refused or held, None, bool(refused)
     return held
 
 
@@ -80,29 +79,12 @@ def _moved_alone(source: PlanInput, move: Move, refusal: Held) -> Held:
     if newer_data.has_ha_failback(source.observed, guest):
         if newer_data.is_outranked(source.observed, guest, move.target):
             return refusal
-    # The advised HA rule has only the nodes of the jobs. From any other, it could lead to the old disks.
+    # The advised HA rule has only the nodes of the jobs. From another, it may lead to the old disks.
     has_replica = move.target in replication_targets.jobs_of(guest, source.observed)
     if newer_data.nodes_of(source, guest) and not has_replica:
         return refusal
-    return blocked(refusal.message, _single_move(guest, move.target))
-
-
-def _single_move(guest: ObservedGuest, target: NodeName) -> str:
-    return (
-        f"To move only this guest, run on any node: `ha-manager migrate {ha_id(guest)} {target}`."
-    )
-
-
-def _return_hold(builder: PlanBuilder, move: Move, node: NodeName) -> Held | None:
-    """Return that PVE HA does not bring back a guest whose old disks are protected."""
-    source, guest = builder.source, move.guest
-    if not move.is_return or builder.capacity.node(node).maintenance:
-        return None
-    forbidden = newer_data.forbidden_nodes(source, guest)
-    if not forbidden or node in forbidden or newer_data.has_ha_failback(source.observed, guest):
-        return None
-    message = "PVE HA does not move the guest back, because its failback is off."
-    return blocked(message, _single_move(guest, node))
+    migrate = f"ha-manager migrate {ha_id(move.guest)} {move.target}"
+    return blocked(refusal.message, f"To move only this guest, run on any node: `{migrate}`.")
 
 
 def _replication_hold(builder: PlanBuilder, move: Move) -> Held | None:
