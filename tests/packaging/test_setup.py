@@ -73,6 +73,7 @@ def set_up(machine: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     )
 
 
+@pytest.mark.slow(reason="needs the programs of the gate in /usr/sbin")
 @pytest.mark.parametrize("missing", sorted(NEEDED.keys() - IN_SBIN))
 def test_missing_program_is_reported_with_its_package(machine: Path, missing: str) -> None:
     for name in NEEDED.keys() - {missing}:
@@ -87,6 +88,7 @@ def test_missing_program_is_reported_with_its_package(machine: Path, missing: st
     )
 
 
+@pytest.mark.slow(reason="needs the programs of the gate in /usr/sbin")
 def test_all_missing_packages_are_in_one_command(machine: Path) -> None:
     program(machine / "bin" / "sshd")
 

@@ -20,6 +20,7 @@ def unpacked(content, compression):
         return None
 
 
+@pytest.mark.slow(reason="runs programs that only the gate installs")
 @pytest.mark.parametrize("compression", PROGRAMS)
 def test_streams_padding_and_damage_are_read_like_the_real_program(compression):
     one, small = COMPRESS[compression](DATA), COMPRESS[compression](b"more" * 50)
