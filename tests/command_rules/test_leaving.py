@@ -7,8 +7,10 @@ import pytest
 from qlop.command_rules import (
     leaving,
 )
+from qlop.model.action.verb import Verb
 from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.guest.guest import Power
+from qlop.model.history.records import Inflight
 from qlop.model.messages.command_error import CommandError
 from qlop.model.messages.remedy import Command
 from qlop.model.orders.orders import NO_END, Freeze
@@ -16,6 +18,7 @@ from qlop.model.reading import Known
 from qlop.text.line import plain
 from tests import builders as b
 from tests.command_rules.sites import CALM, MAIL, UNREAD, head, site, suspension
+from tests.safety.one_action import recorded
 from tests.scenarios.test_advice import BACKUP, after, edited
 
 
@@ -31,6 +34,13 @@ def test_drain_refuses_only_the_first_run():
     leaving.check(site(b.guest(), orders=[Freeze(**head(), is_leaving=True)]), status)
     with pytest.raises(CommandError, match="drain of node pve1"):
         leaving.check(site(b.guest()), status)
+
+
+def test_running_change_is_not_left_half_done():
+    restart = Inflight(intended=b.intended(Verb.RESTART))
+
+    with pytest.raises(CommandError, match="qlop is changing web"):
+        leaving.check(recorded(site(b.guest()), inflight={"web": restart}), CALM)
 
 
 def test_unread_guest_may_still_have_a_mark():

@@ -345,6 +345,7 @@ def test_guest_of_another_cluster_holds_only_the_guest_with_its_name() -> None:
     plan = planning.plan_of(b.desired(*wants), b.observed(own, other))
 
     assert planning.held(plan).reason is Hold.POSSIBLE_DUPLICATE
+    assert "its notes mark it as web of cluster old" in planning.held(plan).message
     assert "`qlop rename-cluster old testland`" in planning.held(plan).remedy
     assert planning.verbs(plan, "new")[0] == Verb.CLONE.value
 
