@@ -40,7 +40,7 @@ def test_demo_ends_calmly(tmp_path, name):
     assert [line for line in end if line not in tested] == [
         "Running VMs and containers: 13 of 13.",
         "Everything is as the manifests describe it.",
-        "To look around and cause accidents, start the demo without --once.",
+        "To look around and simulate failures, start the demo without --once.",
         "converged: 13/13 guests",
     ]
 
@@ -62,7 +62,7 @@ def test_weekly_restore_test_passes_for_each_guest_and_needs_nobody(tmp_path):
     ):
         try:
             wait_until(
-                lambda: log.read_text().count("delete the copy") == 4,
+                lambda: log.read_text().count("delete the copy") == 4 or demo.poll(),
                 within_s=8 * TIMEOUT_S,
                 why=log.read_text,
             )

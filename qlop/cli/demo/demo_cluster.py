@@ -92,7 +92,7 @@ def _with_test_network(spec: "ClusterSpec") -> "ClusterSpec":
 
 
 def back_up_runner(cluster: "Cluster") -> None:
-    """Give the runner a backup from before the demo, so that the status asks for none."""
+    """Back up the VM that checks restored copies, so that the status asks for none."""
     from pvesim.accidents import commands
 
     if _RUNNER_VMID in cluster.world.guests:

@@ -28,7 +28,7 @@ def closing_lines(status: Document, restore_tests: Sequence[Document]) -> list[L
         lines.append(line(f"Also not finished: {len(unfinished) - _UNFINISHED_SHOWN} more."))
     if not unfinished:
         lines.append(line("Everything is as the manifests describe it."))
-    lines.append(line("To look around and cause accidents, start the demo without --once."))
+    lines.append(line("To look around and simulate failures, start the demo without --once."))
     return lines
 
 

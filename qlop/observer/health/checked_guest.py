@@ -118,7 +118,6 @@ class CheckedGuest:
 
     def begin(self, now: datetime, acted_at: datetime | None = None) -> None:
         """Reset the checks. ``acted_at`` is the start of an action that has just ended."""
-        self.turn += 1
         self.found = self.answers_at = ""
         self.replies.clear()
         self.passed.clear()

@@ -7,6 +7,7 @@ blocks a worker of PVE for three seconds.
 
 import asyncio
 import heapq
+import itertools
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -97,6 +98,8 @@ class HealthMonitor:
         self._guests: dict[VmId, CheckedGuest] = {}
         self._due: list[tuple[datetime, VmId, int, int]] = []
         """A heap of the next checks: time, guest, index of the check, turn of the guest."""
+        self._turns = itertools.count(1)
+        """No turn occurs twice, so a VMID with new checks drops the waiting ones."""
         self._is_changed = asyncio.Event()
         """Set when ``_due`` has changed."""
         self._shown: Mapping[VmId, Health] = {}
@@ -162,7 +165,6 @@ class HealthMonitor:
             if checked.is_rechecked != (vmid in vmids):
                 checked.is_rechecked, self._stale = vmid in vmids, True
                 if checked.is_rechecked:
-                    checked.turn += 1
                     checked.passed.clear()
                     checked.progress = [
                         *map(check_state.rechecked, checked.checks, checked.progress)
@@ -248,6 +250,7 @@ class HealthMonitor:
         self._schedule(checked, now)
 
     def _schedule(self, checked: CheckedGuest, now: datetime) -> None:
+        checked.turn = next(self._turns)
         if checked.power is Power.RUNNING:
             for number, check in enumerate(checked.checks):
                 if not isinstance(check, RunningCheck):

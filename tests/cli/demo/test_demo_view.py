@@ -79,7 +79,7 @@ def test_last_lines_name_only_what_is_not_finished() -> None:
         "  lower spec.memory, or add a node",
         "db is not finished: qlop is still changing it.",
         "web-1 is not finished: x",
-        "To look around and cause accidents, start the demo without --once.",
+        "To look around and simulate failures, start the demo without --once.",
     ]
 
 

@@ -454,3 +454,19 @@ async def test_guest_that_had_failed_is_not_just_unasked() -> None:
         await asyncio.sleep(120)
 
     assert (setup.condition(), setup.health().is_unasked) == (Condition.UNKNOWN, False)
+
+
+@pytest.mark.parametrize("is_new_guest", [False, True])
+async def test_waiting_checks_end_with_their_manifest_or_guest(is_new_guest) -> None:
+    setup = MonitorSetup(HTTP, TcpCheck(port=22))
+
+    async with setup.running():
+        await asyncio.sleep(1)
+        if is_new_guest:  # The copies of a restore test share one VMID.
+            setup.monitor.health(setup.desired, b.observed())
+        setup.desired = MonitorSetup(HTTP).desired
+        setup.prober.asked.clear()
+        setup.health()
+        await asyncio.sleep(61)
+
+    assert len(setup.prober.asked) == 7
