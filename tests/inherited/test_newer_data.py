@@ -289,9 +289,9 @@ def test_end_of_a_maintenance_keeps_the_disks_on_pve_8_without_a_group(tmp_path)
             site.wait(1)
         site.do("node pve3 down", wait_s=330)
         protect(site)
+        assert "--state ignored" in site.told("its replica, and lacks")[0]
         site.do("node pve3 up", wait_s=200)
 
-        follow(site, " ".join(site.told("would destroy data")))
         site.do("node pve3 maintenance off", wait_s=120)
 
         assert has_file(site)

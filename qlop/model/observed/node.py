@@ -15,6 +15,8 @@ class ObservedNode:
     memory_bytes: int = 0
     memory_used_bytes: int = 0
     maintenance: bool = False
+    died_in_maintenance: bool = False
+    """It is offline, and PVE HA will return its guests when the maintenance mode ends."""
     uptime_s: int = 0
     """The uptime in the last report of the node, which may be about 10 s old."""
     has_report: bool = True

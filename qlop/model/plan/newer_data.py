@@ -99,7 +99,8 @@ def protection_from_ha(
         if step := no_failback(observed, member):
             commands.append(step)
     keeps_failback = has_ha_failback(observed, guest) and no_failback(observed, guest) is None
-    may_return = any(observed.nodes[node].maintenance for node in observed.nodes.keys() & nodes)
+    old_nodes = [observed.nodes[node] for node in observed.nodes.keys() & nodes]
+    may_return = any(node.maintenance or node.died_in_maintenance for node in old_nodes)
     if observed.node_limits.moves_unasked or (keeps_failback and may_return):
         # PVE HA would not start an ignored guest.
         if guest.power is Power.RUNNING and guest.node not in nodes:

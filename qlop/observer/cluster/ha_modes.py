@@ -1,4 +1,7 @@
-"""Read the maintenance mode of PVE HA where the list of resources lacks it: before PVE 8.2.9."""
+"""Read the maintenance mode of PVE HA where the list of resources lacks it.
+
+That is before PVE 8.2.9, and for a fenced node (``fence_node`` in PVE/HA/NodeStatus.pm).
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -25,6 +28,8 @@ class HaModeReader:
         self._api = api
         self._read_at: datetime | None = None
         self._nodes: frozenset[NodeName] = frozenset()
+        self._offline: frozenset[NodeName] = frozenset()
+        self._died: frozenset[NodeName] = frozenset()
 
     def forget(self) -> None:
         """Read the modes again in the next observation."""
@@ -39,6 +44,7 @@ class HaModeReader:
         node_rows: Sequence[Row],
     ) -> Overview:
         """Return the overview with the modes. ``rows`` is the whole list of resources."""
+        overview = await self._with_dead_nodes(overview, rows)
         if any(row.get("hastate") for row in node_rows if row.get("type") == "node"):
             return overview
         states = [row["hastate"] for row in rows if "hastate" in row]
@@ -53,6 +59,23 @@ class HaModeReader:
             self._nodes = found.value if isinstance(found, Known) else self._nodes
         nodes = {
             name: replace(node, maintenance=name in self._nodes)
+            for name, node in overview.nodes.items()
+        }
+        return replace(overview, nodes=nodes)
+
+    async def _with_dead_nodes(self, overview: Overview, rows: Sequence[Row]) -> Overview:
+        offline = frozenset(overview.nodes) - overview.online
+        if not offline or not any("hastate" in row for row in rows):
+            self._offline = self._died = frozenset()
+            return overview
+        if offline != self._offline:
+            call = migration.ha_manager()
+            found = await api_reads.ask(self._api, call, migration.parse_left_nodes, TIMEOUT_S)
+            if isinstance(found, Known):
+                self._offline = offline
+                self._died = offline & found.value
+        nodes = {
+            name: replace(node, died_in_maintenance=name in self._died)
             for name, node in overview.nodes.items()
         }
         return replace(overview, nodes=nodes)

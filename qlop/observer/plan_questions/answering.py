@@ -12,7 +12,7 @@ from qlop.pve.calls import read_calls
 
 _TIMEOUT_S = 10.0
 _PAUSE = timedelta(minutes=1)
-"""A guest without an answer is asked only so often, because PVE waits for it."""
+"""The pause before a silent guest is asked again. Each question blocks a worker of PVE."""
 
 
 class AnsweringReader:

@@ -201,6 +201,14 @@ def parse_maintenance(payload: Json) -> frozenset[NodeName]:
     return frozenset(NodeName(node) for node, state in states.items() if state == "maintenance")
 
 
+@reading_of("manager of PVE HA")
+def parse_left_nodes(payload: Json) -> frozenset[NodeName]:
+    """Return the nodes that guests had to leave for a maintenance, and to which they will return."""
+    services = row_of(row_of(payload).get("manager_status") or {}).get("service_status") or {}
+    nodes = (row_of(service).get("maintenance_node") for service in row_of(services).values())
+    return frozenset(NodeName(str(node)) for node in nodes if node)
+
+
 def _vmids(resources: str) -> frozenset[VmId]:
     numbers = (sid.partition(":")[2] for sid in resources.split(","))
     return frozenset(VmId(int(number)) for number in numbers if number.isdecimal())

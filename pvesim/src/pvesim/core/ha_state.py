@@ -68,6 +68,8 @@ class HaState:
     maintenance: set[str] = field(default_factory=set)
     returning: set[str] = field(default_factory=set)
     """Nodes whose maintenance is about to end. Requests may move services to them already."""
+    fenced: set[str] = field(default_factory=set, init=False)
+    """The offline nodes whose fencing has begun. The manager no longer shows their maintenance."""
     offline_since: dict[str, float] = field(default_factory=dict)
     lock_ends_at: dict[str, float] = field(default_factory=dict)
     """For each node that is being fenced: when the lock of its local manager expires."""

@@ -60,6 +60,7 @@ def _tick(world: World) -> None:
     for name in world.nodes:
         if name in here:
             world.ha.offline_since.pop(name, None)
+            world.ha.fenced.discard(name)
         else:
             world.ha.offline_since.setdefault(name, world.now)
     if world.ha.master not in managers:
@@ -220,6 +221,7 @@ def _fence_if_overdue(world: World, service: Service) -> None:
         gone_at = world.isolated_at.get(node, world.nodes[node].down_at)
         world.ha.lock_ends_at.setdefault(node, gone_at + _FENCED_S * factor)
         service.busy = service.target = ""
+        world.ha.fenced.add(node)
         service.enter("fence")
 
 

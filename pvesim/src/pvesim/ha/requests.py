@@ -128,7 +128,7 @@ def state_of(service: Service) -> str | None:
 
 def node_state(world: World, name: str) -> str:
     """Return the manager's state of a node."""
-    if name in world.ha.maintenance:
+    if name in world.ha.maintenance - world.ha.fenced:
         return "maintenance"
     return "unknown" if name in world.ha.offline_since else "online"
 
