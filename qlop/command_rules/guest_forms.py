@@ -44,7 +44,7 @@ def order_of(view: View, form: Mapping[str, str], head: Head) -> Order:
         return snapshotting.extend(order, head, parse_span(form.get("span", "")))
     if step == "delete":
         return snapshotting.delete(order, head)
-    if step == "keep" and order.is_before_update:
+    if step == "keep" and order.is_automatic:
         return replace(order, **head, deletes=False, stays=True)
     if step == "keep":
         return replace(Revoke(**head, order=order.id), until=view.now + REVOKED_FOR)

@@ -64,7 +64,7 @@ def chosen(target: Target, status: Status, stored: Orders, name: str) -> KeepSna
         timed
         for timed in status.timed_snapshots
         if timed.guest == guest and timed.exists
-        if timed.order.first in stored.snapshots or timed.order.is_before_update
+        if timed.order.first in stored.snapshots or timed.order.is_automatic
     ]
     matching = [timed for timed in existing if name in {"", timed.order.snapshot}]
     if len(matching) == 1:

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable
 
 from qlop.model.desired.site_policy import Limits
 from qlop.model.ids import SubjectId
-from qlop.model.plan.plan import Plan, Planned
+from qlop.model.plan.plan import Plan, Planned, PlannedAction
 
 
 def choose(
@@ -36,6 +36,8 @@ def choose(
         if subject in busy or subject in chosen:
             continue
         if any(earlier in open_ids for earlier in planned.after):
+            continue
+        if isinstance(planned, PlannedAction) and planned.awaits_checks:
             continue
         if any(counts[queue] >= size_of(queue, limits) for queue in planned.queues):
             continue

@@ -299,9 +299,12 @@ def _destroy(builder: PlanBuilder, deletion: _Deletion) -> None:
         impact=Impact.DATA_LOSS,
         precondition=precondition_of(orphan.have, Power.STOPPED, backup),
     )
-    if orphan.was_replaced and (held := predecessor.last_look(builder, orphan.replica, step)):
-        builder.set_verdict(orphan.name, guest.vmid, held)
-        return
+    if orphan.was_replaced:
+        checked = predecessor.last_look(builder, orphan.replica, step)
+        if isinstance(checked, Held):
+            builder.set_verdict(orphan.name, guest.vmid, checked)
+            return
+        step = checked
     builder.add_actions(orphan.name, guest.vmid, orphan.replica, Proposal(steps=(step,)))
 
 

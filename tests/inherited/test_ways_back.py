@@ -214,3 +214,35 @@ def test_drain_says_how_to_end_the_snapshot_of_a_patch(tmp_path):
         end_snapshot_as_printed(bench.site)
 
         bench.wait_until(lambda: bench.site.guest(APP).node != "pve2")
+
+
+ROLLBACK = "rollback: {mode: auto, disks: true}\nchanges: {impact: {reboot: do}}"
+
+
+def test_snapshot_of_a_change_stays_if_the_application_fails_between_two_checks(tmp_path):
+    with adopted(tmp_path, APP) as site:
+        site.add(
+            APP, f"{ROLLBACK}\nhealth: [{{http: {{port: 80}}, interval: 1m, startPeriod: 30s}}]"
+        )
+        site.wait(40)
+        site.add(APP, "memory: 3GiB")
+        site.wait(290)  # The watch is nearly over.
+        assert site.guest(APP).snapshots
+
+        site.do("guest 104 hang", wait_s=100)
+
+        assert site.guest(APP).snapshots
+
+
+def test_snapshot_of_a_change_on_a_nas_waits_for_a_person_without_a_window(tmp_path):
+    with adopted(tmp_path, "files") as site:
+        site.add("files", f"{ROLLBACK}\n{HTTP}")
+        site.wait(40)
+        site.add("files", "memory: 3GiB")
+        site.wait(600)
+        assert site.guest("files").snapshots
+        assert site.told("choose a quiet time")
+
+        site.type("qlop snapshot files --delete")
+
+        assert not site.guest("files").snapshots

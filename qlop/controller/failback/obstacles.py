@@ -156,7 +156,7 @@ def _why_down(entry: Returning, guest: ObservedGuest, *, works: bool) -> str:
         if works:
             return ""
         return (
-            f"Guest {guest.vmid} may not work. {sign.text} Look at its console."
+            f"Guest {guest.vmid} seems to be down. {sign.text} Look at its console."
             f" If nothing is wrong, add `--works {guest.vmid}`."
         )
     return f"Guest {guest.vmid} does not work. {sign.text} See `qlop explain {want.name}`."

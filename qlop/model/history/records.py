@@ -397,7 +397,7 @@ class History:
     kept_snapshots: Mapping[ReplicaId, frozenset[str]] = field(default_factory=dict)
     """The ``leftovers`` that a person may need, because a failed run was not undone."""
     update_snapshots: Mapping[ReplicaId, Mapping[str, bool]] = field(default_factory=dict)
-    """The ``leftovers`` from before updates of packages. True: that update has failed."""
+    """The snapshots that qlop took before updates of packages. True: that update has failed."""
     leftovers: Mapping[ReplicaId, frozenset[str]] = field(default_factory=dict)
     """Snapshots for trials that still exist."""
     unprovisioned: Mapping[VmId, datetime] = field(default_factory=dict)

@@ -19,7 +19,8 @@ OLD = timedelta(days=30)
 """When a snapshot without an end is old. It keeps all data that was overwritten since then."""
 
 BEFORE_UPDATE = "update-"
-"""The beginning of ``first`` for qlop's own snapshot before an update of packages."""
+BEFORE_CHANGE = "change-"
+"""The prefixes of the ids of qlop's own snapshots: before a package update, and before a change."""
 
 _MARK = re.compile(r"Taken by qlop for .*\nqlop-order=(\S+)\s*")
 
@@ -42,12 +43,17 @@ class KeepSnapshot(ReplicaOrder):
     deletes: bool = False
     """A person wants it deleted now, whatever the health of the guest is."""
     stays: bool | None = None
-    """A person keeps the snapshot of an update for good. It has no first order to revoke."""
+    """A person keeps an automatic snapshot for good. It has no first order to revoke."""
 
     @property
     def is_before_update(self) -> bool:
-        """Return whether qlop has taken the snapshot by itself."""
+        """Return whether qlop has taken the snapshot before an update of packages."""
         return self.first.startswith(BEFORE_UPDATE)
+
+    @property
+    def is_automatic(self) -> bool:
+        """Return whether qlop has taken the snapshot by itself."""
+        return self.first.startswith((BEFORE_UPDATE, BEFORE_CHANGE))
 
     @property
     def description(self) -> str:

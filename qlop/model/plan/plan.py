@@ -228,6 +228,8 @@ class ProposedAction:
     """For a trial: the previous values of the options that the action writes, without secrets."""
     prepares: bool = False
     """The action only prepares the next one, and is left out if that one is not done."""
+    awaits_checks: bool = False
+    """The action deletes a way back, and starts only after new health checks have passed."""
     hints: tuple[str, ...] = ()
     """Advice for people who read the plan."""
     notes: str = field(default="", repr=False)

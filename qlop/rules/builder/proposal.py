@@ -118,6 +118,7 @@ def in_sequence(
                 role=step.role,
                 before=step.before,
                 prepares=step.prepares,
+                awaits_checks=step.awaits_checks,
                 hints=step.hints,
                 notes=step.notes,
                 confirmed=step.confirmed,

@@ -3,7 +3,7 @@
 The answer only delays deletions. It never causes a healing or a rollback.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 
 from qlop.model.desired.state import DesiredGuest
@@ -12,6 +12,7 @@ from qlop.model.guest.guest_run import RunPlace
 from qlop.model.guest.health import Condition, RunningCheck, proves_application
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership.marks import config_of
@@ -72,6 +73,15 @@ def is_confirmed(builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest)
         return True  # Its own answer is from this observation.
     builder.recheck.add(guest.vmid)
     return builder.source.observed.health[guest.vmid].is_confirmed
+
+
+def after_new_checks(
+    builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest, deletion: ProposedAction
+) -> ProposedAction:
+    """Return the deletion of a way back, which waits until the guest has passed its checks again."""
+    if want.power is not Power.RUNNING or guest.vmid not in builder.source.observed.health:
+        return deletion
+    return replace(deletion, awaits_checks=not is_confirmed(builder, guest, want))
 
 
 def _has_checks(builder: PlanBuilder, want: DesiredGuest) -> bool:

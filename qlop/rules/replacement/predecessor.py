@@ -33,7 +33,7 @@ from qlop.rules.ownership.lineage import was_used
 from qlop.rules.ownership.marks import config_of, mark_of
 from qlop.rules.ownership.ownership import previous
 from qlop.rules.preconditions.readiness import readiness_of
-from qlop.rules.preconditions.signs_of_life import Life, sign_of
+from qlop.rules.preconditions.signs_of_life import Life, after_new_checks, sign_of
 from qlop.rules.replacement import approved_time, blockers, handover, unwanted
 
 
@@ -173,19 +173,20 @@ def last_guest_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGue
     )
 
 
-def last_look(builder: PlanBuilder, replica: ReplicaId, deletion: ProposedAction) -> Held | None:
-    """Return the question before a replaced guest is deleted, if the guest in use may be down."""
+def last_look(
+    builder: PlanBuilder, replica: ReplicaId, deletion: ProposedAction
+) -> ProposedAction | Held:
+    """Return the deletion of a replaced guest, or a question if the guest in use may be down."""
     want, active = builder.wanted.get(replica), builder.ownership.owned.get(replica)
     if want is None or active is None or want.power is not Power.RUNNING:
-        return None
-    sign = sign_of(builder, active, want)
-    if sign.life is not Life.DOWN:
-        return None
+        return deletion
+    if sign_of(builder, active, want).life is not Life.DOWN:
+        return after_new_checks(builder, active, want, deletion)
     doubt = f"guest {active.vmid}, which has replaced it, does not answer"
     (planned,) = in_sequence(
         [replace(deletion, reason=f"{deletion.reason}; but {doubt}")], *replica
     )
-    return approval_hold(builder, planned, f"to delete the guest, because {doubt}")
+    return approval_hold(builder, planned, f"to delete the guest, because {doubt}") or deletion
 
 
 def retire(

@@ -10,8 +10,10 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import SNAPSHOT_AGE_MAX, Trial, TrialRole
+from qlop.model.ids import OrderId
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
+from qlop.model.orders.timed_snapshot import BEFORE_CHANGE
 from qlop.model.plan import newer_data
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
@@ -20,7 +22,7 @@ from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.capacity import storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import snapshot_support, snapshots
-from qlop.rules.preconditions.signs_of_life import Life, sign_of
+from qlop.rules.preconditions.signs_of_life import Life, after_new_checks, sign_of
 
 
 def prepare(
@@ -114,12 +116,12 @@ def _deletion(
     return snapshots.deletion_step(want, guest, have, snapshot, impact=Impact.NONE, reason=reason)
 
 
-def cleanup(
+def finished(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
-) -> tuple[ProposedAction, ...]:
-    """Return the deletion of snapshots whose trials are over.
+) -> list[ObservedSnapshot]:
+    """Return the snapshots of changes whose trials are over.
 
-    Only snapshots of qlop are deleted, by the journal and their mark. If the rollback did not
+    They are snapshots of qlop, by the journal and their mark. If the rollback did not
     help, the snapshot is kept for a person. Replication may need it, too.
     """
     replica, history = want.replica, builder.source.history
@@ -127,32 +129,43 @@ def cleanup(
     names -= history.kept_snapshots.get(replica, frozenset())
     names -= history.update_snapshots.get(replica, {}).keys()  # These have an end of their own.
     if not names or builder.trial(want, guest) is not None or replica in history.lost:
-        return ()
+        return []
     if not isinstance(guest.snapshots, Known):
-        return ()
+        return []
     names -= needed_by_replication(builder, want, guest).keys()
     names -= undeletable_with_tpm(builder, want, guest, have).keys()
-    steps = tuple(
-        _deletion(want, guest, have, snapshot, "the change is complete")
+    return [
+        snapshot
         for snapshot in guest.snapshots.value
         if snapshot.ours and snapshot.name in names and snapshot.name not in want.snapshots.keep
-    )
-    if not steps or _awaits_window(builder, want, guest):
+    ]
+
+
+def cleanup(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> tuple[ProposedAction, ...]:
+    """Return the deletion of those snapshots, unless the guest is down."""
+    unneeded = finished(builder, want, guest, have)
+    if not unneeded:
         return ()
+    if snapshot_support.pausing_disk(guest, builder.source.observed):
+        return ()  # They end like timed snapshots: in a window, or on a person's order.
     if want.power is Power.RUNNING and sign_of(builder, guest, want).life is Life.DOWN:
         return ()
-    return steps
+    decided = {order.first for order in builder.orders.snapshots.values()}
+    steps = (
+        _deletion(want, guest, have, snapshot, "the change is complete")
+        for snapshot in unneeded
+        if order_id(BEFORE_CHANGE, guest, snapshot) not in decided
+    )
+    return tuple(after_new_checks(builder, guest, want, step) for step in steps)
 
 
-def _awaits_window(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
-    """Return whether a deletion would pause the VM outside its windows.
-
-    Without windows, the deletion belongs to the change, whose plan has named the pause.
-    """
-    if not (want.windows and snapshot_support.pausing_disk(guest, builder.source.observed)):
-        return False
-    is_open, _ = builder.window(want.windows)
-    return not is_open
+def order_id(kind: str, guest: ObservedGuest, snapshot: ObservedSnapshot) -> OrderId | None:
+    """Return the id by which orders name a snapshot, None if qlop has not taken it by itself."""
+    if not snapshot.ours or snapshot.taken_at is None:
+        return None
+    return OrderId(f"{kind}{guest.vmid}-{snapshot.taken_at.timestamp():.0f}")
 
 
 def note(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> str:
@@ -165,8 +178,6 @@ def note(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: G
     leftovers = builder.source.history.leftovers.get(want.replica, frozenset())
     stuck = undeletable_with_tpm(builder, want, guest, have)
     notes += [why for name, why in stuck.items() if name in leftovers]
-    if leftovers and _awaits_window(builder, want, guest):
-        notes.append("qlop deletes its snapshots only in a window, because that pauses the VM")
     if rollback.mode is RollbackMode.NONE or not isinstance(guest.snapshots, Known):
         return "; ".join(notes)
     needed_room = builder.capacity.was_used

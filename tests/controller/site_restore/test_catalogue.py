@@ -7,6 +7,7 @@ from datetime import timedelta
 import pytest
 
 from pvesim import cluster_spec
+from qlop.controller.site_restore import refusals
 from qlop.controller.site_restore.site_plan import Wishes
 from qlop.model.messages.command_error import CommandError
 from qlop.model.orders.orders import ConfirmMissing, Revoke
@@ -178,6 +179,16 @@ async def test_search_has_no_limit_and_goes_on_in_the_next_cycle(monkeypatch):
     )
 
     assert rows(await site.plan(Wishes()))["db"].backup == volume
+
+
+async def test_unfinished_search_can_not_be_ignored():
+    old = await used(manifests("db"))
+    back_up(old, "db")
+    plan = await after_loss(manifests("db"), old).plan(Wishes(ignores_unreadable=True))
+    plan.builder.catalogue.is_searched = False
+
+    with pytest.raises(CommandError, match="Not all backups could be listed"):
+        refusals.check(plan)
 
 
 async def test_unreadable_backup_holds_the_creation_until_it_can_be_read():

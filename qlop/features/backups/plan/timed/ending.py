@@ -3,7 +3,7 @@
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from qlop.features.backups.plan.timed import of_updates
+from qlop.features.backups.plan.timed import automatic
 from qlop.model.action import expect
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.impact import Impact
@@ -55,10 +55,10 @@ def _plan_complete(
     """Do the same for a snapshot to which the guest could go back."""
     name, end = f"Snapshot {snapshot.name}", utc_text(order.ends_at)
     if order.is_before_update:
-        kind = "failed update" if of_updates.has_failed(builder, order) else "update"
+        kind = "failed update" if automatic.has_failed(builder, order) else "update"
         name += f", from before the {kind} of {utc_text(order.first_at)},"
-        if why := of_updates.why_needed(builder, want, order):
-            return SnapshotState.KEPT, f"{name} exists. {why}"
+    if order.is_automatic and (why := automatic.why_needed(builder, want, order)):
+        return SnapshotState.KEPT, f"{name} exists. {why}"
 
     needed = _needed_life(builder, want, order)
     pauses = bool(pausing_disk(builder.ownership.owned[order.replica], builder.source.observed))
@@ -86,7 +86,7 @@ def _plan_complete(
     # A person who was asked relies on the snapshot, unless qlop has announced its deletion.
     deadline = order.ends_at + PATIENCE
     doubt = _doubt(builder, want, needed)
-    if not (order.is_before_update or pauses):
+    if not (order.is_automatic or pauses):
         doubt = doubt or _was_asked(builder, order, deadline)
     elif doubt:
         doubt += f" qlop may still delete the snapshot when {_PROOFS[needed]}."
@@ -95,7 +95,7 @@ def _plan_complete(
     if doubt:
         builder.replan_at(deadline)
         return SnapshotState.ENDING, f"{ended} qlop waits for the health checks."
-    if needed is Life.SYSTEM and (why := of_updates.why_suspect(builder, order)):
+    if needed is Life.SYSTEM and (why := automatic.why_suspect(builder, order)):
         return SnapshotState.ASKING, f"{ended} {why}"
     what = _delete_if_confirmed(builder, want, order, snapshot, needed)
     return SnapshotState.ENDING, f"{ended} {what}"
@@ -105,7 +105,7 @@ def _needed_life(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) 
     """Return what must answer before qlop deletes the snapshot. None: only a person decides."""
     if checks_application(builder, want):
         return Life.APPLICATION
-    if order.is_before_update and not of_updates.has_failed(builder, order):
+    if order.is_automatic and not automatic.has_failed(builder, order):
         return Life.SYSTEM
     return None
 
@@ -159,8 +159,8 @@ def _delete(
     step = snapshots.deletion_step(
         want, guest, config_of(guest), snapshot, impact=Impact.DATA_LOSS, reason=reason
     )
-    if order.is_before_update:
-        # It has the owner mark, and its deletion is part of the update that the manifest allows.
+    if order.is_automatic:
+        # It has the owner mark, and its deletion is part of the work that the manifest allows.
         builder.add_care(want, [replace(step, impact=Impact.NONE)])
         return
     identity = expect.TAKEN_FOR.of(order.first) | expect.TAKEN_AT.of(snapshot.taken_at)

@@ -3,7 +3,7 @@
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from qlop.features.backups.plan.timed import ending, of_updates, taking
+from qlop.features.backups.plan.timed import automatic, ending, taking
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
@@ -20,7 +20,7 @@ def plan_snapshots(builder: PlanBuilder) -> tuple[TimedSnapshot, ...]:
     """Add the snapshots and deletions that are due, and return the state of each open order."""
     # The newest order comes first, because a person waits for it.
     orders = sorted(builder.orders.snapshots.values(), key=lambda order: (order.at, order.id))
-    orders = [*reversed(orders), *of_updates.orders(builder)]
+    orders = [*reversed(orders), *automatic.orders(builder)]
     states = [_plan_order(builder, order) for order in orders if not order.stays]
     return tuple(state for state in states if state is not None)
 
@@ -63,7 +63,7 @@ def _snapshot_of(
 ) -> ObservedSnapshot | None:
     assert isinstance(guest.snapshots, Known)
     for snapshot in guest.snapshots.value:
-        if snapshot.name == order.snapshot and of_updates.id_of(guest, snapshot) == order.first:
+        if snapshot.name == order.snapshot and automatic.is_about(order, guest, snapshot):
             return snapshot
         is_named = snapshot.name == order.snapshot and snapshot.order == order.first
         if (

@@ -1,5 +1,6 @@
-"""Give the snapshot from before an update of packages an end, as if a person had ordered it.
+"""Give qlop's own snapshots an end, as if a person had ordered them.
 
+These are the snapshots before updates of packages, and those before changes that pause their VM.
 The order is derived from the journal. Only a person's later decision is stored.
 """
 
@@ -7,13 +8,13 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.ids import OrderId
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.orders.orders import NO_END
-from qlop.model.orders.timed_snapshot import BEFORE_UPDATE, KeepSnapshot
+from qlop.model.orders.timed_snapshot import BEFORE_CHANGE, BEFORE_UPDATE, KeepSnapshot
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes.snapshot_support import pausing_disk
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions.signs_of_life import checks_application
 from qlop.rules.rollback import rollback_snapshot
@@ -22,26 +23,28 @@ from qlop.rules.stops import power_tasks
 KEPT_WITHOUT_CHECK = timedelta(days=3)
 """Without a check, only users notice a broken application. They need a working day for that."""
 
+_REASONS = {BEFORE_UPDATE: "an update of packages", BEFORE_CHANGE: "a change"}
+
 
 def orders(builder: PlanBuilder) -> Iterator[KeepSnapshot]:
     """Yield the order of each such snapshot about which no person has decided."""
-    for replica, names in sorted(builder.source.history.update_snapshots.items()):
+    history = builder.source.history
+    for replica in sorted({*history.leftovers, *history.update_snapshots}):
         want, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
-        if want is None or guest is None or not isinstance(guest.snapshots, Known):
+        if want is None or guest is None:
             continue
-        for snapshot in guest.snapshots.value:
-            if snapshot.name not in names or snapshot.name in want.snapshots.keep:
-                continue
-            order_id = id_of(guest, snapshot)
+        for kind, snapshot in _snapshots(builder, want, guest):
+            order_id = rollback_snapshot.order_id(kind, guest, snapshot)
             if order_id is None or order_id in builder.orders.snapshots:
                 continue
             assert snapshot.taken_at is not None, "it has an id"
             at = snapshot.taken_at - builder.source.cluster_ahead
+            is_unchecked = kind == BEFORE_UPDATE and not checks_application(builder, want)
             yield KeepSnapshot(
                 id=order_id,
                 at=at,
                 by="qlop",
-                reason="an update of packages",
+                reason=_REASONS[kind],
                 until=NO_END,
                 service=want.service,
                 index=want.index,
@@ -49,17 +52,29 @@ def orders(builder: PlanBuilder) -> Iterator[KeepSnapshot]:
                 vmid=guest.vmid,
                 hardware_id=config_of(guest).hardware_id,
                 snapshot=snapshot.name,
-                ends_at=at if checks_application(builder, want) else at + KEPT_WITHOUT_CHECK,
+                ends_at=at + KEPT_WITHOUT_CHECK if is_unchecked else at,
                 first=order_id,
                 first_at=at,
             )
 
 
-def id_of(guest: ObservedGuest, snapshot: ObservedSnapshot) -> OrderId | None:
-    """Return the id of the first order of a snapshot, None if qlop has not taken it."""
-    if not snapshot.ours or snapshot.taken_at is None:
-        return None
-    return OrderId(f"{BEFORE_UPDATE}{guest.vmid}-{snapshot.taken_at.timestamp():.0f}")
+def _snapshots(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> Iterator[tuple[str, ObservedSnapshot]]:
+    if not isinstance(guest.snapshots, Known):
+        return
+    names = builder.source.history.update_snapshots.get(want.replica, {})
+    for snapshot in guest.snapshots.value:
+        if snapshot.name in names and snapshot.name not in want.snapshots.keep:
+            yield BEFORE_UPDATE, snapshot
+    if pausing_disk(guest, builder.source.observed):
+        for snapshot in rollback_snapshot.finished(builder, want, guest, config_of(guest)):
+            yield BEFORE_CHANGE, snapshot
+
+
+def is_about(order: KeepSnapshot, guest: ObservedGuest, snapshot: ObservedSnapshot) -> bool:
+    """Return whether an order is about this snapshot, which qlop has taken by itself."""
+    return order.first in {rollback_snapshot.order_id(kind, guest, snapshot) for kind in _REASONS}
 
 
 def has_failed(builder: PlanBuilder, order: KeepSnapshot) -> bool:
