@@ -17,9 +17,8 @@ from qlop.audit_trail.writer import Trail
 from qlop.command_rules import guest_forms
 from qlop.controller import ended_acceptance, restore_orders
 from qlop.controller.accepted_causes import AcceptedCauses
-from qlop.controller.background import Tasks
+from qlop.controller.background import Tasks, in_background
 from qlop.controller.cycle import CycleResult
-from qlop.controller.early_warnings import own_disk
 from qlop.controller.git.git_watch import GitWatch
 from qlop.controller.git.pull_requests import PullRequestComments
 from qlop.controller.lease.cluster_lease import ClusterLease
@@ -28,6 +27,7 @@ from qlop.controller.lease.standby_setup import StandbySetup
 from qlop.controller.loop import DEFAULT_INTERVAL
 from qlop.controller.manifests.active import KnownManifests
 from qlop.controller.manifests.reader_process import ManifestProcess
+from qlop.controller.own_files import OwnFiles
 from qlop.controller.prediction import preview
 from qlop.controller.status.comparison import comparison
 from qlop.controller.uptime_file import UptimeFile
@@ -51,6 +51,7 @@ from qlop.model.reading import Known, Unknown
 from qlop.model.secrets.masking import Masker
 from qlop.model.status.event import Event, EventKind
 from qlop.model.status.green_words import proven
+from qlop.model.status.service_uptime import ServiceUptime
 from qlop.model.status.status import BEFORE_FIRST_CYCLE
 from qlop.model.status.view import OfferedRestore, View
 from qlop.notify.notifier import Notifier
@@ -61,6 +62,7 @@ from qlop.secrets.rotation import Rotation
 from qlop.settings.settings import Settings
 from qlop.sources import git_tree
 from qlop.sources.git_mirror import GitMirror
+from qlop.state.store import StateStore
 from qlop.telemetry import log as logs
 from qlop.telemetry import systemd
 from qlop.telemetry.clock import SystemClock, SystemIds
@@ -111,11 +113,14 @@ class Daemon:
         self._settings = settings = watcher.settings_for(settings) if watch else settings
         self._act, self._watch = act, watch
         self._secrets = Rotation(settings, self._on_new_secret)
-        outbox = watcher.state_file(settings, "notifications.json", watches=watch)
-        self._notifier = Notifier(settings.notify, outbox)
+        self._state = StateStore(settings.journal.parent, watches=watch, saves=act or watch)
+        self._own_files = OwnFiles(settings, manages=act)
+        self._has_broken_files = False
+        self._notifier: Notifier | None = None
+        self._uptime: UptimeFile | None = None
         self._accepted = AcceptedCauses()
         self._trail = Trail(settings.log.audit_socket)
-        self._standby = StandbySetup(settings, self._trail)
+        self._standby = StandbySetup(settings, self._trail, self._state)
         self._metrics = Metrics(
             version=full_version(),
             endpoints=[endpoint.authority for endpoint in settings.api.endpoints],
@@ -137,11 +142,6 @@ class Daemon:
         self._listeners = (Listener(name="socket"), Listener(name="port"))
         self._secure_page = SecurePage(settings.web, self._clock.now)
         self._uptime_kuma = UptimeKuma(settings.uptime_kuma, self.view)
-        self._uptime = UptimeFile(
-            watcher.state_file(settings, "uptime.json", watches=watch),
-            saves=act or watch,
-            earlier=watcher.state_file(settings, "uptime.json", watches=True),
-        )
         self._stopping = asyncio.Event()
         self.keeper = keeper_for(
             settings,
@@ -162,7 +162,7 @@ class Daemon:
         self._relieved_until: datetime | None = None
 
     async def run(self) -> None:
-        """Run until SIGTERM or SIGINT. Raises ``PortError`` if the journal can't be opened."""
+        """Run until SIGTERM or SIGINT. Raises ``PortError`` if the journal is newer, or in use."""
         self._set_up_log()
         self._handle_signals()
         async with (
@@ -176,31 +176,55 @@ class Daemon:
             self._trail.write(
                 "daemon-started", {"qlop_version": full_version(), "acting": self._act}
             )
-            if self._act and not await own_disk.await_space(self._settings, self._wait_for):
-                return
-            lease = FileLease(self._settings.lease_file)
-            other = watcher.OTHER_WATCHER if self._watch else LEASE
-            if (self._act or self._watch) and not await self._wait_for(
-                lambda: "" if cluster_access.acquire(lease, self._settings) else other
-            ):
-                return
-            self._is_past_file_lease = True
-            try:
-                async with self._tasks.running(self._notifier), self._tasks.running(self._uptime):
-                    await (self._run_watcher() if self._watch else self._run_with_cluster_lease())
-            finally:
-                lease.release()
+            await self._run_with_own_files()
         self._trail.write("daemon-stopped", {})
         log.info("daemon stopped")
 
+    async def _run_with_own_files(self) -> None:
+        """Run, except while the disk or the journal is broken. A standby gets the lease then."""
+        if not self._state.saves:
+            await self._run_with_file_lease()
+            return
+        while not self._stopping.is_set() and await self._own_files.await_repair(self._wait_for):
+            self._has_broken_files = False
+            try:
+                await self._run_with_file_lease()
+            except PortError:
+                if not self._own_files.are_broken():
+                    raise
+
+    async def _run_with_file_lease(self) -> None:
+        lease = FileLease(self._settings.lease_file)
+        other = watcher.OTHER_WATCHER if self._watch else LEASE
+        if self._state.saves and not await self._wait_for(
+            lambda: "" if cluster_access.acquire(lease, self._settings) else other
+        ):
+            return
+        self._is_past_file_lease = True
+        try:
+            await (self._run_watcher() if self._watch else self._run_with_cluster_lease())
+        finally:
+            lease.release()
+
+    @asynccontextmanager
+    async def _active(self) -> AsyncIterator[None]:
+        """Send messages and count the uptime. Another daemon may have written their files before."""
+        async with self._standby.active() as takes_over:
+            self._accepted = AcceptedCauses()
+            self._notifier = Notifier(self._settings.notify, self._state, takes_over=takes_over)
+            self._uptime = UptimeFile(self._state)
+            async with self._tasks.running(self._notifier), in_background(self._uptime.run()):
+                yield
+
     async def _run_watcher(self) -> None:
         """Run cycles that only read. Begin again if somebody sets the machine's clock."""
-        while not self._stopping.is_set():
-            self._clock.follow()
-            with watcher.components(
-                self._settings, self._metrics, self._on_event, self._clock
-            ) as parts:
-                await self._run_parts(parts)
+        async with self._active():
+            while not self._stopping.is_set():
+                self._clock.follow()
+                with watcher.components(
+                    self._settings, self._metrics, self._on_event, self._clock, self._state
+                ) as parts:
+                    await self._run_parts(parts)
 
     async def _run_with_cluster_lease(self) -> None:
         """Run cycles, except while a qlop on another machine holds the lease."""
@@ -209,8 +233,14 @@ class Daemon:
             self._standby.running(lease, self._tasks) if self._act else contextlib.nullcontext(),
             lease.kept() if self._act else contextlib.nullcontext(),
         ):
-            while await self._wait_for(partial(self._awaited, lease) if self._act else str):
-                await self._run_cycles(lease)
+            awaited: Callable[[], str] = partial(self._awaited, lease) if self._act else str
+            while self._may_go_on() and await self._wait_for(awaited):
+                async with self._active():
+                    while self._may_go_on() and not awaited():
+                        await self._run_cycles(lease)
+
+    def _may_go_on(self) -> bool:
+        return not (self._stopping.is_set() or self._has_broken_files)
 
     def _awaited(self, lease: ClusterLease) -> str:
         awaited = lease.awaited()
@@ -224,6 +254,7 @@ class Daemon:
         In the second case all components are created again, because they have stored times.
         """
         self._clock.follow()
+        self._started_at = self._clock.now()
         if (git := self._settings.git) is not None:
             mirror = GitMirror(git, self._settings.git_directory)
             self._git = GitWatch(mirror=mirror, clock=self._clock)
@@ -238,6 +269,7 @@ class Daemon:
             manifests=self._manifests,
             clock=self._clock,
             trail=self._trail,
+            state=self._state,
         ) as parts:
             parts.watch_crashes()
             parts.tasks.append(self.keeper)
@@ -259,11 +291,7 @@ class Daemon:
         self._parts = parts
         features.add_tasks(parts)
         self._incidents = incidents.follow(parts, self._relieved_until)
-        kept = watcher.state_file(self._settings, "warnings.json", watches=self._watch)
-        parts.warn_early(kept if self._act or self._watch else None)
-        damage = parts.cycle_runner.features.damage
-        damage.file = watcher.state_file(self._settings, "damage.json", watches=self._watch)
-        damage.saves = self._act or self._watch
+        parts.warn_early()
         parts.cycle_runner.features.lists_backups = True
         parts.cycle_runner.features.report_risks()
         try:
@@ -367,7 +395,7 @@ class Daemon:
             metrics=partial(self._metrics.render, now),
             cycle_error=self._cycle_error,
             fleet=self._fleet.status if self._fleet is not None else None,
-            uptime=self._uptime.counted,
+            uptime=self._uptime.counted if self._uptime else ServiceUptime(),
             pve_url=self._pve_url(),
             compare=comparison,
             found_address=parts.health_monitor.found_address if parts else lambda _: "",
@@ -396,7 +424,7 @@ class Daemon:
         """Store all ``orders`` and request a cycle."""
         if self._watch:
             watcher.check_orders(orders, self._book)
-        if self._waits_for and self._is_past_file_lease:
+        if self._waits_for and (self._is_past_file_lease or self._settings.standby):
             # The active daemon is on another machine, and would not see them.
             message = f"Send orders to the active daemon. This one waits for {self._waits_for}"
             raise PortError(ErrorKind.CONFLICT, message)
@@ -432,7 +460,8 @@ class Daemon:
 
     def _journal_error(self) -> str:
         executor = self._parts.executor if self._parts is not None else None
-        return executor.journal_error if executor is not None else ""
+        error = executor.journal_error if executor is not None else ""
+        return error or self._state.why_read_only()
 
     async def manifests_at(self, revision: str) -> SourceTree:
         """Return the manifests of a branch, tag or commit. Empty means the newest commit."""
@@ -474,12 +503,15 @@ class Daemon:
             write(event.kind.value, subject=event.subject, message=event.message)
 
     def _on_cycle(self, parts: Components, result: CycleResult, seconds: float) -> None:
+        assert self._notifier is not None, "only an active daemon has cycles"
+        assert self._uptime is not None
+        self._state.flush()
         socket, port = self._listeners
         self._metrics.listening(socket=not socket.error, port=not port.error)
         not_listening = warnings_of(self._listeners)
         self._standby.note_active(result.status.commit)  # Its findings depend on the commit.
         findings = (*result.status.findings, *not_listening, *self._tasks.findings())
-        findings += (*parts.tasks.findings(), *parts.lease_findings())
+        findings += (*parts.tasks.findings(), *parts.lease_findings(), *self._state.findings())
         status = replace(result.status, findings=findings)
         for add in parts.additions:
             status = add(status, result.source.desired if result.source is not None else None)
@@ -512,6 +544,9 @@ class Daemon:
             queued=actions - len(result.started),
             journal_error=self._journal_error(),
         )
+        if self._journal_error() and self._standby.can_relieve and self._own_files.are_broken():
+            self._has_broken_files = True
+            parts.stop()
         if jump := self._clock.jump:
             log.warning("clock was set; starting again", by_s=round(jump.total_seconds()))
             parts.stop()

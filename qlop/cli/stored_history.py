@@ -11,7 +11,9 @@ from qlop.model.history.incident import Incident
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.selection import EVERYTHING, Selection, following_renames
 from qlop.model.orders.renames import Renamings
-from qlop.model.reading import Known
+from qlop.model.reading import Known, Unknown
+from qlop.state import table
+from qlop.state.store import StateFile, StateStore
 
 
 def records(
@@ -28,21 +30,18 @@ def records(
 
 def incidents(config: Path | None, overrides: list[str] | None) -> Sequence[Incident]:
     """Return the incidents that a daemon has stored."""
-    from qlop.journal import incident_file  # It loads pydantic.
-
-    path = options.journal_of(config, overrides).with_name(incident_file.NAME)
-    stored = incident_file.read(path)
-    if isinstance(stored, Known):
-        return stored.value
-    terminal.show_note(f"Crashes and the tasks of people are not shown: {stored.reason}.")
-    return ()
+    store = StateStore(options.journal_of(config, overrides).parent)
+    stored = StateFile(store, table.INCIDENTS, list[Incident]).read()
+    if isinstance(stored, Unknown):
+        terminal.show_note(f"Crashes and the tasks of people are not shown: {stored.reason}.")
+    return stored.value if isinstance(stored, Known) else ()
 
 
 def has_only_watched(config: Path | None, overrides: list[str] | None) -> bool:
     """Return whether only a watcher has run with these settings. It writes no journal."""
     journal = options.journal_of(config, overrides)
     try:
-        return journal.with_name("watcher-nodes.json").exists() and not journal.exists()
+        return journal.with_name(table.NODES.watcher_name).exists() and not journal.exists()
     except OSError:  # The read of the journal explains the error.
         return False
 

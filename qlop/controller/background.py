@@ -40,8 +40,11 @@ class Tasks(list[Task]):
     async def running(self, task: Task) -> AsyncIterator[None]:
         """Add ``task``, and run it until the context ends."""
         self.append(task)
-        async with in_background(task.run()):
-            yield
+        try:
+            async with in_background(task.run()):
+                yield
+        finally:
+            self.remove(task)
 
 
 @asynccontextmanager

@@ -3,17 +3,11 @@
 import asyncio
 from collections.abc import Mapping
 from datetime import date, timedelta
-from pathlib import Path
 from zoneinfo import ZoneInfo
-
-import structlog
-from pydantic import TypeAdapter, ValidationError
 
 from qlop.controller.cycle import CycleResult
 from qlop.model.action.verb import verb_of
 from qlop.model.ids import ServiceName
-from qlop.model.messages.finding import Finding
-from qlop.model.reading import Known, Unknown
 from qlop.model.status.late_downtime import Counted, RecentCounts, count_blackouts
 from qlop.model.status.service_uptime import (
     ServiceState,
@@ -21,28 +15,21 @@ from qlop.model.status.service_uptime import (
     interrupts,
     service_states,
 )
-from qlop.system import atomic_file
+from qlop.state import table
+from qlop.state.store import StateFile, StateStore
 
-NAME = "uptime.json"
 SAVED_EVERY = timedelta(minutes=5)
 """After a crash, at most this much of the watched time is unknown."""
-
-log = structlog.get_logger(__name__)
 
 
 class UptimeFile:
     """The uptime of all services. The state after a cycle counts until the next cycle."""
 
-    def __init__(self, path: Path, *, saves: bool, earlier: Path | None = None) -> None:
-        """Until ``path`` exists, ``earlier`` is read: a daemon goes on where its watcher has ended."""
-        self._earlier = earlier or path
+    def __init__(self, store: StateStore) -> None:
+        self._file = StateFile(store, table.UPTIME, ServiceUptime)
         self._recent = RecentCounts()
-        self.counted = ServiceUptime()
-        self._path = path
-        self._saves = saves
-        self._format = TypeAdapter(ServiceUptime)
-        self._is_read = self._is_changed = False
-        self._error = ""
+        self.counted = self._file.with_earlier(self._file.load(ServiceUptime()), _joined)
+        self._is_changed = False
         self._last: CycleResult | None = None
         self._today = date.min
         self._not_up: Mapping[ServiceState, list[ServiceName]] | None = None
@@ -50,8 +37,6 @@ class UptimeFile:
 
     def note(self, result: CycleResult, *, gap_max: timedelta) -> None:
         """Count the time since the last cycle, unless it is longer than ``gap_max``."""
-        if not self._is_read:  # Only now, because another daemon may have written it meanwhile.
-            self._is_read, self.counted = True, self._read()
         status, last = result.status, self._last
         today = status.at.astimezone(ZoneInfo(status.zone)).date()
         gap = status.at - last.status.at if last is not None else timedelta()
@@ -91,15 +76,6 @@ class UptimeFile:
         states = service_states(status, desired, stopping)
         self._not_up = None if states is None else self.counted.follow(states, today)
 
-    def findings(self) -> tuple[Finding, ...]:
-        """Return a warning if the file can't be written."""
-        finding = Finding.warning(
-            "uptime-not-saved",
-            f"The uptime of the services can't be saved in {self._path}: {self._error}",
-            hint="Check the free space and the owner of this directory. qlop tries again.",
-        )
-        return (finding,) if self._error else ()
-
     async def run(self) -> None:
         """Save regularly, and when the daemon stops."""
         try:
@@ -111,32 +87,26 @@ class UptimeFile:
 
     def save(self) -> None:
         """Write the file if something was counted."""
-        if self._saves and self._is_changed:
-            try:
-                atomic_file.write(self._path, self._format.dump_json(self.counted))
-            except OSError as error:
-                self._error = error.strerror or str(error)
-            else:
-                self._error, self._is_changed = "", False
-
-    def _read(self) -> ServiceUptime:
-        path = self._path if self._path.exists() else self._earlier
-        if isinstance(saved := read(path), Known):
-            return saved.value
-        log.warning("earlier uptime is unknown: its file can't be read", file=str(self._path))
-        return ServiceUptime()
+        if self._is_changed:
+            self._file.save(self.counted)
+            self._is_changed = False
 
 
-def read(path: Path) -> Known[ServiceUptime] | Unknown:
-    """Return the saved uptime. It has no days if the file does not exist."""
-    try:
-        return Known(TypeAdapter(ServiceUptime).validate_json(path.read_bytes()))
-    except FileNotFoundError:
-        return Known(ServiceUptime())
-    except OSError as error:
-        return Unknown(f"{path.name} can't be read: {error.strerror}")
-    except ValidationError:
-        return Unknown(f"{path.name} is damaged")
+def _joined(newer: ServiceUptime, earlier: ServiceUptime) -> ServiceUptime:
+    """Return the days of both machines. Of two counts of one day, the longer one stays."""
+    joined = ServiceUptime(first_days={**newer.first_days})
+    for name, first in earlier.first_days.items():
+        joined.first_days[name] = min(first, newer.first_days.get(name, first))
+    for uptime in (newer, earlier):
+        for day, watched in uptime.days.items():
+            if day in joined.days and joined.days[day].seconds >= watched.seconds:
+                continue
+            # A service without a count would seem to have been up.
+            for name, first in joined.first_days.items():
+                if first <= day < uptime.first_days.get(name, date.max):
+                    watched.add(ServiceState.UNKNOWN, [name], watched.seconds)
+            joined.days[day] = watched
+    return joined
 
 
 def _has_same_states(last: CycleResult, result: CycleResult) -> bool:

@@ -5,10 +5,6 @@ A managing daemon has the same records in its journal.
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from pathlib import Path
-
-import structlog
-from pydantic import TypeAdapter, ValidationError
 
 from qlop.controller.offline_nodes import OfflineNodeWatch
 from qlop.model.history.records import GuestsSeen, History
@@ -19,11 +15,8 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.existence import last_seen
-from qlop.system import atomic_file
-
-FILE_NAME = "watcher-hardware.json"
-
-log = structlog.get_logger(__name__)
+from qlop.state import table
+from qlop.state.store import StateFile, StateStore
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,20 +30,11 @@ class Records:
 class WatchedHardware:
     """The records and their file. Only ``follow`` writes it."""
 
-    def __init__(self, path: Path) -> None:
-        self._path, self._format = path, TypeAdapter(Records)
-        self._records = self._saved = self._read()
+    def __init__(self, store: StateStore) -> None:
+        self._file = StateFile(store, table.HARDWARE, Records, is_short=True)
+        self._records = self._saved = self._file.load(Records())
         self._offline = OfflineNodeWatch()
         self._guests: Mapping[VmId, ObservedGuest] = {}
-
-    def _read(self) -> Records:
-        try:
-            return self._format.validate_json(self._path.read_bytes())
-        except FileNotFoundError:
-            pass
-        except (OSError, ValidationError):
-            log.warning("the disks of guests can't be read", file=str(self._path))
-        return Records()
 
     def history(self, rest: History) -> History:
         """Return a history with these records."""
@@ -85,7 +69,8 @@ class WatchedHardware:
         recording = replace(source, history=replace(source.history, has_seen_guests=True))
         self._note_nodes(self._offline.records(recording))
         if self._records != self._saved:
-            self._save()
+            self._file.save(self._records)
+            self._saved = self._records
         return replace(source, history=self.history(source.history))
 
     def _note_nodes(self, changes: Iterable[GuestsSeen]) -> None:
@@ -96,12 +81,3 @@ class WatchedHardware:
             elif change.no_longer_offline is not None:
                 del offline[change.no_longer_offline]
             self._records = replace(self._records, offline=offline)
-
-    def _save(self) -> None:
-        content = self._format.dump_json(self._records, exclude_defaults=True)
-        try:
-            atomic_file.write(self._path, content)
-        except OSError as error:  # The next cycle tries again.
-            log.warning("the disks of guests can't be saved", error=str(error))
-        else:
-            self._saved = self._records

@@ -19,7 +19,7 @@ from pathlib import Path
 from qlop.journal import compact, fold_cache, index, record_json
 from qlop.journal.fold_cache import CachedFold
 from qlop.journal.replica import Replica
-from qlop.journal.sqlite_file import BUSY_TIMEOUT_S, SqliteFile, open_read_only
+from qlop.journal.sqlite_file import BUSY_TIMEOUT_S, DamagedFileError, SqliteFile, open_read_only
 from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.renamed_records import renamed_records
@@ -320,6 +320,36 @@ def folded(path: Path, renames: Renamings, now: datetime | None) -> HistoryFold:
     """Return the fold of all records that ``read`` returns. This changes nothing."""
     with _reading(path) as reader:
         return reader.fold(renames, now)[0].folding
+
+
+class DamageCheck:
+    """Reads a whole journal, and again after each change of its files."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._stamps: object = None
+        self._damage = ""
+
+    def damage(self) -> str:
+        """Return the error of a damaged journal, with its remedy. Empty for any other journal."""
+        if not self._damage or self._stamps != _stamps(self._path):
+            self._stamps = _stamps(self._path)
+            self._damage = self._read()
+        return self._damage
+
+    def _read(self) -> str:
+        try:
+            folded(self._path, (), None)
+            with (
+                _FILE.explained(self._path),
+                contextlib.closing(open_read_only(self._path)[0]) as reader,
+            ):
+                _check(reader, self._path)
+        except DamagedFileError as error:
+            return str(error)
+        except PortError:
+            pass  # The start of the daemon reports it.
+        return ""
 
 
 @contextlib.contextmanager

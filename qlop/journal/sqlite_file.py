@@ -99,7 +99,7 @@ class SqliteFile(Generic[T]):
 
     def invalid_file(self, path: Path, reason: str) -> PortError:
         """Return the error for a file whose content can't be used."""
-        return PortError(ErrorKind.INVALID, self.invalid.format(path=path, reason=reason))
+        return DamagedFileError(ErrorKind.INVALID, self.invalid.format(path=path, reason=reason))
 
     @contextlib.contextmanager
     def explained(self, path: Path) -> Iterator[None]:
@@ -129,6 +129,10 @@ class SqliteFile(Generic[T]):
     def _denied_file(self, path: Path, reason: object) -> PortError:
         text = self.denied.format(path=path, folder=path.parent, reason=reason)
         return PortError(ErrorKind.DENIED, text)
+
+
+class DamagedFileError(PortError):
+    """No version of qlop can use the content of a file."""
 
 
 def _newer_file(path: Path, reason: str) -> PortError:

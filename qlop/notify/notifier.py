@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Final
 
 import structlog
@@ -21,7 +20,8 @@ from qlop.notify.parts import Refused
 from qlop.notify.tracker import Tracker
 from qlop.render.problems.find import problems_of
 from qlop.settings.reporting import NotifySettings
-from qlop.system import atomic_file
+from qlop.state import table
+from qlop.state.store import StateFile, StateStore
 
 RETRY_MAX_S: Final = 300.0
 PROCESSES_MAX: Final = 3
@@ -45,24 +45,28 @@ class Notifier:
     def __init__(
         self,
         settings: NotifySettings,
-        file: Path,
+        store: StateStore,
         send: Callable[[Destination, Message], Awaitable[str]] = destination.send,
+        *,
+        takes_over: bool = False,
     ) -> None:
-        self._settings, self._file, self._send = settings, file, send
+        self._settings = settings
+        self._send = send
+        self._file = StateFile(store, table.NOTIFICATIONS, outbox.Outbox)
         self._tracker = Tracker(settings)
-        self._outbox = outbox.Outbox()
+        self._outbox = outbox.load(store)
+        if takes_over:
+            self._outbox.forget(outbox.OF_ONE_MACHINE)
         self._sender = Sender()
         self._group: asyncio.TaskGroup | None = None
         self._deliveries: dict[str, _Delivery] = {}
         self._processes = asyncio.Semaphore(PROCESSES_MAX)
-        self._save_error = ""
         self._first_read_s: float | None = None
 
     async def run(self) -> None:
-        """Deliver until this is cancelled. Call it only after the wait for the lease."""
+        """Deliver until this is cancelled."""
         if self._settings.urls is None:
             return
-        self._outbox = outbox.load(self._file)
         try:
             async with asyncio.TaskGroup() as self._group:
                 await asyncio.Future()
@@ -90,7 +94,7 @@ class Notifier:
         former_keys.follow(self._outbox, problems, self._read_for_s(status, now_s))
         notices = self._tracker.note(status, self._outbox, now_s, source, problems)
         after = self._outbox.reported, self._outbox.has_first_protections
-        if notices or before != after or self._save_error:
+        if notices or before != after:
             self._save()
         for removed in self._deliveries.keys() - current.keys():
             if task := self._deliveries.pop(removed).task:
@@ -108,17 +112,14 @@ class Notifier:
         return now_s - self._first_read_s
 
     def findings(self) -> tuple[Finding, ...]:
-        """Return a warning for each destination that fails, and if notices can't be saved."""
+        """Return a warning for each destination that fails."""
         texts = [
             f"Notifications to {one.destination.name} fail: {one.failure}."
             for one in self._deliveries.values()
             if one.failure
         ]
         hint = "qlop keeps the messages and tries again. To check: `qlop notify test`"
-        return tuple(
-            Finding.warning(NOTIFICATION_FAILED, text, hint=hint)
-            for text in filter(None, (*texts, self._save_error))
-        )
+        return tuple(Finding.warning(NOTIFICATION_FAILED, text, hint=hint) for text in texts)
 
     async def _deliver(self, delivery: _Delivery) -> None:
         """Wait for more notices, then send all as one message until that works."""
@@ -172,11 +173,4 @@ class Notifier:
 
     def _save(self) -> None:
         """Save the outbox. If the disk is full, messages are still sent."""
-        self._save_error = ""
-        try:
-            atomic_file.write(self._file, self._outbox.model_dump_json().encode())
-        except OSError as error:
-            self._save_error = (
-                f"{self._file} can't be written: {error.strerror}. After a restart, notifications"
-                " may be repeated or missing."
-            )
+        self._file.save(self._outbox)

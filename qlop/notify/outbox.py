@@ -1,25 +1,34 @@
 """Remember which problems were reported, and which notices each destination still has to get."""
 
+import re
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from pathlib import Path
 from typing import Final
 
-import structlog
 from pydantic import BaseModel, Field
 
+from qlop.model.features.risks import RiskKind
 from qlop.model.ids import NodeName, VmId
 from qlop.model.status.problem import Proof
 from qlop.model.status.topic import Topic
 from qlop.render.problems.crashes import CRASHES_OFTEN
+from qlop.state import table
+from qlop.state.store import NOT_SAVED, StateFile, StateStore
 
 NOTICES_MAX: Final = 10_000
 """More notices are not kept for a destination that is down. Its next message has their number."""
 ENDS_KEPT: Final = timedelta(days=3)
 """No news is about an older incident."""
 
-log = structlog.get_logger(__name__)
+_REMEMBERED: Final = {
+    table.GUESTS: CRASHES_OFTEN,
+    table.NODES: "node-clock/",
+    table.DAMAGE: rf"risk/\d+/{RiskKind.DAMAGED.value}",
+}
+"""The keys of the problems that would seem resolved after the loss of a file."""
+OF_ONE_MACHINE: Final = f"warning/(own-disk-low|{NOT_SAVED})/"
+"""The keys of the problems whose end the other machine of a pair can't see."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -108,6 +117,12 @@ class Outbox(BaseModel):
         self.notices.append(notice)
         self._forget_before(self.end - NOTICES_MAX)
 
+    def forget(self, keys: str) -> None:
+        """End the problems whose keys match a pattern, without a word. One that lasts is sent again."""
+        self.reported = {
+            key: sent for key, sent in self.reported.items() if not re.match(keys, key)
+        }
+
     def has_told(self, keys: Collection[str], since: datetime) -> bool:
         """Return whether one of these outages was sent, and lasted beyond ``since``."""
         return any(key in self.reported or self.ends.get(key, since) > since for key in keys)
@@ -155,23 +170,17 @@ class Outbox(BaseModel):
             self.first = number
 
 
-def load(file: Path) -> Outbox:
+def load(store: StateStore) -> Outbox:
     """Return the saved outbox. Without a valid file, current problems are reported again.
 
     The first outbox of a managing daemon follows that of its watcher, as its crashes do.
     """
-    outbox = _read(file)
-    if outbox is None:
+    file = StateFile(store, table.NOTIFICATIONS, Outbox)
+    outbox = stored = file.load(Outbox())
+    if file.is_inherited:
         outbox = Outbox()
-        outbox.follow(_read(file.with_name(f"watcher-{file.name}")) or Outbox())
+        outbox.follow(stored)
+    for kind, keys in _REMEMBERED.items():
+        if outbox.reported and not store.intact(store.source_of(kind)):
+            outbox.forget(keys)
     return outbox
-
-
-def _read(file: Path) -> Outbox | None:
-    try:
-        return Outbox.model_validate_json(file.read_bytes())
-    except FileNotFoundError:
-        return None
-    except (OSError, ValueError) as error:
-        log.warning("earlier notifications not read", file=str(file), error=type(error).__name__)
-        return Outbox()

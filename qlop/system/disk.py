@@ -6,6 +6,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
+FULL = frozenset({errno.ENOSPC, errno.EDQUOT})
 _PROBE_BYTES = 256 * 1024
 """Enough for the files that SQLite creates when it opens the journal."""
 
@@ -22,12 +23,18 @@ def free_and_total(directory: Path) -> tuple[int, int]:
 
 def is_full(directory: Path) -> bool:
     """Return whether a small file does not fit. Only a write also finds quotas and used up inodes."""
+    error = write_error(directory)
+    return error is not None and error.errno in FULL
+
+
+def write_error(directory: Path) -> OSError | None:
+    """Return why a small file can't be written, None if it can."""
     try:
         with tempfile.TemporaryFile(dir=_existing(directory)) as file:
             file.write(os.urandom(_PROBE_BYTES))
     except OSError as error:
-        return error.errno in {errno.ENOSPC, errno.EDQUOT}
-    return False
+        return error
+    return None
 
 
 def _existing(directory: Path) -> Path:

@@ -31,6 +31,7 @@ from qlop.model.status.event import Event
 from qlop.ports import Clock, PortError, PveApi
 from qlop.pve.reads.failed_reads import watched
 from qlop.settings.settings import Settings
+from qlop.state.store import StateStore
 from qlop.telemetry.clock import SystemClock
 from qlop.telemetry.metrics import Metrics
 from qlop.wiring.cluster_access import api_for_changes, node_shell
@@ -59,6 +60,7 @@ def components(
     manifests: ManifestSource,
     clock: SystemClock | None = None,
     trail: Trail | None = None,
+    state: StateStore | None = None,
     tidies_first: bool = False,
 ) -> Iterator[Components]:
     """Yield components that can change the cluster while ``lease`` is held.
@@ -88,7 +90,10 @@ def components(
             open_api(settings, metrics) as api,
             api_for_changes(api, settings, metrics, lease) as acting,
         ):
-            parts = assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
+            state = state or StateStore(settings.journal.parent, saves=True)
+            parts = assemble(
+                settings, api, ledger, on_event, manifests=manifests, clock=clock, state=state
+            )
             parts.records = with_new_names(journal.records, parts.cycle_runner.order_watch)
             parts.tasks.append(Silent(partial(tidy, journal, clock, settings.orders_file)))
             trail = trail or Trail(settings.log.audit_socket)

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from qlop.controller import ended_acceptance
@@ -36,6 +35,7 @@ from qlop.pve.reads.booting_agents import BootingAgents
 from qlop.rules.failback import home_orders
 from qlop.secrets.store import SecretStore
 from qlop.settings.settings import Settings
+from qlop.state.store import StateStore
 from qlop.telemetry.clock import SystemClock, SystemIds
 
 if TYPE_CHECKING:
@@ -72,6 +72,7 @@ class Components:
     prober: NetworkProber
     health_monitor: HealthMonitor
     book: SqliteOrderBook
+    state: StateStore
     secrets: SecretStore
     executor: "Executor | None" = None
     recorded: "RecordedApi | None" = None
@@ -160,7 +161,7 @@ class Components:
 
         self.tasks.append(Silent(CrashWatch(self.api, self.clock, self.source, read_again).run))
 
-    def warn_early(self, file: Path | None) -> None:
+    def warn_early(self) -> None:
         """Add the task that warns before the daemon loses its access to the cluster."""
         from qlop.controller.early_warnings.access_watch import AccessWatch  # noqa: PLC0415
 
@@ -168,7 +169,7 @@ class Components:
             settings=self.settings,
             api=self.api,
             clock=self.clock,
-            file=file,
+            store=self.state,
             on_change=partial(self.triggers.request_cycle, "warnings about access changed"),
             answering=self.api.endpoints.answering,
         )

@@ -25,11 +25,9 @@ from qlop.features.healing.show import in_daemon as healing
 from qlop.features.load_tests.run.k6 import K6
 from qlop.features.load_tests.run.runner import LoadTestRunner
 from qlop.features.load_tests.show import in_daemon as load_tests
-from qlop.features.oversight.run.memory import MemoryFile
 from qlop.features.oversight.run.site_watch import SiteWatch
 from qlop.features.oversight.run.snapshots import SnapshotLists
 from qlop.features.protections.plan.all_checks import new_checks
-from qlop.features.protections.run.report_file import ReportFile
 from qlop.features.protections.run.watch import ProtectionWatch
 from qlop.features.restore_tests.show import in_daemon as restore_tests
 from qlop.features.software.run import round_file
@@ -42,7 +40,6 @@ from qlop.text.gauge import StatusGauge
 from qlop.text.json_value import json_value
 from qlop.text.route import Routes
 from qlop.wiring.components import Components
-from qlop.wiring.watcher import state_file
 
 
 class Feature(NamedTuple):
@@ -58,8 +55,7 @@ class Feature(NamedTuple):
 def _gateways(parts: Components) -> Iterator[Task]:
     watch = GatewayWatch(parts.api, parts.clock, parts.settings.interval)
     if parts.recorded is not None:
-        file = parts.settings.journal.with_name("gateways.json")
-        watch.trail = GatewayTrail(parts.recorded.trail.write, file)
+        watch.trail = GatewayTrail(parts.recorded.trail.write, parts.state)
     parts.additions.append(watch.added_to)
     yield Silent(watch.run)
 
@@ -124,33 +120,21 @@ def _firewall(parts: Components) -> Iterator[Task]:
 
 def _software(parts: Components) -> Iterator[Task]:
     if parts.cycle_runner.watching is None:
-        path = parts.settings.journal.with_name(round_file.NAME)
-        file = round_file.RoundFile(path, saves=parts.executor is not None)
-        parts.additions.append(file.added_to)
+        parts.additions.append(round_file.RoundFile(parts.state).added_to)
     yield from ()
 
 
 def _oversight(parts: Components) -> Iterator[Task]:
-    watches = parts.cycle_runner.watching is not None
-    path = state_file(parts.settings, "guests.json", watches=watches)
-    of_watcher = state_file(parts.settings, "guests.json", watches=True)
-    file = MemoryFile(path, earlier=of_watcher, saves=watches or parts.executor is not None)
-    site = SiteWatch(parts.api, parts.clock, file, parts.settings.api.token_id)
+    site = SiteWatch(parts.api, parts.clock, parts.state, parts.settings.api.token_id)
     parts.cycle_runner.features.add_watched = site.added_to
-    yield site
+    yield Silent(site.run)
     snapshots = SnapshotLists(parts.api, parts.clock)
     parts.additions.append(snapshots.added_to)
     yield Silent(snapshots.run)
 
 
 def _protections(parts: Components) -> Iterator[Task]:
-    watches = parts.cycle_runner.watching is not None
-    file = ReportFile(
-        state_file(parts.settings, "protections.json", watches=watches),
-        earlier=state_file(parts.settings, "protections.json", watches=True),
-        saves=watches or parts.executor is not None,
-    )
-    watch = ProtectionWatch(new_checks(reads_smart=parts.settings.read_smart), file)
+    watch = ProtectionWatch(new_checks(reads_smart=parts.settings.read_smart), parts.state)
     parts.cycle_runner.features.protections = watch
     yield Silent(partial(watch.reads.run, parts.api, parts.clock))
 

@@ -1,32 +1,24 @@
 """Connect the watch of nodes and the log of incidents to the cycles, and to their files."""
 
-from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime
-from pathlib import Path
-
-import structlog
 
 from qlop.controller.background import Silent
 from qlop.features.oversight.run.boots import BootWatch
 from qlop.features.oversight.run.gaps import GapWatch
 from qlop.features.oversight.run.incident_log import IncidentLog
-from qlop.features.oversight.run.node_memory import NodeFile
+from qlop.features.oversight.run.node_memory import NodeMemory
 from qlop.features.oversight.run.node_services import ServiceWatch
 from qlop.features.oversight.run.node_watch import NodeWatch
-from qlop.journal import incident_file
 from qlop.model.history.incident import Incident
-from qlop.model.reading import Known
-from qlop.settings.settings import Settings
+from qlop.state import table
+from qlop.state.store import StateFile, StateStore
 from qlop.wiring.components import Components
-from qlop.wiring.watcher import state_file
-
-log = structlog.get_logger(__name__)
 
 
 def follow(parts: Components, relieved_until: datetime | None) -> IncidentLog:
     """Add the task, after those of the features. Another qlop has worked until ``relieved_until``."""
-    watches = parts.cycle_runner.watching is not None
-    files = _Files(parts.settings, watches=watches)
+    files = _Files(parts.state, parts.settings.api.token_id)
     others = [run.last.at for run in parts.cycle_runner.history().runs[-1:]]
     if relieved_until is not None:
         others.append(relieved_until)
@@ -38,7 +30,7 @@ def follow(parts: Components, relieved_until: datetime | None) -> IncidentLog:
         gaps=GapWatch(files.memory, parts.settings.interval, max(others, default=None)),
         boots=BootWatch(parts.api, files.memory),
         services=ServiceWatch(parts.api, files.memory),
-        save=files.save if watches or parts.executor is not None else lambda: None,
+        save=files.save,
     )
     features = parts.cycle_runner.features
     add_guests = features.add_watched
@@ -53,30 +45,27 @@ def follow(parts: Components, relieved_until: datetime | None) -> IncidentLog:
 class _Files:
     """The small file of the nodes is written each time, and the incidents after a change."""
 
-    def __init__(self, settings: Settings, *, watches: bool) -> None:
-        self._nodes = NodeFile(
-            state_file(settings, "nodes.json", watches=watches),
-            earlier=state_file(settings, "nodes.json", watches=True),
-        )
-        self._path = state_file(settings, incident_file.NAME, watches=watches)
-        self.memory = self._nodes.read()
-        self.log = IncidentLog(_stored(self._path), settings.api.token_id)
+    def __init__(self, store: StateStore, caller: str) -> None:
+        self._nodes = StateFile(store, table.NODES, NodeMemory, is_short=True)
+        self._incidents = StateFile(store, table.INCIDENTS, list[Incident], is_short=True)
+        self.memory = self._nodes.load(NodeMemory())
+        stored = self._incidents.load([])
+        if stored and self._incidents.is_inherited:
+            stored = _joined([], stored)
+            self._incidents.save(stored)
+        self.log = IncidentLog(self._incidents.with_earlier(stored, _joined), caller)
         self._saved = self.log.incidents
 
     def save(self) -> None:
-        try:
-            if self.log.incidents is not self._saved:
-                incident_file.write(self._path, self.log.incidents)
-                self._saved = self.log.incidents
-            if self.memory.read_at is not None:
-                self._nodes.write(self.memory)
-        except OSError as error:  # The status warns of this directory for guests.json.
-            log.warning("incidents can't be saved", error=str(error))
+        if self.log.incidents is not self._saved:
+            self._incidents.save([*self.log.incidents])
+            self._saved = self.log.incidents
+        if self.memory.read_at is not None:
+            self._nodes.save(self.memory)
 
 
-def _stored(path: Path) -> Sequence[Incident]:
-    stored = incident_file.read(path)
-    if isinstance(stored, Known):
-        return stored.value
-    log.warning("earlier incidents are unknown", reason=stored.reason)
-    return ()
+def _joined(newer: list[Incident], earlier: list[Incident]) -> list[Incident]:
+    """Return both lists. The daemon that has stored the earlier one has sent its news."""
+    joined = {incident.key: replace(incident, told_at=None) for incident in earlier}
+    joined |= {incident.key: incident for incident in newer}
+    return sorted(joined.values(), key=lambda incident: incident.at)

@@ -44,6 +44,7 @@ from qlop.pve.reads.booting_agents import BootingAgents
 from qlop.pve.reads.failed_reads import watched
 from qlop.secrets.store import SecretStore
 from qlop.settings.settings import Settings
+from qlop.state.store import StateStore
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.telemetry.machine import own_machine
 from qlop.wiring.components import Components
@@ -88,8 +89,10 @@ def assemble(
     *,
     manifests: ManifestSource,
     clock: SystemClock,
+    state: StateStore | None = None,
 ) -> Components:
-    """Return components that read and plan."""
+    """Return components that read and plan. Without ``state``, they only read the state files."""
+    state = state or StateStore(settings.journal.parent)
     ids, triggers, cluster_clock = SystemIds(), Triggers(), ClusterClock(clock)
     api.on_date = cluster_clock.note
     shell = _read_only_shell(settings)
@@ -128,11 +131,8 @@ def assemble(
         features=CycleFeatures(
             rehearse=rehearse,
             maintenance=MaintenanceFile(settings.maintenance_file),
-            failovers=FailoverWatch(settings.journal.with_name("copies.json")),
-            damage=PastDamage(
-                settings.journal.with_name("damage.json"),
-                settings.journal.with_name("watcher-damage.json"),
-            ),
+            failovers=FailoverWatch(state),
+            damage=PastDamage(state),
         ),
         has_node_ssh=settings.node_ssh is not None,
         machine=own_machine(settings.own_guest),
@@ -158,6 +158,7 @@ def assemble(
         prober=prober,
         health_monitor=health_monitor,
         book=book,
+        state=state,
         secrets=secrets,
         tasks=Tasks(map(Silent, runs)),
     )

@@ -2,12 +2,11 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
 from qlop.controller.loop import DEFAULT_INTERVAL
 from qlop.controller.manifests.active import KnownManifests
 from qlop.controller.status.watch_status import NO_MANIFESTS, WatchStatus
-from qlop.controller.watched_hardware import FILE_NAME, WatchedHardware
+from qlop.controller.watched_hardware import WatchedHardware
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
 from qlop.journal.orderbook import SqliteOrderBook
@@ -24,6 +23,7 @@ from qlop.model.status.event import Event
 from qlop.model.status.status import ONLY_WATCHES
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
+from qlop.state.store import StateStore
 from qlop.telemetry.clock import SystemClock
 from qlop.telemetry.machine import own_zone
 from qlop.telemetry.metrics import Metrics
@@ -36,14 +36,9 @@ _FOR_MANAGING = ("git", "fleet", "standby", "etcd", "node_ssh", "guest_ssh", "pr
 
 def settings_for(settings: Settings) -> Settings:
     """Return the settings without all that manages guests. The lock is one for watchers only."""
-    lock = state_file(settings, "lock", watches=True)
+    lock = settings.journal.with_name("watcher-lock")
     own = {"lease": lock, "interval": settings.interval or DEFAULT_INTERVAL}
     return settings.model_copy(update={**dict.fromkeys(_FOR_MANAGING), **own})
-
-
-def state_file(settings: Settings, name: str, *, watches: bool) -> Path:
-    """Return a file beside the journal. A managing daemon may run beside a watcher."""
-    return settings.journal.with_name(f"watcher-{name}" if watches else name)
 
 
 def check_orders(orders: Iterable[Order], book: SqliteOrderBook) -> None:
@@ -68,14 +63,18 @@ def _is_passive(order: Order) -> bool:
 
 @contextmanager
 def components(
-    settings: Settings, metrics: Metrics, on_event: Callable[[Event], None], clock: SystemClock
+    settings: Settings,
+    metrics: Metrics,
+    on_event: Callable[[Event], None],
+    clock: SystemClock,
+    state: StateStore,
 ) -> Iterator[Components]:
     """Yield components without manifests, journal and executor. Their client sends only GET."""
     with open_api(settings, metrics, only_get=True) as api:
         ledger, manifests = Ledger(MemoryJournal(())), KnownManifests(NO_MANIFESTS)
-        parts = assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
-        parts.cycle_runner.watching = WatchStatus(own_zone())
-        parts.cycle_runner.watched_hardware = WatchedHardware(
-            settings.journal.with_name(FILE_NAME)
+        parts = assemble(
+            settings, api, ledger, on_event, manifests=manifests, clock=clock, state=state
         )
+        parts.cycle_runner.watching = WatchStatus(own_zone())
+        parts.cycle_runner.watched_hardware = WatchedHardware(state)
         yield parts

@@ -13,6 +13,7 @@ from qlop.model.guest.health import TcpCheck
 from qlop.model.status.service_uptime import DAYS_KEPT
 from qlop.model.status.status import BEFORE_FIRST_CYCLE
 from qlop.planner import planner
+from qlop.state.store import StateStore
 from tests import builders as b
 from tests.planner.change_policies import CORES, having
 
@@ -55,7 +56,7 @@ def today(file, now=b.NOW + timedelta(hours=1)):
 
 @pytest.fixture
 def file(tmp_path):
-    return UptimeFile(tmp_path / "uptime.json", saves=True)
+    return UptimeFile(StateStore(tmp_path, saves=True))
 
 
 @pytest.mark.parametrize(
@@ -86,7 +87,7 @@ def test_restart_keeps_the_uptime_and_is_unknown(file, tmp_path):
     watch(file, UP, DOWN, UP)
     file.save()
 
-    restarted = UptimeFile(tmp_path / "uptime.json", saves=True)
+    restarted = UptimeFile(StateStore(tmp_path, saves=True))
     watch(restarted, UP, UP, start=b.NOW + timedelta(seconds=30))
 
     assert today(restarted) == (20, 10, 0)
@@ -102,14 +103,16 @@ def test_damaged_file_is_replaced(file, tmp_path):
 
 
 def test_file_that_can_not_be_written_is_reported_until_it_works(tmp_path):
-    file = UptimeFile(tmp_path / "state" / "uptime.json", saves=True)
+    store = StateStore(tmp_path / "state", saves=True)
+    file = UptimeFile(store)
     watch(file, UP, UP)
     file.save()
-    assert "No such file" in file.findings()[0].message
+    assert "No such file" in store.findings()[0].message
 
     (tmp_path / "state").mkdir()
-    file.save()
-    assert file.findings() == ()
+    store.flush()
+    assert store.findings() == ()
+    assert UptimeFile(StateStore(tmp_path / "state")).counted == file.counted
 
 
 def test_old_days_and_removed_services_are_forgotten(file):

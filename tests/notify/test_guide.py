@@ -11,6 +11,7 @@ import pytest
 
 from qlop.model.secrets.masking import spellings
 from qlop.notify import outbox, worker
+from qlop.state.store import StateStore
 from tests.e2e import served
 from tests.e2e.served import free_port, managed_vm, run_daemon, serve_site, service, wait_until
 from tests.guides.guide import Guide
@@ -136,7 +137,7 @@ def test_news_survives_a_hanging_mail_server_and_a_restart(
             command = re.search(r"(?s)start checked.*?`qlop (approve \w+)`", bodies[0]["message"])
             assert command is not None, bodies
             assert site.qlop(*command[1].split()).returncode == 0
-            state = site.journal.with_name("notifications.json")
+            state = StateStore(site.journal.parent)
             # Both destinations get three problems and two recoveries.
             wait_until(lambda: outbox.load(state).first == 5, why=daemon.log)
             daemon.terminate()

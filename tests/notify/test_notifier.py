@@ -28,6 +28,7 @@ from qlop.notify.message import Message, Sender, compose
 from qlop.notify.notifier import Notifier
 from qlop.notify.outbox import Told
 from qlop.settings.reporting import NotifySettings
+from qlop.state.store import StateStore
 from tests.model.status.test_needs import timed
 from tests.model.status.test_outage import RUNNING, STOPPED
 from tests.render.worlds import DB, NOW, REBOOT, stored_dump
@@ -65,6 +66,7 @@ class People:
     """The messages that have arrived at each URL."""
 
     def __init__(self, directory: Path) -> None:
+        self.store = StateStore(directory, saves=True)
         self.file = directory / "notifications.json"
         self.messages: dict[str, list[Message]] = {MAIL: [], CHAT: []}
         self.dead: set[str] = set()
@@ -75,7 +77,7 @@ class People:
     async def run(self, *phases: tuple[Status, float], **settings: str) -> Notifier:
         """Run a new daemon that sees each status for some minutes."""
         chosen = NotifySettings.model_validate({"urls": MAIL, **settings})
-        notifier = Notifier(chosen, self.file, self._receive)
+        notifier = Notifier(chosen, self.store, self._receive)
         clock, now = WaitClock(), NOW
         async with in_background(notifier.run()):
             for status, minutes in phases:
@@ -127,7 +129,7 @@ async def test_undone_change_by_hand_is_sent_once_with_both_values(people: Peopl
         "info",
     )
     assert f"qlop undid what ani@pve changed in {DB}: memory 4GiB -> 8GiB" in sent.body
-    assert not outbox.load(people.file).reported
+    assert not outbox.load(people.store).reported
 
 
 async def test_short_problems_and_short_recoveries_are_not_sent(people: People) -> None:
@@ -242,10 +244,10 @@ async def test_damaged_and_unwritable_file_does_not_stop_messages(people: People
     people.file.write_text("{")
     people.file.with_name(f".{people.file.name}.part").mkdir()
 
-    notifier = await people.run((BAD, 5))
+    await people.run((BAD, 5))
 
     assert people.titles() == [DOWN]
-    assert "can't be written" in notifier.findings()[0].message
+    assert "can't save" in people.store.findings()[0].message
 
 
 async def test_text_of_a_guest_cannot_add_lines(people: People) -> None:

@@ -11,7 +11,6 @@ from qlop.cli.commands.moving_in import records
 from qlop.cli.terminal import CommandError
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.postgresql import server as postgresql
-from qlop.features.gateways.run import gateway_watch
 from qlop.guest_programs import report, waf
 from qlop.moving_in.server_record import ServerRecord
 from qlop.moving_in.vm_plan import VmRecord
@@ -75,11 +74,6 @@ STORED: Mapping[str, Parser] = {
         '"peers":[{"key":"a","name":"b","has_access":true,"seen_at":1,"client":""}],'
         '"causes":[{"address":"a","rule":1,"path":"/","field":"","count":1}]}',
         limit=report.BYTES_MAX,
-    ),
-    "copied events": Parser(
-        lambda text: gateway_watch.parse_copied(as_bytes(text)),
-        '{"a": 1}',
-        limit=gateway_watch.BYTES_MAX,
     ),
     "outbox": Parser(
         lambda text: Outbox.model_validate_json(as_bytes(text)),

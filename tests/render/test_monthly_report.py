@@ -10,7 +10,6 @@ from pydantic import TypeAdapter
 
 from qlop.cli.handbook import read_month
 from qlop.cli.terminal import CommandError
-from qlop.controller import uptime_file
 from qlop.model.archives.archives import Archives
 from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.history.records import History
@@ -19,6 +18,8 @@ from qlop.model.reading import Known
 from qlop.model.status.service_uptime import ServiceState, ServiceUptime
 from qlop.render.handbook import book, monthly, period
 from qlop.render.handbook.facts import Facts
+from qlop.state import table
+from qlop.state.store import StateStore
 from tests import builders
 from tests.builders import WEB
 from tests.page import browser
@@ -36,12 +37,12 @@ def watch(
     for day in range(days):
         counted.forget(facts.desired.services)
         counted.count(FIRST + timedelta(days=day), 86400 - (0 if day else down_s + lost_s), {})
-    (home / uptime_file.NAME).write_bytes(TypeAdapter(ServiceUptime).dump_json(counted))
+    (home / table.UPTIME.name).write_bytes(TypeAdapter(ServiceUptime).dump_json(counted))
 
 
 def files(home: Path, facts: Facts = FACTS, now: datetime = THIRD, asked=None) -> dict[str, str]:
     source = PlanInput(desired=facts.desired, observed=facts.observed, history=History(), now=now)
-    month = read_month.read(home / uptime_file.NAME, source, None, asked)
+    month = read_month.read(StateStore(home), source, None, asked)
     return dict(book.files(replace(facts, month=month)))
 
 
@@ -89,7 +90,7 @@ def test_unseen_time_is_no_uptime(tmp_path: Path) -> None:
 
 def test_missing_or_damaged_measurements_are_unknown(tmp_path: Path) -> None:
     assert "Uptime: *unknown*. qlop has no measurements" in files(tmp_path)[monthly.FILE]
-    (tmp_path / uptime_file.NAME).write_text("{")
+    (tmp_path / table.UPTIME.name).write_text("{")
     assert "Uptime: *unknown*: uptime.json is damaged" in files(tmp_path)[monthly.FILE]
 
 

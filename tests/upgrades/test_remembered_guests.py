@@ -1,6 +1,7 @@
 """What 1.3.0 has stored only in the trouble of a guest also counts for the guest."""
 
-from qlop.features.oversight.run.memory import MemoryFile
+from qlop.features.oversight.run.memory import load, memory_file
+from qlop.state.store import StateStore
 from tests.upgrades import WRITTEN_BY
 
 FILE = WRITTEN_BY / "2d06aac9" / "watcher" / "state" / "watcher-guests.json"
@@ -8,11 +9,11 @@ FILES, CCTV = 105, 112
 
 
 def test_only_the_hung_vm_is_expected_to_answer_again():
-    guests = MemoryFile(FILE, saves=False).read().guests
+    guests = load(memory_file(StateStore(FILE.parent))).guests
 
     assert (guests[FILES].is_silent, guests[FILES].has_answered) == (True, True)
     assert (guests[CCTV].is_silent, guests[CCTV].has_answered) == (False, False)
 
 
 def test_guest_that_is_down_keeps_its_name():
-    assert MemoryFile(FILE, saves=False).read().guests[CCTV].name == "cctv"
+    assert load(memory_file(StateStore(FILE.parent))).guests[CCTV].name == "cctv"

@@ -67,7 +67,7 @@ def read(settings: Settings, month: Period | date | None = None) -> Facts:
         },
         privileges=Unknown("no guest with patient data was found"),
         operators=operators(settings.web, settings.socket_group),
-        month=read_month.read(read_month.file_of(settings, source), source, result.plan, month),
+        month=read_month.read(read_month.store_of(settings, source), source, result.plan, month),
         risks=result.status.risks,
         records=_records(result.status, daemon_client.ask(settings.socket_file, "status")),
     )

@@ -2,11 +2,9 @@
 
 import contextlib
 from datetime import date
-from pathlib import Path
 from zoneinfo import ZoneInfo
 
 from qlop.cli.terminal import CommandError
-from qlop.controller import uptime_file
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.service_uptime import ServiceUptime, uptime_name
@@ -15,7 +13,8 @@ from qlop.render.handbook import period
 from qlop.render.handbook.facts import Month
 from qlop.render.handbook.period import Period
 from qlop.settings.settings import Settings
-from qlop.wiring.watcher import state_file
+from qlop.state import table
+from qlop.state.store import StateFile, StateStore
 
 
 def first_day(month: str) -> date:
@@ -26,11 +25,13 @@ def first_day(month: str) -> date:
         raise CommandError(f"'{month}' is not a valid month", "write it like 2026-11") from None
 
 
-def read(file: Path, source: PlanInput, plan: Plan | None, asked: Period | date | None) -> Month:
+def read(
+    store: StateStore, source: PlanInput, plan: Plan | None, asked: Period | date | None
+) -> Month:
     """Return the uptime in a period, in the month with this first day, or in the usual month."""
     zone, services = source.desired.cluster.policy.timezone, source.desired.services
     today = source.now.astimezone(ZoneInfo(zone)).date()
-    saved = uptime_file.read(file)
+    saved = StateFile(store, table.UPTIME, ServiceUptime).read()
     counted = saved.value if isinstance(saved, Known) else ServiceUptime()
     asked = asked or period.usual(today, counted.days)
     chosen = period.of_month(asked, today) if isinstance(asked, date) else asked
@@ -46,11 +47,10 @@ def read(file: Path, source: PlanInput, plan: Plan | None, asked: Period | date 
     return Month(period=chosen, uptime=uptime, unread=unread)
 
 
-def file_of(settings: Settings, source: PlanInput) -> Path:
-    """Return the file of the daemon. Until a daemon manages guests, that is a watcher."""
-    managing = state_file(settings, uptime_file.NAME, watches=False)
-    watching = state_file(settings, uptime_file.NAME, watches=True)
+def store_of(settings: Settings, source: PlanInput) -> StateStore:
+    """Return the files of the daemon. Until a daemon manages guests, that is a watcher."""
+    watching = StateStore(settings.journal.parent, watches=True)
     with contextlib.suppress(OSError):  # Reading the file gives the reason.
-        if watching.exists() and not (source.desired.revision and managing.exists()):
+        if watching.path(table.UPTIME).exists() and not source.desired.revision:
             return watching
-    return managing
+    return StateStore(settings.journal.parent)

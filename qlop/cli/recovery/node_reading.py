@@ -5,9 +5,10 @@ from dataclasses import replace
 
 from qlop.cli import commit_in_force, read_guests
 from qlop.controller.cycle import CycleResult
-from qlop.controller.watched_hardware import FILE_NAME, WatchedHardware
+from qlop.controller.watched_hardware import WatchedHardware
 from qlop.model.plan.questions import Questions
 from qlop.settings.settings import Settings
+from qlop.state.store import StateStore
 
 
 def read(
@@ -19,7 +20,7 @@ def read(
 
     Without a journal, the records of the guests are those that a watcher has kept.
     """
-    watched = WatchedHardware(settings.journal.with_name(FILE_NAME))
+    watched = WatchedHardware(StateStore(settings.journal.parent))
 
     def completed(seen: CycleResult) -> CycleResult:
         if seen.source is None or seen.source.history.has_seen_guests:

@@ -5,9 +5,6 @@ import re
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from pathlib import Path
-
-from pydantic import TypeAdapter
 
 from qlop.controller.early_warnings import endpoints, own_disk, policies
 from qlop.controller.early_warnings.endpoints import Answer
@@ -19,7 +16,9 @@ from qlop.ports import Clock, PveApi
 from qlop.settings.connections import ApiSettings
 from qlop.settings.settings import Settings
 from qlop.settings.values import Address
-from qlop.system import atomic_file, disk
+from qlop.state import table
+from qlop.state.store import StateFile, StateStore
+from qlop.system import disk
 
 PERIOD_S = 300.0
 WARNED_PERIOD_S = 60.0
@@ -40,13 +39,13 @@ class AccessWatch:
     settings: Settings
     api: PveApi
     clock: Clock
-    file: Path | None
-    """Keeps the warnings for the next run. None in a dry run."""
+    store: StateStore
     on_change: Callable[[], None]
     answering: Callable[[], Mapping[str, bool]] = dict
     """Returns which endpoints answer the cycles. A change is checked at once."""
     ask: Callable[[ApiSettings, Address], Awaitable[Answer]] = endpoints.ask
     _found: _Warnings = field(default_factory=dict)
+    _file: StateFile[_Warnings] = field(init=False)
     _saved: _Warnings = field(default_factory=dict)
     _desired: Desired | None = None
     _answered: Mapping[str, bool] | None = None
@@ -54,10 +53,9 @@ class AccessWatch:
 
     def __post_init__(self) -> None:
         """Begin with the warnings of the last run, except those of removed endpoints."""
-        if self.file is not None:
-            with suppress(OSError, ValueError):
-                content = self.file.read_bytes()
-                self._saved = TypeAdapter(_Warnings).validate_json(content)
+        self._file = StateFile(self.store, table.WARNINGS, _Warnings)
+        if self.store.saves and not self._file.is_inherited:  # A watcher has another token.
+            self._saved = self._file.load({})
         urls = (one.url for one in self.settings.api.endpoints)
         keys = (_DISK, policies.TOKENS, policies.VMIDS, *urls)
         for key in keys:
@@ -140,10 +138,9 @@ class AccessWatch:
 
     def _save(self) -> None:
         found = {key: some for key, some in self._found.items() if some}
-        if self.file is not None and found != self._saved:
-            with suppress(OSError):  # The next check tries again.
-                atomic_file.write(self.file, TypeAdapter(_Warnings).dump_json(found))
-                self._saved = found
+        if found != self._saved:
+            self._file.save(found)
+            self._saved = found
 
 
 def _identities(warnings: tuple[Finding, ...]) -> list[tuple[str, str, str]]:

@@ -30,6 +30,8 @@ class Update(BaseModel):
     process: str
     tokens: tuple[str, str]
     batches: dict[str, Batch]
+    state: dict[str, str] | None = None
+    """The changed state files. Versions up to 1.4 do not send this."""
 
 
 class Receipt(BaseModel):
@@ -39,6 +41,8 @@ class Receipt(BaseModel):
     problem: str = ""
     has_manifests: bool = True
     """It has fetched a commit. Versions before 1.4 do not send this."""
+    state: dict[str, str] | None = None
+    """The digests of its state files. Versions up to 1.4 do not send this."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,8 +1,9 @@
-"""Give the standby everything that the active daemon knows: journal, orders and commit.
+"""Give the standby everything that the active daemon knows: journal, orders, commit and state files.
 
 The active daemon sends its new records, and then writes into the lease how far they go. This
 happens before each change. So the standby knows whether its copy is complete, even if the active
-daemon is dead. With an incomplete copy it does not take over.
+daemon is dead. With an incomplete copy it does not take over. The state files follow within
+seconds. They allow no change, so a takeover does not wait for them.
 
 The active daemon never waits for the standby, whose failure would otherwise stop it. The two use
 their common secret instead of TLS, because certificates would expire.
@@ -27,6 +28,7 @@ from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
 from qlop.sources.git_command import GitError
 from qlop.sources.git_mirror import GitMirror
+from qlop.state.copy import StateCopy
 from qlop.telemetry.clock import SystemIds
 
 FORCED_FREEZE: Final = timedelta(days=7)
@@ -42,11 +44,17 @@ class Standby:
     """One of two daemons. It sends while it holds ``lease``, and receives otherwise."""
 
     def __init__(
-        self, settings: Settings, lease: ClusterLease, send: Callable[[Update], Awaitable[Receipt]]
+        self,
+        settings: Settings,
+        lease: ClusterLease,
+        send: Callable[[Update], Awaitable[Receipt]],
+        state: StateCopy,
     ) -> None:
         assert settings.standby is not None, "only created for a standby"
         assert settings.git is not None, "the settings require it"
         self._settings, self._lease, self._send = settings, lease, send
+        self._state = state
+        self._sending_state = asyncio.Lock()
         self._peer = settings.standby.peer.authority
         self._tokens = settings.api.token_id, settings.standby.peer_token_id
         self._mirror = GitMirror(settings.git, settings.git_directory)
@@ -71,12 +79,25 @@ class Standby:
         """Keep the copy current. Never returns."""
         while True:
             if self._lease.state is LeaseState.OURS:
-                while await self._send_batch():
-                    pass
+                has_more = True
+                while has_more:
+                    has_more = await self._send_batch()
+                    await self.send_state()
             else:
                 self._is_current = False
                 await self._follow_commit()
             await asyncio.sleep(RETRY_S)
+
+    async def send_state(self) -> None:
+        """Send the changed state files, in a request of their own. Its failure delays no record."""
+        async with self._sending_state:
+            if self._receipt.state is None:
+                return
+            if files := self._state.missing_in(self._receipt.state):
+                process = self._lease.process
+                await self._send(
+                    Update(process=process, tokens=self._tokens, batches={}, state=files)
+                )
 
     def findings(self) -> tuple[Finding, ...]:
         """Return a warning if the other daemon could not take over."""
@@ -87,6 +108,12 @@ class Standby:
             hint="Guests are not affected. Run `qlop status` on the machine of the standby.",
         )
         return (finding,) if problem else ()
+
+    @property
+    def is_peer_waiting(self) -> bool:
+        """Return whether the last answer of the other daemon had all that the lease demands."""
+        has_all = self._receipt.positions.items() <= self._required.items()
+        return has_all and not self._receipt.problem
 
     def _why_peer_is_not_ready(self) -> str:
         if self._receipt.problem:
@@ -124,7 +151,9 @@ class Standby:
             with sqlite.unused(self._settings.journal):
                 for name in self._files.keys() & update.batches.keys():
                     self._files[name].store(update.batches[name])
+                self._state.receive(update.state)
                 return Receipt(
+                    state=self._state.received,
                     positions=self._positions(),
                     problem=self._git_error,
                     has_manifests=bool(self.commit),
@@ -211,7 +240,9 @@ class Standby:
             except PortError:  # The lease reports it.
                 self._is_current = False
                 return False
-            update = Update(process=self._lease.process, tokens=self._tokens, batches=batches)
+            update = Update(
+                process=self._lease.process, tokens=self._tokens, batches=batches, state={}
+            )
             self._receipt = await self._send(update)
             self._is_current = self._receipt.positions == positions
             return not self._is_current and self._receipt.positions not in ({}, before)

@@ -11,6 +11,8 @@ from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.model.desired.commit import Commit
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
+from qlop.state.copy import StateCopy
+from qlop.state.store import StateStore
 from qlop.telemetry.clock import SystemClock
 
 if TYPE_CHECKING:
@@ -26,7 +28,8 @@ This daemon takes over now. All changes are frozen for 7 days.
 class StandbySetup:
     """What the daemon tells its standby, and asks of it."""
 
-    def __init__(self, settings: Settings, trail: Trail) -> None:
+    def __init__(self, settings: Settings, trail: Trail, store: StateStore) -> None:
+        self._state = StateCopy(store)
         self._settings, self._trail = settings, trail
         self._standby: Standby | None = None
         self._answer: Callable[[bytes], bytes | None] = lambda _: b""
@@ -40,10 +43,29 @@ class StandbySetup:
         from qlop.controller.lease import peer_link, standby  # noqa: PLC0415 - few sites use them
 
         link = peer_link.PeerLink(self._settings.standby)
-        self._standby = standby.Standby(self._settings, lease, link.send)
+        self._standby = standby.Standby(self._settings, lease, link.send, self._state)
         self._answer = partial(link.answer, receive=self._standby.receive)
-        async with tasks.running(self._standby):
-            yield
+        try:
+            async with tasks.running(self._standby):
+                yield
+        finally:
+            self._standby = None
+            self._answer = lambda _: b""
+
+    @asynccontextmanager
+    async def active(self) -> AsyncIterator[bool]:
+        """Use the state files, and send their last content at the end. Yield True after a takeover."""
+        try:
+            yield self._state.begin()
+        finally:
+            self._state.is_active = False
+        if self._standby is not None:
+            await self._standby.send_state()
+
+    @property
+    def can_relieve(self) -> bool:
+        """Return whether the other daemon is ready for a takeover."""
+        return self._standby is not None and self._standby.is_peer_waiting
 
     def answer(self, body: bytes) -> bytes | None:
         """Return the answer to a request of the other daemon, None if somebody else sent it."""

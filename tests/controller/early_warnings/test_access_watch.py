@@ -1,17 +1,20 @@
 """The daemon keeps a warning until it sees its end, and tells people about a full disk."""
 
 import asyncio
+import errno
 from contextlib import asynccontextmanager
+from pathlib import Path
 
 import pytest
 
 from qlop.controller.background import in_background
-from qlop.controller.early_warnings import own_disk
 from qlop.controller.early_warnings.access_watch import PERIOD_S, AccessWatch
 from qlop.controller.early_warnings.endpoints import Answer
+from qlop.controller.own_files import OwnFiles
 from qlop.model.status.status import BEFORE_FIRST_CYCLE
 from qlop.model.units import GIB, MIB
 from qlop.ports import ErrorKind, PortError
+from qlop.state.store import StateStore
 from qlop.system import disk
 from tests.controller.early_warnings.site import DAY, NOW, Site, settings
 
@@ -23,17 +26,23 @@ SILENT = PortError(ErrorKind.TRANSIENT, "connection refused")
 def space(monkeypatch):
     found = [10 * GIB, 20 * GIB]
     monkeypatch.setattr(disk, "free_and_total", lambda _: found)
-    monkeypatch.setattr(disk, "is_full", lambda _: not found[0])
+    full = OSError(errno.ENOSPC, "No space left on device")
+    monkeypatch.setattr(disk, "write_error", lambda _: None if found[0] else full)
     return found
 
 
 @asynccontextmanager
-async def watching(site, file=None, error_of=lambda _: None):
+async def watching(site, store=None, error_of=lambda _: None):
     async def ask(_, endpoint):
         return Answer(endpoint=endpoint, error=error_of(endpoint.port))
 
     watch = AccessWatch(
-        settings=settings(), api=site.api, clock=site.clock, file=file, on_change=str, ask=ask
+        settings=settings(),
+        api=site.api,
+        clock=site.clock,
+        store=store or StateStore(Path("none")),
+        on_change=str,
+        ask=ask,
     )
 
     async def codes(after_s=PERIOD_S + 30):
@@ -46,13 +55,13 @@ async def watching(site, file=None, error_of=lambda _: None):
 
 
 async def test_warning_survives_a_restart_and_failed_reads(tmp_path):
-    site, file = Site(), tmp_path / "warnings.json"
+    site, store = Site(), StateStore(tmp_path, saves=True)
     site.user.expire = NOW + DAY
-    async with watching(site, file) as codes:
+    async with watching(site, store) as codes:
         assert await codes(1) == ["token-expires"]
     site.user.expire = NOW - DAY
 
-    async with watching(site, file) as codes:
+    async with watching(site, store) as codes:
         assert await codes(0) == await codes() == ["token-expires"]
         site.user.expire = 0
         assert await codes() == []
@@ -94,7 +103,6 @@ async def test_start_on_a_full_disk_is_told_once_and_goes_on_with_space(space):
         await asyncio.sleep(4000)
         return not awaited()
 
-    assert await own_disk.await_space(
-        settings(notify={"urls": "json://127.0.0.1"}), wait_for, send
-    )
+    files = OwnFiles(settings(notify={"urls": "json://127.0.0.1"}), send, manages=True)
+    assert await files.await_repair(wait_for)
     assert sent == ["failure", "success"]

@@ -24,6 +24,8 @@ from qlop.ports import PortError
 from qlop.settings.settings import Settings
 from qlop.sources.git_command import GitError
 from qlop.sources.git_mirror import GitMirror
+from qlop.state.copy import StateCopy
+from qlop.state.store import StateStore
 from tests.controller.lease.machines import PAIR, Machine, cluster_with_lease, set_lease
 from tests.virtual_time import BEGAN, VirtualClock
 
@@ -54,7 +56,8 @@ class Host:
         """Run a process, and kill it at the end."""
         self.machine = Machine(self.cluster, standby_wait_s=30, pair=self.tokens)
         self.lease = self.machine.lease
-        self.standby = Standby(self.settings, self.lease, self._send)
+        state = StateCopy(StateStore(self.settings.journal.parent, saves=True))
+        self.standby = Standby(self.settings, self.lease, self._send, state)
         async with in_background(self.standby.run()), in_background(self.lease.run()):
             await asyncio.sleep(10)
             yield

@@ -20,6 +20,7 @@ from qlop.model.ids import NodeName, ServiceName, VmId
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, SubjectStatus
 from qlop.model.verdict import Converged
 from qlop.render.problems.ends import Evidence
+from qlop.state.store import StateStore
 from qlop.text.line import plain
 from tests.e2e import served
 from tests.features.gateways.examples import UNREAD, WITH_REMOVED_PEER, audit_trail, vpn_with
@@ -91,7 +92,9 @@ def test_removed_peer_is_a_problem_until_a_report_proves_its_end() -> None:
 def test_events_are_copied_once_and_gaps_are_recorded(tmp_path: Path) -> None:
     with audit_trail(tmp_path / "log") as records:
         for numbers in ((1, 2), (1, 2, 3), (7,), (1, 2)):  # The last report is from a backup.
-            restarted = GatewayTrail(Trail(tmp_path / "log").write, tmp_path / "gateways.json")
+            restarted = GatewayTrail(
+                Trail(tmp_path / "log").write, StateStore(tmp_path, saves=True)
+            )
             events = (
                 GatewayEvent(run="a", number=n, at=BEGAN, event="e", facts={}) for n in numbers
             )

@@ -6,8 +6,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from qlop.features.protections.plan import ledger
-from qlop.features.protections.run.report_file import ReportFile
 from qlop.model.features.protections.report import Fault, Protection, ProtectionReport, Sight
+from qlop.state import table
+from qlop.state.store import StateFile, StateStore
 
 BEGAN = datetime(2027, 1, 4, tzinfo=UTC)
 NOTHING = Sight(protection=Protection.REPLICATION)
@@ -71,10 +72,10 @@ def test_protection_that_is_not_read_does_not_work():
     assert [spot.is_lasting for spot in report.blind_spots] == [True]
 
 
-def test_restart_keeps_the_faults_but_not_what_worked(tmp_path):
-    file = ReportFile(tmp_path / "report.json", earlier=tmp_path / "none", saves=True)
+def test_restart_keeps_the_faults(tmp_path):
+    file = StateFile(StateStore(tmp_path, saves=True), table.PROTECTIONS, ProtectionReport)
     report = after({0: failing("100-0")})
 
-    file.save(replace(report, working=frozenset({Protection.CEPH})))
+    file.save(report)
 
-    assert file.read() == report
+    assert file.load(None) == report

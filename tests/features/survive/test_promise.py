@@ -19,6 +19,7 @@ from qlop.render.handbook import recovery
 from qlop.render.handbook.facts import Facts
 from qlop.render.problems.find import problems_of
 from qlop.render.status.status import status_document, status_lines
+from qlop.state.store import StateStore
 from qlop.text.line import plain
 from tests.scenarios import stage, story
 from tests.scenarios.converged_start import BEGIN
@@ -154,7 +155,10 @@ def test_failover_is_found_after_qlop_was_off(tmp_path, returns):
     up = [(600, "sim", "node pve1 up")] * returns
     steps = [(290, "qlop", "kill"), (300, "sim", "node pve1 down"), *up, (900, "qlop", "start")]
     run = Run(*steps, until=1000)
-    before, after = FailoverWatch(tmp_path / "file"), FailoverWatch(tmp_path / "file")
+    before, after = (
+        FailoverWatch(StateStore(tmp_path, saves=True)),
+        FailoverWatch(StateStore(tmp_path, saves=True)),
+    )
 
     found = [
         failover
@@ -217,12 +221,15 @@ def test_status_explanation_and_handbook_say_what_would_happen():
 
 def test_damaged_file_is_ignored(tmp_path):
     last = healthy().cycles[-1]
-    (tmp_path / "file").write_text("{")
+    (tmp_path / "copies.json").write_text("{")
 
     assert (
-        FailoverWatch(tmp_path / "file").ended(last.source, last.plan, last.status.survive) == []
+        FailoverWatch(StateStore(tmp_path, saves=True)).ended(
+            last.source, last.plan, last.status.survive
+        )
+        == []
     )
-    assert "pve2" in (tmp_path / "file").read_text()
+    assert "pve2" in (tmp_path / "copies.json").read_text()
 
 
 @pytest.mark.parametrize(

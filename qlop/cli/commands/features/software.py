@@ -80,9 +80,12 @@ def patching(
         from qlop.features.software.run import round_file
         from qlop.features.software.show import in_daemon
         from qlop.model.status.status import BEFORE_FIRST_CYCLE
+        from qlop.state import table
+        from qlop.state.store import StateStore
 
-        path = options.journal_of(config, overrides).with_name(round_file.NAME)
-        last = round_file.RoundFile(path, saves=False).last
+        store = StateStore(options.journal_of(config, overrides).parent)
+        path = store.path(table.PATCHING)
+        last = round_file.RoundFile(store).last
         if not last.guests:
             raise CommandError(f"No daemon answers, and {path} has no round of patching.")
         terminal.show_note("No daemon answers, so nothing is patched. This is its last table.")

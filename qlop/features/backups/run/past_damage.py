@@ -5,27 +5,21 @@ So later backups may have the same damage, until one of them passes a verificati
 """
 
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from pathlib import Path
-
-from pydantic import TypeAdapter
 
 from qlop.model.archives.archives import Archive, Archives, Verification
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
-from qlop.system import atomic_file
+from qlop.state import table
+from qlop.state.store import StateFile, StateStore
 
 
 @dataclass(slots=True)
 class PastDamage:
-    """The last failed backup of each guest on each storage. Only a daemon ``saves`` the file."""
+    """The last failed backup of each guest on each storage."""
 
-    file: Path | None = None
-    of_watcher: Path | None = None
-    """It is read until ``file`` exists."""
-    saves: bool = False
+    store: StateStore | None = None
     _failed: list[Archive] | None = None
     _lists: Archives | None = None
     _deleted: Mapping[VmId, tuple[Archive, ...]] = field(default_factory=dict)
@@ -52,7 +46,10 @@ class PastDamage:
         return replace(source, observed=replace(observed, deleted_damage=found))
 
     def _note(self, lists: Archives) -> None:
-        before = self._stored() if self._failed is None else self._failed
+        file = StateFile(self.store, table.DAMAGE, list[Archive]) if self.store else None
+        before = self._failed
+        if before is None:
+            before = file.load([]) if file else []
         last = {(one.vmid, one.storage): one for one in before}
         for listed in lists.on_storage.values():
             if not isinstance(listed, Known):
@@ -68,18 +65,8 @@ class PastDamage:
                 self._failed.append(failed)
                 deleted[failed.vmid] = (*deleted.get(failed.vmid, ()), failed)
         self._deleted = deleted
-        if self.saves and self.file is not None and self._failed != before:
-            with suppress(OSError):  # The warning about qlop's disk names the cause.
-                atomic_file.write(self.file, TypeAdapter(list[Archive]).dump_json(self._failed))
-
-    def _stored(self) -> list[Archive]:
-        with suppress(OSError, ValueError):
-            file = next(
-                (one for one in (self.file, self.of_watcher) if one and one.exists()), None
-            )
-            if file is not None and (content := file.read_bytes()) != b"[]":
-                return TypeAdapter(list[Archive]).validate_json(content)
-        return []
+        if file is not None and self._failed != before:
+            file.save(self._failed)
 
 
 def _may_share(failed: Archive, others: Sequence[Archive]) -> bool:

@@ -1,14 +1,10 @@
 """Read the reports of gateways, and copy their events to the audit trail."""
 
 import asyncio
-import json
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from datetime import timedelta
-from pathlib import Path
 from typing import NoReturn
-
-import structlog
 
 from qlop.features.gateways.show.gateways import findings_of
 from qlop.model.desired.state import Desired
@@ -21,7 +17,8 @@ from qlop.ports import Clock, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_agent
 from qlop.pve.reads import api_reads
-from qlop.system import atomic_file
+from qlop.state import table
+from qlop.state.store import StateFile, StateStore
 from qlop.text.json_value import Document, json_value
 
 PERIOD = timedelta(seconds=15)
@@ -129,29 +126,14 @@ def _declared(desired: Desired) -> Iterator[GatewayStatus]:
 RUNS_KEPT = 2000
 """Old runs are remembered, because a restored gateway reports their events again."""
 
-BYTES_MAX = 1024**2
-
-log = structlog.get_logger(__name__)
-
-
-def parse_copied(text: bytes) -> dict[str, int]:
-    """Return the last copied event of each run, nothing if the text is invalid."""
-    try:
-        return {run: int(last) for run, last in json.loads(text).items()}
-    except (ValueError, TypeError, AttributeError, OverflowError, RecursionError):
-        return {}
-
 
 class GatewayTrail:
-    """Remembers the last copied event of each run in ``file``. Without it, events are repeated."""
+    """Remembers the last copied event of each run. Without that, events are repeated."""
 
-    def __init__(self, write: Callable[[str, Document], None], file: Path) -> None:
-        self._write, self._file = write, file
-        try:
-            with file.open("rb") as stream:
-                self._copied = parse_copied(stream.read(BYTES_MAX))
-        except OSError:
-            self._copied = {}
+    def __init__(self, write: Callable[[str, Document], None], store: StateStore) -> None:
+        self._write = write
+        self._file = StateFile(store, table.GATEWAYS, dict[str, int])
+        self._copied = self._file.load({})
 
     def copy(self, guest: GuestName, events: Iterable[GatewayEvent]) -> None:
         """Write the new events, and the number of those that the guest no longer reports."""
@@ -168,7 +150,4 @@ class GatewayTrail:
 
     def _save(self) -> None:
         self._copied = dict([*self._copied.items()][-RUNS_KEPT:])
-        try:
-            atomic_file.write(self._file, json.dumps(self._copied).encode())
-        except OSError as error:
-            log.warning("copied events not saved", error=str(error))
+        self._file.save(self._copied)

@@ -2,19 +2,16 @@
 
 from dataclasses import dataclass, field
 from datetime import datetime
-from pathlib import Path
 from typing import Annotated
 
-import structlog
-from pydantic import Field, TypeAdapter, ValidationError
+from pydantic import Field
 
 from qlop.model.features.oversight import Crash, DamagedPool, TroubledGuest, Unseen
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedGuest, ObservedTask
-from qlop.system import atomic_file
-
-log = structlog.get_logger(__name__)
+from qlop.state import table
+from qlop.state.store import StateFile, StateStore
 
 
 @dataclass(slots=True, kw_only=True)
@@ -114,41 +111,16 @@ class Memory:
             )
 
 
-class MemoryFile:
-    """The file of a ``Memory``. Without ``saves`` it is only read.
+def memory_file(store: StateStore) -> StateFile[Memory]:
+    """Return the file of the memory."""
+    return StateFile(store, table.GUESTS, Memory, is_short=True)
 
-    Until it exists, ``earlier`` is read: a managing daemon goes on where its watcher has ended.
-    """
 
-    def __init__(self, path: Path, *, saves: bool, earlier: Path | None = None) -> None:
-        self.path, self._saves, self._earlier = path, saves, earlier or path
-        self._format = TypeAdapter(Memory)
-        self.error = ""
-        """Why the last write has failed."""
-
-    def read(self) -> Memory:
-        """Return the stored memory, an empty one if there is none."""
-        try:
-            path = self.path if self.path.exists() else self._earlier
-            memory = self._format.validate_json(path.read_bytes())
-        except FileNotFoundError:
-            pass
-        except (OSError, ValidationError):
-            log.warning("earlier states of guests can't be read", file=str(self.path))
-        else:
-            _complete_from_troubles(memory)
-            return memory
-        return Memory()
-
-    def save(self, memory: Memory) -> None:
-        """Write the file, once there was an observation."""
-        if self._saves and memory.at is not None:
-            try:
-                atomic_file.write(self.path, self._format.dump_json(memory, exclude_defaults=True))
-            except OSError as error:
-                self.error = error.strerror or str(error)
-            else:
-                self.error = ""
+def load(file: StateFile[Memory]) -> Memory:
+    """Return the stored memory, an empty one if there is none."""
+    memory = file.load(Memory())
+    _complete_from_troubles(memory)
+    return memory
 
 
 def _complete_from_troubles(memory: Memory) -> None:

@@ -2,16 +2,9 @@
 
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from pathlib import Path
-
-import structlog
-from pydantic import TypeAdapter, ValidationError
 
 from qlop.model.history.incident import Incident
 from qlop.model.ids import NodeName
-from qlop.system import atomic_file
-
-log = structlog.get_logger(__name__)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -54,26 +47,3 @@ class NodeMemory:
     boots: list[Boot] = field(default_factory=list)
     untold: list[Incident] = field(default_factory=list)
     """Unclean boots and gaps that wait for the other nodes, to be told together."""
-
-
-class NodeFile:
-    """The file of a ``NodeMemory``. Until it exists, ``earlier`` is read."""
-
-    def __init__(self, path: Path, earlier: Path) -> None:
-        self._path, self._earlier = path, earlier
-        self._format = TypeAdapter(NodeMemory)
-
-    def read(self) -> NodeMemory:
-        """Return the stored memory, an empty one if there is none."""
-        try:
-            path = self._path if self._path.exists() else self._earlier
-            return self._format.validate_json(path.read_bytes())
-        except FileNotFoundError:
-            pass
-        except (OSError, ValidationError):
-            log.warning("earlier states of nodes can't be read", file=str(self._path))
-        return NodeMemory()
-
-    def write(self, memory: NodeMemory) -> None:
-        """Replace the file. Raises ``OSError`` if it can't be written."""
-        atomic_file.write(self._path, self._format.dump_json(memory, exclude_defaults=True))

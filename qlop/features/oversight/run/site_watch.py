@@ -11,14 +11,13 @@ from qlop.features.oversight.run.agents import AgentWatch
 from qlop.features.oversight.run.blackouts import BlackoutWatch
 from qlop.features.oversight.run.crashes import CrashLog
 from qlop.features.oversight.run.doubtful_runs import DoubtfulRuns
-from qlop.features.oversight.run.memory import MemoryFile
+from qlop.features.oversight.run.memory import load, memory_file
 from qlop.features.oversight.run.pools import PoolWatch
 from qlop.features.oversight.run.stops import StopWatch
 from qlop.model.features.oversight import Unseen, WatchReport
 from qlop.model.guest.guest import Power
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import VmId
-from qlop.model.messages.finding import Finding, titled_warning
 from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.orders.orders import Accept
@@ -28,6 +27,7 @@ from qlop.model.status.guest_record import GuestRecords
 from qlop.model.status.status import Status
 from qlop.ports import Clock, PveApi
 from qlop.rules.stops import excuses, power_tasks
+from qlop.state.store import StateStore
 
 READ_PAUSE = timedelta(milliseconds=500)
 """The pause after each guest or node. It limits the calls for any number of guests."""
@@ -38,9 +38,11 @@ SAVED_EVERY = timedelta(minutes=1)
 class SiteWatch:
     """Follows all guests in the same way, whoever manages them."""
 
-    def __init__(self, api: PveApi, clock: Clock, file: MemoryFile, caller: str) -> None:
-        self._clock, self._file, self._caller = clock, file, caller
-        self._memory = file.read()
+    def __init__(self, api: PveApi, clock: Clock, store: StateStore, caller: str) -> None:
+        self._clock = clock
+        self._caller = caller
+        self._file = memory_file(store)
+        self._memory = load(self._file)
         self._crashes = CrashLog(api, self._memory)
         self._doubts = DoubtfulRuns(api, self._memory)
         self._stops = StopWatch(api, self._memory, self._crashes, self._doubts)
@@ -90,7 +92,7 @@ class SiteWatch:
         report = replace(report, crashes=tuple(sorted(memory.crashes, key=lambda crash: crash.at)))
         if report != self._report:  # A restart must not end a problem that was sent.
             self._report = report
-            self._file.save(memory)
+            self._save()
         return replace(status, watched=self._report)
 
     def _note(self, source: PlanInput, status: Status) -> None:
@@ -190,15 +192,9 @@ class SiteWatch:
                 stuck[guest.vmid] = before.get(guest.vmid, source.now)
         return stuck
 
-    def findings(self) -> tuple[Finding, ...]:
-        """Return a warning if the file can't be written."""
-        finding = titled_warning(
-            "watched-not-saved",
-            title="qlop can't save which guests it has seen running",
-            detail=f"{self._file.path}: {self._file.error}",
-            hint="Check the free space and the owner of this directory. qlop tries again.",
-        )
-        return (finding,) if self._file.error else ()
+    def _save(self) -> None:
+        if self._memory.at is not None:
+            self._file.save(self._memory)
 
     async def run(self) -> None:
         """Read until this is cancelled. Save regularly, and at the end."""
@@ -209,9 +205,9 @@ class SiteWatch:
                     group.create_task(self._read_forever(reader.read_next))
                 while True:
                     await self._clock.sleep(SAVED_EVERY)
-                    self._file.save(self._memory)
+                    self._save()
         finally:
-            self._file.save(self._memory)
+            self._save()
 
     async def _read_forever(
         self, read_next: Callable[[PlanInput, datetime], Awaitable[bool]]

@@ -9,12 +9,13 @@ from typing import Final
 
 from qlop.features.protections.plan import ledger, replica_starts
 from qlop.features.protections.plan.look import Check, Look
-from qlop.features.protections.run.report_file import ReportFile
 from qlop.features.protections.run.side_reads import SideReads
 from qlop.model.features.protections.report import ProtectionReport, Sight
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.status import Status
 from qlop.ports import Clock, PveApi
+from qlop.state import table
+from qlop.state.store import StateFile, StateStore
 
 ONCE_TIMEOUT_S: Final = 8.0
 LOOKS_EVERY: Final = timedelta(seconds=55)
@@ -24,11 +25,11 @@ LOOKS_EVERY: Final = timedelta(seconds=55)
 class ProtectionWatch:
     """Runs the checks. They get answers to their own reads only while ``reads`` runs."""
 
-    def __init__(self, checks: Sequence[Check], file: ReportFile | None = None) -> None:
+    def __init__(self, checks: Sequence[Check], store: StateStore | None = None) -> None:
         self.reads = SideReads()
         self._checks = checks
-        self._file = file
-        self._report = file.read() if file is not None else ProtectionReport()
+        self._file = StateFile(store, table.PROTECTIONS, ProtectionReport) if store else None
+        self._report = self._file.load(ProtectionReport()) if self._file else ProtectionReport()
         self._saved = self._report
         self._looked_at: datetime | None = None
         self._inputs: tuple[object, ...] = ()
@@ -54,7 +55,8 @@ class ProtectionWatch:
             return status
         self._report = replica_starts.followed(self._report, source, status)
         if self._file is not None and self._report != self._saved:
-            self._file.save(self._report)
+            # That a protection works is not stored, because it needs fresh proof.
+            self._file.save(replace(self._report, working=frozenset(), is_reading=False))
             self._saved = self._report
         return replace(status, protections=self._report)
 

@@ -7,30 +7,23 @@ gives upper bounds.
 
 from collections.abc import Mapping
 from datetime import datetime, timedelta
-from pathlib import Path
-
-import structlog
-from pydantic import TypeAdapter, ValidationError
 
 from qlop.features.survive.plan.failovers import followed
 from qlop.model.features.protections.replicas import LastSeen
 from qlop.model.features.survive import Failover, SurviveStatus
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.system import atomic_file
-
-log = structlog.get_logger()
+from qlop.state import table
+from qlop.state.store import StateFile, StateStore
 
 WRITE_EVERY = timedelta(minutes=1)
 
-_FILE = TypeAdapter(dict[VmId, LastSeen])
-
 
 class FailoverWatch:
-    """Follows the guests that PVE HA manages. Without a ``file``, it forgets them at a restart."""
+    """Follows the guests that PVE HA manages. Without a ``store``, it forgets them at a restart."""
 
-    def __init__(self, file: Path | None = None) -> None:
-        self._file = file
+    def __init__(self, store: StateStore | None = None) -> None:
+        self._file = StateFile(store, table.COPIES, dict[VmId, LastSeen]) if store else None
         self._seen: dict[VmId, LastSeen] | None = None
         self._written_at: datetime | None = None
 
@@ -48,10 +41,7 @@ class FailoverWatch:
         return found
 
     def _read(self) -> dict[VmId, LastSeen]:
-        try:
-            seen = _FILE.validate_json(self._file.read_bytes()) if self._file else {}
-        except (OSError, ValidationError):
-            return {}
+        seen = self._file.load({}) if self._file else {}
         return seen if all(map(_has_zones, seen.values())) else {}
 
     def _write(self, now: datetime, *, at_once: bool) -> None:
@@ -59,10 +49,7 @@ class FailoverWatch:
         if self._file is None or not is_due:
             return
         self._written_at = now
-        try:
-            atomic_file.write(self._file, _FILE.dump_json(self._seen or {}))
-        except OSError as error:
-            log.warning("the times of copies were not saved", error=str(error))
+        self._file.save(self._seen or {})
 
 
 def _places(seen: Mapping[VmId, LastSeen]) -> object:

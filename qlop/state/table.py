@@ -1,0 +1,76 @@
+"""Name each state file. The standby's copy, the purge of the package and the manual use this table."""
+
+from dataclasses import dataclass
+from enum import Enum
+
+WATCHER_PREFIX = "watcher-"
+EARLIER_SUFFIX = ".earlier"
+
+
+class Copy(Enum):
+    """What a hot standby does with a file of the active daemon."""
+
+    NONE = "no"
+    REPLACES = "yes"
+    JOINS = "yes, and it keeps its own earlier entries"
+
+
+@dataclass(frozen=True, slots=True)
+class Kind:
+    """A file beside the journal. Its name and its format are promised to users."""
+
+    name: str
+    content: str
+    copy: Copy = Copy.REPLACES
+    has_watcher_file: bool = False
+    """A watcher has a file of its own, because a managing daemon may run beside it."""
+
+    @property
+    def watcher_name(self) -> str:
+        """Return the name under which a watcher stores it."""
+        return WATCHER_PREFIX + self.name if self.has_watcher_file else self.name
+
+
+GUESTS = Kind("guests.json", "which guests ran, crashed or hang", has_watcher_file=True)
+NODES = Kind("nodes.json", "the boots and failed services of nodes", has_watcher_file=True)
+PROTECTIONS = Kind(
+    "protections.json", "broken protections, and starts from replicas", has_watcher_file=True
+)
+NOTIFICATIONS = Kind("notifications.json", "sent and unsent messages", has_watcher_file=True)
+WARNINGS = Kind("warnings.json", "expiring tokens and certificates", has_watcher_file=True)
+DAMAGE = Kind("damage.json", "backups that have failed a verification", has_watcher_file=True)
+INCIDENTS = Kind(
+    "incidents.json", "the incidents in `qlop history`", Copy.JOINS, has_watcher_file=True
+)
+UPTIME = Kind("uptime.json", "the uptime of services", Copy.JOINS, has_watcher_file=True)
+COPIES = Kind("copies.json", "the ages of the replicas of guests with `survive`")
+PATCHING = Kind("patching.json", "the last round of patching")
+GATEWAYS = Kind("gateways.json", "which events of gateways are in the audit trail")
+HARDWARE = Kind("watcher-hardware.json", "the disks of watched guests", Copy.NONE)
+MAINTENANCE = Kind(
+    "maintenance.json", "the progress of `qlop maintain` on this machine", Copy.NONE
+)
+
+ALL = (
+    GUESTS,
+    NODES,
+    PROTECTIONS,
+    NOTIFICATIONS,
+    WARNINGS,
+    DAMAGE,
+    INCIDENTS,
+    UPTIME,
+    COPIES,
+    PATCHING,
+    GATEWAYS,
+    HARDWARE,
+    MAINTENANCE,
+)
+COPIED = tuple(kind for kind in ALL if kind.copy is not Copy.NONE)
+
+
+def all_names() -> list[str]:
+    """Return the name of each file that the store may write."""
+    names = {name for kind in ALL for name in (kind.name, kind.watcher_name)}
+    names.update(kind.name + EARLIER_SUFFIX for kind in ALL if kind.copy is Copy.JOINS)
+    return sorted(names)
