@@ -524,7 +524,7 @@ class Daemon:
             problems = problems_of(status)
             self._notifier.note(status, name, result.source, problems)
             ended = self._accepted.orders(status, problems)
-            ended += ended_acceptance.revocations(status)
+            ended += ended_acceptance.revocations(status, problems)
             if ended:
                 with contextlib.suppress(PortError):  # The next cycle tries again.
                     self._book.extend(ended)

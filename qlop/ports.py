@@ -63,6 +63,8 @@ class PveCall:
     """The call runs a program in a guest that changes nothing."""
     upload: Upload | None = None
     """The file that is sent with the name in the parameter ``filename``."""
+    endpoint_of: str = ""
+    """Only for the status of the cluster: ask the own endpoint of this node, and no other."""
     asks_outside: bool = False
     """The node asks another server, which blocks one of pveproxy's three workers meanwhile.
 
@@ -194,6 +196,7 @@ _NO_FILE = "no such file or directory"
 """An error of the operating system about a file of the node. A guest may still exist."""
 _MISSING_PARAMETER = re.compile(r"\b(?:storage|volume|pool|target) '[^']*' does not exist")
 _TRANSIENT_TEXTS = (
+    "rpcenvironment init request failed",
     "no quorum",
     "not ready",
     # /etc/pve can't be written without a quorum. A missing privilege has the status 403.

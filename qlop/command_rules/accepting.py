@@ -109,6 +109,9 @@ def _risks(typed: str, kinds: set[str], risks: Sequence[Document]) -> list[Docum
             f"{typed} means several risks. Nothing was accepted. Choose one:",
             "\n".join(command("qlop", "accept", *one, "-r", "WHY").text for one in found),
         )
+    # A file system that is only near its limit is not accepted together with a full one.
+    urgent = {risk["risk"] for risk in meant if risk["need"] == "person"}
+    meant = [risk for risk in meant if risk["need"] != "info" or risk["risk"] not in urgent]
     # A cause that is already accepted keeps its reason when a person accepts another one.
     new = {risk["risk"] for risk in meant if not risk.get("accepted")}
     return [risk for risk in meant if not (risk.get("accepted") and risk["risk"] in new)]

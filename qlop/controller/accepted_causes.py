@@ -10,7 +10,7 @@ from qlop.controller.ended_acceptance import ends_of
 from qlop.model.ids import OrderId
 from qlop.model.orders.orders import Accept, Order
 from qlop.model.status.outage import CLUSTER
-from qlop.model.status.problem import Problem
+from qlop.model.status.problem import Problem, Proof, accepted_parts
 from qlop.model.status.status import Status
 from qlop.render.problems.ends import Evidence
 from qlop.render.problems.warnings import WITH_SUBJECT
@@ -54,7 +54,7 @@ class AcceptedCauses:
     def _is_over(
         self, order: Accept, problems: Sequence[Problem], evidence: Evidence, age: timedelta
     ) -> bool:
-        if not order.cause and order.subject != CLUSTER:
+        if accepted_parts(order) or (not order.cause and order.subject != CLUSTER):
             return False  # A state that may come and go, such as a guest without backups.
         for problem in problems:
             newer = problem.accepted
@@ -62,7 +62,7 @@ class AcceptedCauses:
                 return False  # The newer order may have an earlier end.
         last = self._covered.get(order.id)
         if last is None:
-            return age >= FIRST_CHECKS and evidence.sees_everything
+            return age >= FIRST_CHECKS and evidence.has_checked(order.risk)
         if evidence.is_void(last.key, last.subject, last.proof):
             return True
         return evidence.has_ended(last.key, last.subject, last.proof, order.at)
@@ -87,6 +87,8 @@ def _is_for_whole_kind(order: Accept, problems: Sequence[Problem]) -> bool:
     """Return whether an order of an earlier release would also silence other causes."""
     if order.cause:
         return False
+    if any(problem.risk != order.risk and problem.proof is Proof.RISK for problem in problems):
+        return False  # A guest without backups has accepted the smaller risks too.
     return order.risk in WITH_SUBJECT or any(problem.risk_cause for problem in problems)
 
 
@@ -94,12 +96,12 @@ def _replacement(order: Accept, problems: Sequence[Problem], now: datetime) -> l
     """Return an order for each open problem, with the same author and reason, and the old one's end."""
     narrow: dict[str, Accept] = {}
     for problem in problems:
-        suffix = sha256(f"{problem.subject} {problem.cause}".encode()).hexdigest()[:8]
+        suffix = sha256(f"{problem.subject} {problem.risk_cause}".encode()).hexdigest()[:8]
         narrow[suffix] = replace(
             order,
             id=OrderId(f"{order.id}-{suffix}"),
             subject=problem.subject or CLUSTER,
-            cause=problem.cause,
+            cause=problem.risk_cause,
             other_names=(*problem.other_names, order.subject),
         )
     reason = "an acceptance covers only the problems that are open"

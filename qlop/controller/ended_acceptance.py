@@ -3,18 +3,19 @@
 The next such fault is then reported, and a later node with the same name gets guests.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from qlop.model.ids import OrderId
 from qlop.model.orders.orders import REVOKED_FOR, Drain, Revoke
+from qlop.model.status.problem import Problem
 from qlop.model.status.status import Status
 from qlop.render.problems.passing import outlived
 
 
-def revocations(status: Status) -> list[Revoke]:
+def revocations(status: Status, problems: Sequence[Problem] | None = None) -> list[Revoke]:
     """Return the end of each such order."""
-    ended = {one.id: "the accepted fault is over" for one in outlived(status)}
+    ended = {one.id: "the accepted fault is over" for one in outlived(status, problems)}
     # The status also lists the nodes that only the Cluster document has. Those may return.
     gone = {one.node for one in status.drains if one.has_left} - {one.name for one in status.nodes}
     for one in status.orders:

@@ -9,6 +9,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.model.action.verb import verb_of
 from qlop.model.ids import ServiceName
 from qlop.model.status.late_downtime import Counted, RecentCounts, count_blackouts
+from qlop.model.status.node_outage import with_proven_outages
 from qlop.model.status.service_uptime import (
     ServiceState,
     ServiceUptime,
@@ -37,7 +38,7 @@ class UptimeFile:
 
     def note(self, result: CycleResult, *, gap_max: timedelta) -> None:
         """Count the time since the last cycle, unless it is longer than ``gap_max``."""
-        status, last = result.status, self._last
+        status, last = with_proven_outages(result.status), self._last
         today = status.at.astimezone(ZoneInfo(status.zone)).date()
         gap = status.at - last.status.at if last is not None else timedelta()
         is_known = status.quorate and status.reconciled_at == status.at

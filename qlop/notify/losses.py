@@ -31,6 +31,7 @@ _LOST: Final = "Data written after that time is lost."
 _ONLY_UNWRITTEN: Final = (
     "qlop has seen no restore or rollback. Data that was not yet written to disk may be lost."
 )
+_CLEAN_STOP: Final = "It was shut down with its node. qlop has seen no restore or rollback."
 _UNKNOWN: Final = (
     "qlop could not watch the whole outage, and can't tell whether data is lost. The task history"
     " of the guest in PVE shows restores and rollbacks."
@@ -80,7 +81,8 @@ class LossWatch:
         lines = losses or [_UNKNOWN]
         is_watched = self._watching_since is not None and self._watching_since < notice.since
         if not losses and is_watched:
-            lines = [_ONLY_UNWRITTEN]
+            was_shut_down = notice.disks is not None and notice.disks.was_shut_down
+            lines = [_CLEAN_STOP if was_shut_down else _ONLY_UNWRITTEN]
         outcome = texts.printable((*lines, *_earlier_beginning(notice, guest, status)))
         return replace(notice, outcome=outcome, has_lost_data=bool(losses))
 

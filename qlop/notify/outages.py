@@ -64,6 +64,13 @@ class Outages:
         guest = self.guest_of(notice.problem)
         return bool(guest and guest.declared and not guest.declared.has_checks)
 
+    def may_still_hang(self, notice: Notice) -> bool:
+        """Return whether a hang has only left qlop's memory, without an answer of the agent."""
+        if Cause.HUNG.value not in (notice.remedies or ()):
+            return False
+        guest = self.guest_of(notice.problem)
+        return guest is not None and guest.vmid in self.status.seen.unanswered
+
     def is_repeated_crash(self, problem: Problem) -> bool:
         """Return whether an outage is only one more stop of a guest that is known to crash."""
         if problem.subject not in self._crashing or problem.key in self.causes:

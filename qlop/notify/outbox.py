@@ -53,6 +53,7 @@ class Disks:
     vmid: VmId | None
     node: NodeName | None
     is_other_guest: bool = False
+    was_shut_down: bool = False
     loss: str = ""
     """The sentences about a restore or a rollback by a person."""
     replica: str = ""
@@ -70,6 +71,8 @@ class Notice:
     """The problem under which the page shows this one."""
     remedies: tuple[str, ...] | None = None
     """The values of all remedies that were sent for an outage. Earlier releases stored none."""
+    parts: tuple[str, ...] | None = None
+    """The parts that were bad when it was sent."""
     is_update: bool = False
     """The outage was sent before, with another remedy."""
     disks: Disks | None = None

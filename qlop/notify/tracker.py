@@ -12,10 +12,11 @@ from qlop.model.status.problem import Delay, Problem, Proof
 from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
-from qlop.notify import remedies, texts
+from qlop.notify import new_parts, remedies, texts
 from qlop.notify.losses import LossWatch
 from qlop.notify.outages import Outages
 from qlop.notify.outbox import Disks, Notice, Outbox
+from qlop.notify.reboots import Reboots
 from qlop.render.problems.ends import Evidence
 from qlop.render.problems.find import problems_of
 from qlop.render.problems.hold_ends import QUESTIONS
@@ -45,6 +46,7 @@ class Tracker:
         self._new_remedies: dict[str, tuple[frozenset[str], float]] = {}
         """The unsent values of the remedy of each sent outage, and when they appeared."""
         self._losses = LossWatch()
+        self._reboots = Reboots()
 
     def is_obsolete(self, notice: Notice) -> bool:
         """Return whether a notice is useless: the end of news, or a request that was decided."""
@@ -72,9 +74,10 @@ class Tracker:
         )
         self._parts = (self._parts & kinds) | {_kind(one) for one in found if one.part_of}
         new: dict[str, Problem] = {}
+        spread = new_parts.spreading(found, outbox)
         for one in found:
-            if self._is_new(one, outbox):
-                new.setdefault(one.key, one)
+            if one.key in spread or self._is_new(one, outbox):
+                new.setdefault(one.key, spread.get(one.key, one))
         wanted = [one for one in new.values() if one.topic in self._topics]
         if any(one.is_unknown for one in wanted):
             open_ = {(one.problem.subject, one.problem.proof) for one in outbox.reported.values()}
@@ -92,12 +95,15 @@ class Tracker:
         updates = self._updates(found, outages, outbox, now_s)
         ends = self._recoveries(outages, outbox, now_s)
         untold = _without_told_news(wanted, status, outbox)
+        self._reboots.note(status, untold, self._begun.keys())
         due = [problem for problem in untold if self._is_due(problem, outages, now_s)]
+        untold = [problem for problem in untold if not self._reboots.delays(problem, status.at)]
         settled = [problem for problem in untold if self._has_settled(problem, now_s)]
         due += self._taken_along(settled, due, ends, outages, outbox)
         begun = [_filled(self._begun.pop(problem.key)[0], problem, outages) for problem in due]
         for notice in (*updates, *begun, *ends):
             outbox.add(notice)
+        new_parts.note_sent(found, outbox)
         if ends:
             outbox.forget_old_ends(status.at)
         return [*notices, *updates, *begun, *ends]
@@ -160,7 +166,11 @@ class Tracker:
         elif wait is not None and wait.is_late:  # The time of its waiting is part of the delay.
             first = replace(first, since=wait.since)
             lasted_s = max(lasted_s, (status.at - wait.since).total_seconds())
+        if first.disks is not None and self._reboots.explains(problem):
+            first = replace(first, disks=replace(first.disks, was_shut_down=True))
         self._begun[problem.key] = first, seen_s
+        if self._reboots.delays(problem, status.at):
+            return False
         return lasted_s >= delay * self._delay_s
 
     def _has_settled(self, problem: Problem, now_s: float) -> bool:
@@ -250,6 +260,8 @@ class Tracker:
             told = known[key].problem
             if evidence.is_void(key, told.subject, told.proof) or outages.is_unchecked(known[key]):
                 self._forget(key, outbox)
+            elif outages.may_still_hang(known[key]):
+                continue
             elif evidence.has_ended(key, told.subject, told.proof, known[key].since):
                 self._begun.pop(key, None)
                 ended.append(key)

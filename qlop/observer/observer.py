@@ -33,6 +33,7 @@ from qlop.observer.cluster.guest_reader import GuestReader
 from qlop.observer.cluster.ha_modes import HaModeReader
 from qlop.observer.cluster.old_uptime import OldUptimes
 from qlop.observer.cluster.silence import SilenceWatch
+from qlop.observer.cluster.still_reports import StillReports, without_reports
 from qlop.observer.cluster.unreported_nodes import UnreportedNodes
 from qlop.observer.plan_questions.answer import AnswerReader
 from qlop.observer.usage_reader import UsageReader
@@ -80,9 +81,10 @@ class Observer:
         self._reader = GuestReader(api, clock, self._options)
         self._events = ChangeLog()
         self._backups = BackupReader(api, self._options)
-        self._answers = AnswerReader(api, clock, logins)
+        self._answers = AnswerReader(api, clock, logins, self._reader.node_of)
         self._ha_modes = HaModeReader(api)
         self._old_uptimes = OldUptimes()
+        self._still_reports = StillReports()
         self._unreported = UnreportedNodes(api)
         self._silence = SilenceWatch()
         self.usage = UsageReader(api, clock)
@@ -154,6 +156,9 @@ class Observer:
         rows = _rows(listings, gaps)
         if rows is None:
             return self._without_guests(now, listings, wanted, gaps)
+
+        if silent_nodes := self._still_reports.nodes_in(rows, now):
+            rows = without_reports(rows, silent_nodes)
 
         # The cache keeps the rows of guests, and returns the rest, such as nodes and storages.
         other_rows = self._reader.memory.take(rows)
@@ -351,7 +356,7 @@ class Observer:
                 self._rights = replace(self._rights, version=version.value)
 
 
-def _rows(listings: Listings, gaps: list[str]) -> list[dict[str, Json]] | None:
+def _rows(listings: Listings, gaps: list[str]) -> Sequence[Row] | None:
     """Return the entries of the list of guests, None if the list is not reliable.
 
     An invalid entry may be a guest, so it counts as one without a VMID.

@@ -28,6 +28,7 @@ from pvesim.cluster import Cluster
 from pvesim.cluster_spec import AclSpec, ClusterSpec
 from pvesim.core.state import Guest, Task
 from qlop.cli import options
+from qlop.controller.own_files import OwnFiles
 from qlop.daemon import Daemon
 from qlop.manifest.load import load
 from qlop.model.cluster.privileges import READ_ONLY
@@ -98,6 +99,16 @@ class InheritedSite(Office):
         self._daemon = Daemon(settings, act=not self.is_watched, watch=self.is_watched)
         self._running = self._loop.create_task(self._daemon.run())
         self.wait(TYPING_S)
+
+    @property
+    def daemon(self) -> Daemon | None:
+        return self._daemon
+
+    def exchange_daemon(self, daemon, running):
+        """Work with another daemon from now on. Return the present one, with its task."""
+        before = self._daemon, self._running
+        self._daemon, self._running = daemon, running
+        return before
 
     def guest(self, name: str) -> Guest:
         """Return what pvesim holds. Tests judge by this, and not by an output of qlop."""
@@ -211,6 +222,7 @@ def set_up(
     site = kind(cluster, root)
     with site.opened(), pytest.MonkeyPatch.context() as patch:
         patch.setattr(Notifier.__init__, "__defaults__", (site.receive,))
+        patch.setattr(OwnFiles.__init__, "__defaults__", (site.receive,))
         patch.setattr(GitWriter, "check", _without_time(GitWriter.check))
         patch.setattr(reading, "GetOnlyApi", reading.ProxmoxerApi)
         patch.setenv("QLOP_NOTIFY_URLS", "json://127.0.0.1:1/")

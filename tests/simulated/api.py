@@ -51,6 +51,8 @@ class InProcessApi:
             PortError: with the kind that ``port_error`` determines. ``AMBIGUOUS`` if the answer to a change
                 is lost, ``TRANSIENT`` if the answer to a read is lost.
         """
+        if call.endpoint_of not in {"", self._node}:
+            raise PortError(ErrorKind.TRANSIENT, f"no endpoint of {call.endpoint_of} answers")
         name = f"{call.method.value} {call.route}"
         self.calls[name] = self.calls.get(name, 0) + 1
         request = SimRequest(

@@ -20,6 +20,7 @@ from pvesim.cluster_spec import ClusterSpec
 from pvesim.core import vmlist
 from pvesim.core.access import Identity
 from pvesim.core.call import Call
+from pvesim.core.engine import World
 from pvesim.core.faults import Fault
 from pvesim.core.mirror import Mirror
 from pvesim.messages import ApiError, LockWait, SimRequest, SimResponse, TaskError, bad_parameters
@@ -157,6 +158,7 @@ class Cluster:
         found = self._table.find(request.method, request.path)
         if request.method not in _METHODS:
             raise ApiError(f"method '{request.method}' not available", status=501, empty=True)
+        _check_cluster_files(world, contacted)
         is_login = request.method == "POST" and request.path.rstrip("/") == "/access/ticket"
         who = Identity(user="")
         if not is_login:
@@ -194,7 +196,10 @@ class Cluster:
         )
         if "node" in call.params and route.proxy_to_node:
             call.params["node"] = node
-        return self._run(call, request)
+        if world.is_linked(node):
+            return self._run(call, request)
+        with world.seen_from(node):
+            return self._run(call, request)
 
     def _resolve(self, route: Route, at: Mapping[str, str], contacted: str) -> str:
         """Return the node that carries out the call.
@@ -210,10 +215,13 @@ class Cluster:
                 f"Temporary failure in name resolution"
             )
             raise ApiError(text, delay_s=_LOOKUP_S)
-        if not world.is_linked(node):
+        # A stopped service ends the membership of a node, but not its network.
+        stopped = world.nodes[node].stopped_units | world.nodes[contacted].stopped_units
+        if not world.is_linked(node) and stopped.isdisjoint({"corosync", "pve-cluster"}):
             raise ApiError("Connection timed out", status=595, empty=True, delay_s=_CONNECT_S)
         if node != contacted and not world.is_reachable(node):
             raise ApiError("Connection refused", status=595, empty=True)
+        _check_cluster_files(world, node)
         if route.protected and not world.nodes[node].daemon_up:
             raise ApiError("Connection refused", status=595, empty=True)
         return node
@@ -262,3 +270,10 @@ def _hops(call: Call) -> tuple[str, ...]:
     if call.route.method != "GET":
         return ("close",)
     return ("close,Keep-Alive",) if call.route.protected else ("Keep-Alive",)
+
+
+def _check_cluster_files(world: World, node: str) -> None:
+    """Refuse each call on a node without pmxcfs (``init_request`` in PVE/RPCEnvironment.pm)."""
+    if node in world.nodes and "pve-cluster" in world.nodes[node].stopped_units:
+        text = "Unable to load access control list: Connection refused"
+        raise ApiError(f"RPCEnvironment init request failed: {text}", delay_s=3.0)

@@ -54,7 +54,8 @@ def check_silence(plan: NodePlan, settings: Settings, reused: Collection[str]) -
     signs = node_signs.ask(settings, plan.source, plan.node, moved, reused=reused)
     if signs.answers:
         remedy = (
-            f"Repair the network of {plan.node}, which loses no data. Or pull its power, and run"
+            f"Repair the network of {plan.node}, or start its services pve-cluster and corosync."
+            " That loses no data. Or pull its power, and run"
             " this command again. If another machine has such an address now, add"
             " `--reused-address ADDRESS`."
         )

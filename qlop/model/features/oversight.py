@@ -123,6 +123,8 @@ class WatchReport:
     """The guests of offline nodes that PVE HA is about to start on another node."""
     silent: Mapping[VmId, datetime] = field(default_factory=dict)
     """Since when qlop waits for the agent of a running VM, which has answered before."""
+    unanswered: frozenset[VmId] = frozenset()
+    """The running VMs whose agent has never answered, as far as qlop remembers."""
     stuck: Mapping[VmId, datetime] = field(default_factory=dict)
     """Since when a guest has a lock without a task."""
     names: Mapping[VmId, str] = field(default_factory=dict)

@@ -1,8 +1,16 @@
 """Describe a node and its resources."""
 
 from dataclasses import dataclass
+from datetime import timedelta
 
 from qlop.model.ids import NodeName, StorageId
+
+LOST_LINK = "link"
+"""Stands for the failed service of a node that answers, and is not in the cluster."""
+OUTSIDE_CLUSTER = frozenset({"pve-cluster", "corosync", LOST_LINK})
+"""Without one of these, the cluster calls a node offline."""
+REPORT_STILL_MAX = timedelta(seconds=45)
+"""A node reports every ten seconds. PVE goes on listing its last report for five minutes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -20,7 +28,7 @@ class ObservedNode:
     uptime_s: int = 0
     """The uptime in the last report of the node, which may be about 10 s old."""
     has_report: bool = True
-    """False if its pvestatd has not reported in the last five minutes."""
+    """False if its pvestatd has not reported within ``REPORT_STILL_MAX``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -74,7 +74,8 @@ def _cause(
 ) -> Cause | None:
     guest = declared or troubled
     if guest is not None and guest.node is not None and _is_offline(status, guest.node):
-        return Cause.ON_OFFLINE_NODE
+        answers = any(node.name == guest.node and node.hides_guests for node in status.nodes)
+        return None if answers else Cause.ON_OFFLINE_NODE
     if declared is not None and (cause := _unmet_wish(status, declared)):
         return cause
     if troubled is None:

@@ -249,7 +249,9 @@ class GuestRecords:
             return State.UNKNOWN
         if guest.vmid in seen.interrupted:
             return State.INTERRUPTED
-        if guest.vmid in seen.undecided:
+        if guest.vmid in seen.undecided or (
+            guest.vmid in self._troubled and guest.node in self._hiding
+        ):
             return State.UNKNOWN
         if self._status.watched is None and guest.power is Power.UNKNOWN:
             return State.UNKNOWN

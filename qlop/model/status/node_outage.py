@@ -7,6 +7,7 @@ from qlop.model.features.drain import DrainState
 from qlop.model.features.oversight import STAYS_OFF
 from qlop.model.ids import NodeName
 from qlop.model.messages.remedy import Remedy, command
+from qlop.model.observed.node import LOST_LINK, OUTSIDE_CLUSTER
 from qlop.model.orders.orders import Accept
 from qlop.model.status.outage import Cause, Outage, if_dead
 from qlop.model.status.status import NodeStatus, Status
@@ -17,6 +18,8 @@ _OTHER_CAUSES: Final = {
     "pvedaemon": "look for a full disk, or a storage that hangs",
     "pveproxy": "check its certificate, and that the other nodes reach its port 8006",
     "pvestatd": "look for a storage that hangs",
+    "pve-cluster": "look for a full disk, and check corosync with `systemctl status corosync`",
+    "corosync": "see `journalctl -u corosync -u pve-cluster`",
 }
 
 
@@ -37,13 +40,23 @@ def node_outages(status: Status) -> list[Outage]:
 
 
 def offline_nodes(status: Status) -> list[NodeStatus]:
-    """Return the nodes that are missed. A drained node may be off."""
+    """Return the nodes that are missed. A drained node may be off, and one that answers is not."""
     drained = {
         drain.node
         for drain in status.drains
         if drain.state is DrainState.DRAINED or drain.has_left
     }
-    return [node for node in status.nodes if not node.online and node.name not in drained]
+    absent = [node for node in status.nodes if not (node.online or node.hides_guests)]
+    return [node for node in absent if node.name not in drained]
+
+
+def with_proven_outages(status: Status) -> Status:
+    """Return the status for lasting records. A node that was not asked yet may still run."""
+    nodes = []
+    for node in status.nodes:
+        may_run = not (node.online or node.is_judged)
+        nodes.append(replace(node, hides_guests=True) if may_run else node)
+    return status if tuple(nodes) == status.nodes else replace(status, nodes=tuple(nodes))
 
 
 def offline_outage(node: NodeStatus, status: Status) -> Outage:
@@ -72,17 +85,31 @@ def offline_outage(node: NodeStatus, status: Status) -> Outage:
 def service_outage(node: NodeStatus) -> Outage:
     """Return the outage of the silent service of a node."""
     service = node.silent_service
-    return Outage(
+    outage = Outage(
         subject=node_subject(node.name),
         cause=Cause.NODE_SERVICE,
         message=f"The service {service} of node {node.name} does not work.",
         detail="The node is online. Its guests may still run, but their state is unknown.",
         since=node.silent_since,
-        remedy=Remedy(
-            "Run ",
-            command("systemctl", "restart", service),
-            f" on {node.name}, over SSH or at its console. This stops no guest."
-            f" If it does not help, {_OTHER_CAUSES[service]}.",
-        ),
         node=node.name,
     )
+    if service in OUTSIDE_CLUSTER:
+        outage = replace(
+            outage,
+            detail="The node answers, although PVE shows it as offline. Its guests may still run."
+            " If it has guests in PVE HA, it may reset itself.",
+        )
+    if service == LOST_LINK:
+        return replace(
+            outage,
+            message=f"Node {node.name} has lost its link to the cluster.",
+            remedy=f"On {node.name}, run `systemctl status corosync pve-cluster`, and check the"
+            " network of the cluster with `corosync-cfgtool -s`.",
+        )
+    remedy = Remedy(
+        "Run ",
+        command("systemctl", "restart", service),
+        f" on {node.name}, over SSH or at its console. This stops no guest."
+        f" If it does not help, {_OTHER_CAUSES[service]}.",
+    )
+    return replace(outage, remedy=remedy)

@@ -25,6 +25,9 @@ HELD: Final = "held/"
 """The beginning of the key of a hold. The subject and the cause follow."""
 NOTE: Final = "note/"
 """The beginning of the key of news that is about a limit or a failure, and not about finished work."""
+_PARTS: Final = "parts: "
+_BETWEEN_PARTS: Final = " // "
+"""No path contains it."""
 
 
 class Delay(IntEnum):
@@ -123,6 +126,8 @@ class Problem:
     subjects: tuple[str, ...] = ()
     cause: str = ""
     """Which of the possible causes it has, as a value that no new wording changes."""
+    parts: frozenset[str] = frozenset()
+    """The bad parts of its subject, such as disks. No message or acceptance covers a later one."""
     former_keys: tuple[str, ...] = ()
     """The keys under which an earlier release has sent it, or qlop before an adoption."""
     node: NodeName | None = None
@@ -200,6 +205,8 @@ class Problem:
     @property
     def risk_cause(self) -> str:
         """Return the cause to which an acceptance is limited. That of an outage is its stop."""
+        if self.parts:
+            return _PARTS + _BETWEEN_PARTS.join(sorted(self.parts))
         is_stop = self.key.startswith(DOWN) and self.proof is not Proof.PROTECTION
         return "" if is_stop else self.cause
 
@@ -236,6 +243,13 @@ def problem_of(outage: Outage, key: str, proof: Proof) -> Problem:
         outage=outage,
         fails_probe=True,
     )
+
+
+def accepted_parts(order: Accept) -> frozenset[str]:
+    """Return the parts that an order covers. They are in its cause, which release 1.4 can store."""
+    if not order.cause.startswith(_PARTS):
+        return frozenset()
+    return frozenset(order.cause.removeprefix(_PARTS).split(_BETWEEN_PARTS))
 
 
 def hold_name(reason: Hold) -> str:

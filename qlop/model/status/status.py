@@ -161,7 +161,9 @@ class NodeStatus:
     has_just_booted: bool = False
     silent_since: datetime | None = None
     hides_guests: bool = False
-    """The node is online, and a dead service of PVE keeps qlop from asking its guests."""
+    """The node runs, and a dead service of PVE keeps qlop from asking its guests."""
+    is_judged: bool = True
+    """False until the daemon has asked it, also after it has left or joined the cluster."""
     silent_service: str = ""
     """The service of PVE that has not answered. Without ``hides_guests``, it may be restarting."""
     shut_down_at: datetime | None = None

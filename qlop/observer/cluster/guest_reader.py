@@ -70,6 +70,11 @@ class GuestReader:
         """Cancel all reads."""
         await self._workers.close()
 
+    def node_of(self, vmid: VmId) -> NodeName | None:
+        """Return the node of a guest in the last list, None if it was not listed."""
+        seen = self.memory.find(vmid)
+        return seen.row.node if seen is not None else None
+
     def touch(self, vmid: VmId) -> None:
         """Read a guest again in the next ``read_due``, including its power.
 

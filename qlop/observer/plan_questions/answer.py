@@ -1,6 +1,6 @@
 """Read the data that a plan needs, and keep it."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -56,7 +56,13 @@ from qlop.pve.reads.replication import ReplicationReader
 class AnswerReader:
     """Reads the answers to ``Questions``. Without a question, only backup jobs are read."""
 
-    def __init__(self, api: PveApi, clock: Clock, logins: GuestLogins | None = None) -> None:
+    def __init__(
+        self,
+        api: PveApi,
+        clock: Clock,
+        logins: GuestLogins | None = None,
+        node_of: Callable[[VmId], NodeName | None] = lambda _: None,
+    ) -> None:
         self._guest_runs = InGuestReader(
             RunReader(api, logins).runs,
             is_busy=lambda runs: any(run.state is RunState.RUNNING for run in runs.values()),
@@ -66,7 +72,7 @@ class AnswerReader:
         self._boots = InGuestReader(partial(read_boot, api, clock), is_busy=lambda _: True)
         self._answering = AnsweringReader(api, RunReader(api, logins).runs)
         self._images = ImageReader(api)
-        self._guest_tasks = GuestTaskReader(api)
+        self._guest_tasks = GuestTaskReader(api, node_of)
         self._last_runs = LastRunReader(api)
         self._read_checksums = partial(read_checksums, api)
         self._checksums: Mapping[VmId, str] = {}

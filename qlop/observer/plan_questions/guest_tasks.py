@@ -4,32 +4,30 @@ The task list of the cluster has only the last 25 tasks of each node.
 """
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from itertools import chain
 
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedTask
-from qlop.model.reading import Known, Reading, Unknown
-from qlop.ports import PveApi, PveCall
+from qlop.model.reading import Known, Unknown
+from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse
-from qlop.pve.reads import api_reads
+from qlop.pve.reads.task_lists import Tasks, tasks_in, tasks_of_guest
 
-TIMEOUT_S = 30.0
 RETRY_S = 60.0
 """How long qlop waits before it asks again, after a node did not answer."""
-
-Tasks = Reading[tuple[ObservedTask, ...]]
 
 
 class GuestTaskReader:
     """Reads the tasks of a guest once, and keeps them as long as a plan needs them."""
 
-    def __init__(self, api: PveApi) -> None:
+    def __init__(self, api: PveApi, node_of: Callable[[VmId], NodeName | None]) -> None:
         self._api = api
         self.readings: Mapping[VmId, Tasks] = {}
         """The tasks of each guest. This is the same object until the next read."""
         self._retry_at = 0.0
+        self._node_of = node_of
 
     async def read_due(self, wanted: frozenset[VmId], nodes: Iterable[NodeName]) -> None:
         """Read the tasks of new guests in ``wanted``, and forget those of all others."""
@@ -43,22 +41,9 @@ class GuestTaskReader:
             return
         all_nodes = sorted(nodes)  # The guest may have been on any of them.
         for vmid in sorted(wanted - kept.keys()):
-            lists = [read_calls.node_tasks(node, vmid) for node in all_nodes]
-            kept[vmid] = await tasks_in(self._api, lists)
+            kept[vmid] = await tasks_of_guest(self._api, vmid, self._node_of(vmid), all_nodes)
             self._retry_at = loop.time() + RETRY_S
         self.readings = kept
-
-
-async def tasks_in(api: PveApi, lists: Iterable[PveCall]) -> Tasks:
-    """Return the tasks of several nodes, newest first. Unknown if one list is unreadable."""
-    read = await asyncio.gather(
-        *(api_reads.ask(api, call, parse.parse_tasks, TIMEOUT_S) for call in lists)
-    )
-    reasons = [reading.reason for reading in read if isinstance(reading, Unknown)]
-    if reasons or not read:
-        return Unknown("; ".join(reasons) or "no node is online")
-    found = [task for reading in read if isinstance(reading, Known) for task in reading.value]
-    return Known(parse.newest_first(found))
 
 
 # Find the tasks of an earlier qlop.

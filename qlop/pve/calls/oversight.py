@@ -4,7 +4,6 @@ from qlop.model.ids import NodeName
 from qlop.ports import Method, PveCall
 
 _TASKS = "/nodes/{node}/tasks"
-_LAST_VMID = 999_999_999
 
 NO_ZFS = "zfsutils-linux not installed"
 """The error of a node that can have no pools (``get_pool_data``, PVE/API2/Disks/ZFS.pm)."""
@@ -16,9 +15,8 @@ def zfs_pools(node: NodeName) -> PveCall:
 
 
 def through_pvedaemon(node: NodeName) -> PveCall:
-    """Return a read that needs pvedaemon, but no privilege, no storage and no guest."""
-    route = "/nodes/{node}/replication"
-    return PveCall(method=Method.GET, route=route, at={"node": node}, params={"guest": _LAST_VMID})
+    """Return a read that needs pvedaemon, but no lock, no quorum, no storage and no guest."""
+    return PveCall(method=Method.GET, route="/nodes/{node}/hosts", at={"node": node})
 
 
 def bulk_tasks(node: NodeName, verb: str) -> PveCall:

@@ -13,6 +13,7 @@ If the first endpoint is silent, this first question soon goes to the others too
 """
 
 import asyncio
+import math
 import random
 import time
 from collections.abc import Callable, Iterator
@@ -33,6 +34,7 @@ from qlop.pve.http.answer import TOO_LARGE, HttpAnswer, NoAnswerError, UnsentErr
 from qlop.pve.http.endpoints import REST_MAX_S, Endpoints
 from qlop.pve.http.mask_answer import AnswerMasker
 from qlop.pve.http.reader import Reader
+from qlop.pve.node_health import NodeReply, reply_of, reply_to_status
 from qlop.pve.parsers import parse_resources
 from qlop.settings.connections import ApiSettings
 
@@ -48,7 +50,10 @@ MUTATION_MARGIN_S = 5.0
 NODE_NAME_S = 10.0
 """How long an upload waits for an endpoint to name its node."""
 OTHER_STATUS_S = 5.0
-"""How long each other endpoint gets for its status, after one has reported no quorum."""
+"""How long each other endpoint gets for its status, after one has shown no quorum."""
+OWN_STATUS_S = 4.5
+"""A node without pve-cluster answers after three seconds."""
+SEARCH_PAUSE_S = 5.0
 HEAD_START_S = 1.0
 """How long a new client asks only its first endpoint, which may be a dead node."""
 _STATUS_ROUTE = read_calls.cluster_status().route
@@ -99,6 +104,7 @@ class ProxmoxerApi(PveApi):
         """Exists while one call tests an endpoint after an outage. It is set after this call."""
         self._has_choice = len(settings.endpoints) > 1
         self._was_status_asked = False
+        self._searched_at = -math.inf
         self._has_quorum = False
         """Whether the last search found an endpoint with a quorum."""
         self._searches: set[asyncio.Event] = set()
@@ -121,6 +127,8 @@ class ProxmoxerApi(PveApi):
             return await self._attempt(call, self._timeout_s + MUTATION_MARGIN_S)
         if call.asks_outside:
             return await self._attempt(call, self._timeout_s)
+        if call.endpoint_of:
+            return await self._status_of_node(call)
         try:
             async with asyncio.timeout(READ_ATTEMPTS * self._timeout_s):
                 return await self._repeated(call)
@@ -156,6 +164,18 @@ class ProxmoxerApi(PveApi):
             attempt.status = 200
             yield answer.read
 
+    async def _status_of_node(self, call: PveCall) -> Json:
+        """Ask a node's own endpoint. If that is not known yet, the answers of all show it."""
+        asked = self.endpoints.of_node(call.endpoint_of) or self.endpoints.of_node("")
+        results = await asyncio.gather(*(self._try(each, call, OWN_STATUS_S) for each in asked))
+        for authority, result in zip(asked, results, strict=True):
+            if authority not in self.endpoints.of_node(call.endpoint_of):
+                continue
+            if isinstance(result, PortError):
+                raise result
+            return result
+        raise PortError(ErrorKind.TRANSIENT, f"no endpoint of {call.endpoint_of} answers")
+
     async def _repeated(self, call: PveCall) -> Json:
         """Try a read several times. The pause between attempts grows, and has a random part."""
         try:  # Almost all reads succeed at once, and tenacity would slow each of them down.
@@ -188,21 +208,31 @@ class ProxmoxerApi(PveApi):
         elif call.is_mutation or call.asks_outside:
             await self._end_of_searches()
             _, result = await self._first_answer(call, timeout_s)
+            await self._check_endpoint(result)  # The call itself is never repeated.
         else:
             if not self._was_status_asked:
                 await self._search_quorum()
             authority, result = await self._first_answer(call, timeout_s)
             await self._end_of_searches()
-            if self._has_quorum and self.endpoints.lacks_quorum(authority):
+            await self._check_endpoint(result)
+            if self._has_quorum and self.endpoints.is_unfit(authority):
                 _, result = await self._first_answer(call, timeout_s)
         if isinstance(result, PortError):
             raise result
         return result
 
+    async def _check_endpoint(self, result: Json | PortError) -> None:
+        """Ask for the status after the failure of a service. It may be that of another node."""
+        is_recent = self._monotonic() - self._searched_at < SEARCH_PAUSE_S
+        if not (reply_of(result).has_arrived or is_recent):
+            with suppress(PortError):
+                await self._search_quorum()
+
     async def _search_quorum(self) -> Json | PortError:
         """Return the status of an endpoint with a quorum, or else the first answer."""
         call, ended = read_calls.cluster_status(), asyncio.Event()
         self._searches.add(ended)
+        self._searched_at = self._monotonic()
         was_answered, self._was_status_asked = self._was_status_asked, True
         try:
             if self._first_search is None:
@@ -211,8 +241,10 @@ class ProxmoxerApi(PveApi):
             else:
                 first, status = await self._first_answer(call, self._timeout_s)
             was_answered = True
-            if not isinstance(status, PortError):
-                self._has_quorum = not self.endpoints.lacks_quorum(first)
+            # A token that has never worked is probably wrong, and each refusal takes seconds.
+            is_denied = isinstance(status, PortError) and status.kind is ErrorKind.DENIED
+            if self._has_quorum or not is_denied:
+                self._has_quorum = not self.endpoints.is_unfit(first)
                 others = () if self._has_quorum else self.endpoints.candidates(self._monotonic())
                 for other in (one for one in others if one != first):
                     found = await self._try(other, call, min(self._timeout_s, OTHER_STATUS_S))
@@ -342,11 +374,16 @@ class ProxmoxerApi(PveApi):
                 errors = self.endpoints.errors()
                 log.warning("PVE API does not answer; pausing calls", error=errors)
             return
+        if call.route == _STATUS_ROUTE:
+            self.endpoints.note_quorum(authority, now, quorate=_is_quorate(result))
         if call.route == _STATUS_ROUTE and not isinstance(result, PortError):
             status = parse_resources.parse_cluster_status(result)
             if isinstance(status, Known):
-                self.endpoints.note_quorum(authority, now, quorate=status.value.quorate)
-        is_preferred = call.upload is None and not self.endpoints.lacks_quorum(authority)
+                self.endpoints.note_nodes(
+                    authority, status.value.answered_by, status.value.addresses
+                )
+        is_chosen = call.upload is None and not call.endpoint_of
+        is_preferred = is_chosen and not self.endpoints.is_unfit(authority)
         if self.endpoints.answered(authority, is_preferred=is_preferred):
             log.info("PVE API answers again", endpoint=authority)
 
@@ -412,10 +449,7 @@ class _CircuitOpenError(PortError):
 
 
 def _is_quorate(answer: Json | PortError) -> bool:
-    if isinstance(answer, PortError):
-        return False
-    status = parse_resources.parse_cluster_status(answer)
-    return isinstance(status, Known) and status.value.quorate
+    return reply_to_status(answer) is NodeReply.WORKS
 
 
 def _blames_endpoint(call: PveCall, error: NoAnswerError) -> bool:
@@ -425,4 +459,6 @@ def _blames_endpoint(call: PveCall, error: NoAnswerError) -> bool:
 
 def _is_worth_repeating(error: BaseException) -> bool:
     is_transient = isinstance(error, PortError) and error.kind is ErrorKind.TRANSIENT
+    if isinstance(error, PortError) and reply_of(error) is NodeReply.NO_CLUSTER_FILES:
+        return False  # Each try takes three seconds.
     return is_transient and not isinstance(error, _CircuitOpenError)

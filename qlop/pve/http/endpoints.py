@@ -26,8 +26,9 @@ class _Endpoint:
     paused_until: float = 0.0
     error: str = ""
     """The last error, empty after an answer."""
-    lacked_quorum_at: float = -math.inf
-    """When it last reported that it has no quorum, ``-inf`` if it has one."""
+    unfit_at: float = -math.inf
+    """When its answer last showed no quorum, for any reason. ``-inf`` if it has one."""
+    node: str = ""
 
 
 class Endpoints:
@@ -41,8 +42,8 @@ class Endpoints:
         """Return the endpoints to try, in this order, empty while the circuit is open.
 
         The one that answered last comes first, so that all reads of a cycle come from the same
-        node. A node without quorum comes after the others, because it still answers when it has
-        lost its connection to the cluster. Endpoints that failed recently come last.
+        node. A node that shows no quorum comes after the others, because it still answers without
+        its link or its services. Endpoints that failed recently come last.
         """
         usable = [
             endpoint
@@ -52,7 +53,7 @@ class Endpoints:
         usable.sort(
             key=lambda endpoint: (
                 max(endpoint.paused_until, now),
-                endpoint.lacked_quorum_at,
+                endpoint.unfit_at,
                 endpoint.failures > 0,
                 endpoint.authority != self._last_answered,
             )
@@ -89,12 +90,23 @@ class Endpoints:
         return all(endpoint.failures >= FAILURES_OPEN for endpoint in self._all.values())
 
     def note_quorum(self, authority: str, now: float, *, quorate: bool) -> None:
-        """Note whether a node has reported that the cluster has a quorum."""
-        self._all[authority].lacked_quorum_at = -math.inf if quorate else now
+        """Note whether an endpoint has shown a quorum."""
+        self._all[authority].unfit_at = -math.inf if quorate else now
 
-    def lacks_quorum(self, authority: str) -> bool:
-        """Return whether a node last reported that it has no quorum."""
-        return self._all[authority].lacked_quorum_at > -math.inf
+    def is_unfit(self, authority: str) -> bool:
+        """Return whether the last status of an endpoint showed no quorum."""
+        return self._all[authority].unfit_at > -math.inf
+
+    def note_nodes(self, authority: str, answered_by: str, addresses: Mapping[str, str]) -> None:
+        """Note the node of an endpoint that has answered, and those of the nodes' addresses."""
+        for endpoint in self._all.values():
+            host = endpoint.authority.rpartition(":")[0].strip("[]")
+            endpoint.node = endpoint.node or addresses.get(host, "")
+        self._all[authority].node = answered_by
+
+    def of_node(self, node: str) -> list[str]:
+        """Return the endpoints of a node. For "", return those whose node is unknown."""
+        return [endpoint.authority for endpoint in self._all.values() if endpoint.node == node]
 
     def reopens_in_s(self, now: float) -> float:
         """Return the time until a call is sent again while the circuit is open."""

@@ -99,6 +99,8 @@ class ClusterStatus:
     quorate: bool
     online: Mapping[NodeName, bool]
     answered_by: str = field(default="", compare=False)
+    addresses: Mapping[str, str] = field(default_factory=dict, compare=False)
+    """The node that has each address."""
 
 
 def is_guest(row: Row) -> bool:
@@ -265,4 +267,5 @@ def parse_cluster_status(payload: Json) -> ClusterStatus:
         quorate=flag(clusters[0], "quorate") if clusters else len(nodes) == 1,
         online={NodeName(name_in(row, "name")): flag(row, "online") for row in nodes},
         answered_by=next((name_in(row, "name") for row in nodes if flag(row, "local")), ""),
+        addresses={str(row.get("ip")): name_in(row, "name") for row in nodes},
     )

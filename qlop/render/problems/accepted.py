@@ -1,5 +1,6 @@
 """Silence the risks that a person has accepted, and say how to accept one."""
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
@@ -8,7 +9,7 @@ from qlop.model.messages.remedy import Remedy, command
 from qlop.model.orders.orders import Accept, Head, Order
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import CLUSTER
-from qlop.model.status.problem import Problem
+from qlop.model.status.problem import Problem, Proof, accepted_parts
 from qlop.render.problems import space, warnings
 from qlop.text.json_value import Document, json_value
 
@@ -29,18 +30,30 @@ def marked(
     ``renamed`` has the present subject for each earlier one.
     """
     present = renamed or {}
-    given: dict[tuple[str, str, str], Accept] = {}
+    given: dict[tuple[str, str], list[Accept]] = {}
     for order in orders:
         if isinstance(order, Accept):
             for risk in (order.risk, *_INCLUDED.get(order.risk, ())):
-                given[present.get(order.subject, order.subject), risk, order.cause] = order
+                given.setdefault((present.get(order.subject, order.subject), risk), []).insert(
+                    0, order
+                )
     if not given:
         return found
+    with_parts = Counter(
+        (problem.subject, problem.code)
+        for problem in found
+        if problem.parts and problem.needs_person
+    )
 
     def judged(problem: Problem) -> Problem:
-        for name, cause in _covering(problem):
-            order = given.get((present.get(name, name), problem.risk, cause))
-            if order and not (problem.outage and problem.since and order.at < problem.since):
+        names = [present.get(name, name) for name in _subjects(problem)]
+        own = [order for name in names for order in given.get((name, problem.risk), ())]
+        is_mount = problem.parts and problem.proof is Proof.SPACE
+        if is_mount and with_parts[problem.subject, problem.code] > problem.needs_person:
+            # Release 1.4 showed one of these problems, and did not store which.
+            own = [order for order in own if order.cause]
+        for order in sorted(own, key=lambda order: not order.cause):
+            if _covers(order, problem):
                 calm = replace(problem, need=Need.INFO, outage=None, fails_probe=False)
                 return replace(calm, accepted=order, part_of=())
         return problem
@@ -48,16 +61,22 @@ def marked(
     return [judged(problem) if problem.risk else problem for problem in found]
 
 
-def _covering(problem: Problem) -> Iterator[tuple[str, str]]:
-    """Yield the subject and the cause of each order that would accept a problem."""
-    subject = problem.subject or CLUSTER
-    if problem.cause:
-        yield subject, problem.cause
-        yield problem.accepted_as, problem.cause
-    yield subject, ""
-    yield problem.accepted_as, ""
+def _subjects(problem: Problem) -> Iterator[str]:
+    """Yield each subject under which an order may have accepted a problem."""
+    yield problem.subject or CLUSTER
+    yield problem.accepted_as
     if problem.code in warnings.WITH_SUBJECT:
-        yield CLUSTER, ""  # An order of an earlier release, until the daemon has replaced it.
+        yield CLUSTER  # An order of an earlier release, until the daemon has replaced it.
+
+
+def _covers(order: Accept, problem: Problem) -> bool:
+    if problem.outage and problem.since and order.at < problem.since:
+        return False
+    if not order.cause:
+        return True
+    if problem.parts:
+        return problem.parts <= accepted_parts(order)
+    return order.cause == problem.cause
 
 
 def order_for(problem: Problem, head: Head) -> Accept:

@@ -16,7 +16,7 @@ from qlop.model.features.risks import RiskKind
 from qlop.model.features.survive import SurviveState
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.ids import VmId
+from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.finding import Severity
 from qlop.model.reading import Known
 from qlop.model.status.outage import Cause
@@ -47,7 +47,7 @@ class Evidence:
         return {*guests, *(str(Subject(SubjectKind.BACKUP_JOB, name)) for name in services)}
 
     @cached_property
-    def _freed(self) -> dict[str, str]:
+    def _freed(self) -> set[str]:
         return space.freed(self._status)
 
     @cached_property
@@ -71,6 +71,15 @@ class Evidence:
         if self._unread_backups or not risks.is_complete(status):
             return False
         return all(self._online.values())
+
+    def has_checked(self, risk: str) -> bool:
+        """Return whether a problem of this kind would be in the status, also without a memory."""
+        report = self._status.protections
+        pending = [seen.protection for seen in report.breakages.values() if not seen.is_confirmed]
+        pending += [spot.protection for spot in report.blind_spots]
+        if report.is_reading or risk in {protection.value for protection in pending}:
+            return False
+        return self.sees_everything
 
     def is_void(self, key: str, name: str, proof: Proof) -> bool:
         """Return whether the subject of a problem is gone. That has resolved nothing."""
@@ -121,6 +130,8 @@ class Evidence:
                 return all(self._online.values()) and self._risks.is_gone(key)
             case Proof.DRAIN:
                 return name not in self._online
+            case Proof.SPACE:
+                return space.is_unmounted(status, key, name)
             case Proof.PROTECTION:
                 report = status.protections
                 return not (report.is_reading or key in report.breakages or key in report.mended)
@@ -130,7 +141,6 @@ class Evidence:
                 | Proof.NODES
                 | Proof.MANIFESTS
                 | Proof.JOBS
-                | Proof.SPACE
                 | Proof.NEVER
             ):
                 return False
@@ -140,8 +150,11 @@ class Evidence:
     def _is_proven(self, key: str, name: str, proof: Proof, since: datetime) -> bool:
         status = self._status
         match proof:
-            case Proof.NONE | Proof.POOL | Proof.NODE_AWAY:
+            case Proof.NONE | Proof.NODE_AWAY:
                 return True
+            case Proof.POOL:
+                pool, _, node = name.rpartition("@")
+                return status.seen.pool_healths.get(NodeName(node), {}).get(pool) == "ONLINE"
             case Proof.SNAPSHOT:
                 return snapshots.is_decided(status, key)
             case Proof.NEVER:

@@ -74,7 +74,7 @@ def explained(problems: Sequence[Problem], status: Status) -> Sequence[Problem]:
         problems = _with_unreported_storages(problems, status)
     for node in status.nodes:
         if not status.is_read:
-            if node.seen and node.silent_service == "pvedaemon":
+            if node.silent_service == ("pvedaemon" if node.seen else "pve-cluster"):
                 problems = [_with_service(problem, node) for problem in problems]
         elif node.hides_guests:
             problems = _behind_service(problems, node, status)
@@ -97,7 +97,7 @@ def _with_unreported_storages(problems: Sequence[Problem], status: Status) -> li
 
 
 def _with_service(problem: Problem, node: NodeStatus) -> Problem:
-    """Name the cause of an unreadable cluster: only pvedaemon answers the question for the quorum."""
+    """Name the cause of an unreadable cluster: the question for the quorum needs this service."""
     if problem.outage is None or problem.outage.cause is not Cause.CLUSTER_UNREADABLE:
         return problem
     service = service_outage(node)
@@ -119,9 +119,11 @@ def _behind_service(
     def is_caused(problem: Problem) -> bool:
         if problem.proof is Proof.STORAGE:
             return problem.is_unknown
+        if not node.online and Cause.NODE_OFFLINE.value in problem.part_of:
+            return True
         waits = problem.hold is not None and need_of(problem.hold) is Need.WAITS
         if problem.subject in guests or problem.node == node.name:
-            return waits or problem.is_unknown
+            return waits or problem.is_unknown or problem.hold is Hold.NODE_OFFLINE
         return problem.code == "unreadable"
 
     judged = []
@@ -160,7 +162,7 @@ def has_recovered(status: Status, key: str, subject: str) -> bool | None:
     """
     for node in status.nodes:
         if node_subject(node.name) == subject:
-            if key == _service_key(node) and node.silent_service:
+            if key == _service_key(node) and (node.silent_service or not node.is_judged):
                 return None
             if key == _clock_key(node) and node.clock_ahead_s:
                 return None

@@ -1,9 +1,14 @@
 """Find the accepted faults that are over. The other risks are states that may come and go."""
 
+from collections.abc import Sequence
+
 from qlop.features.risks.show.in_daemon import is_complete
 from qlop.model.features.risks import RiskKind
+from qlop.model.guest.guest import Power
+from qlop.model.ids import VmId
 from qlop.model.orders.orders import Accept
-from qlop.model.status.problem import Proof
+from qlop.model.status.node_outage import node_subject
+from qlop.model.status.problem import Problem
 from qlop.model.status.renamed_guests import new_subjects
 from qlop.model.status.status import Status
 from qlop.render.problems import space
@@ -16,20 +21,18 @@ _OF_BACKUPS = (
     RiskKind.KEY_MISSING.value,
     RiskKind.JOB_WITHOUT_BACKUP.value,
 )
-_PASSING = (*_REMEMBERED, *_OF_BACKUPS, *space.RISKS[1:])
+_PASSING = (*_REMEMBERED, *_OF_BACKUPS, *space.RISKS)
 
 
-def outlived(status: Status) -> list[Accept]:
+def outlived(status: Status, problems: Sequence[Problem] | None = None) -> list[Accept]:
     """Return the orders that would silence the next fault of their kind."""
     orders = [
         one for one in status.orders if isinstance(one, Accept) and one.risk.startswith(_PASSING)
     ]
     if not (orders and status.is_read and status.watched):
         return []
-    found = problems_of(status)
+    found = problems_of(status) if problems is None else problems
     used = {one.accepted for one in found}
-    levels = dict.fromkeys(space.freed(status).values(), 0)
-    levels |= {one.subject: one.near_level for one in found if one.proof is Proof.SPACE}
     is_read = is_complete(status) and all(
         one.code != RiskKind.BACKUP_UNKNOWN.value for one in found
     )
@@ -37,7 +40,25 @@ def outlived(status: Status) -> list[Accept]:
     def is_over(order: Accept) -> bool:
         if order.risk in space.RISKS:
             subject = new_subjects(status).get(order.subject, order.subject)
-            return levels.get(subject, len(space.RISKS)) < space.RISKS.index(order.risk)
-        return order not in used and (is_read or order.risk not in _OF_BACKUPS)
+            return space.is_outgrown(order, subject, status, found)
+        if order in used:
+            return False
+        return is_read if order.risk in _OF_BACKUPS else _has_seen_end(order, status)
 
     return [*filter(is_over, orders)]
+
+
+def _has_seen_end(order: Accept, status: Status) -> bool:
+    """Return whether a fresh look shows the end. The fault may only be missing in qlop's memory."""
+    if order.risk.startswith("zfs-"):
+        node = order.subject.rpartition("@")[2]
+        return node in status.seen.pool_healths or all(
+            other.name != node for other in status.nodes
+        )
+    for listed in status.nodes:
+        if node_subject(listed.name) == order.subject:
+            return listed.online
+    vmids = {VmId(int(name)) for name in order.other_names if name.isdecimal()}
+    if order.risk == "silent-agent":
+        return vmids.isdisjoint(status.seen.unanswered)
+    return all(status.guests[vmid].power is Power.RUNNING for vmid in vmids & status.guests.keys())

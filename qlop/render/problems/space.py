@@ -16,12 +16,22 @@ from qlop.model.observed.space_levels import (
     storage_key,
 )
 from qlop.model.observed.usage import FULL_SHARE, FileSystem, StorageUsage
+from qlop.model.orders.orders import Accept
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, file_systems_of
 from qlop.model.status.needs import Need
-from qlop.model.status.problem import Delay, Problem, Problems, Proof
+from qlop.model.status.problem import Delay, Problem, Problems, Proof, accepted_parts
 from qlop.model.status.status import Status
 
-__all__ = ["RISKS", "freed", "full", "inactive_key", "inactive_storages", "storage_key"]
+__all__ = [
+    "RISKS",
+    "freed",
+    "full",
+    "inactive_key",
+    "inactive_storages",
+    "is_outgrown",
+    "is_unmounted",
+    "storage_key",
+]
 
 _NO_WRITES_SHARE: Final = 0.999
 """From here on, QEMU pauses VMs. People must hear of the cause together with the outage."""
@@ -35,7 +45,9 @@ def full(status: Status) -> Problems:
         if store.used_share >= FREED_SHARE:
             yield _full_storage(store, is_on_root=status.usage.is_on_root(store))
     for guest in _full_guests(status):
-        yield _full_guest(guest)
+        for disk in guest.file_systems:
+            if disk.used_share >= FREED_SHARE:
+                yield _full_file_system(guest, disk)
 
 
 def _full_storage(store: StorageUsage, *, is_on_root: bool) -> Problem:
@@ -96,10 +108,10 @@ def _is_tight(disks: Sequence[FileSystem]) -> bool:
     return bool(disks) and max(disk.used_share for disk in disks) >= FREED_SHARE
 
 
-def _full_guest(guest: GuestRecord) -> Problem:
-    disk = max(guest.file_systems, key=lambda disk: disk.used_share)
+def _full_file_system(guest: GuestRecord, disk: FileSystem) -> Problem:
+    key = _key_of(guest, disk)
     problem = Problem(
-        key=_guest_key(guest.name),
+        key=key,
         code="space",
         subjects=(guest.name,),
         title=f"A file system of {guest.name} is nearly full.",
@@ -107,11 +119,18 @@ def _full_guest(guest: GuestRecord) -> Problem:
         remedy="Free some space in the guest, or enlarge its disk.",
         proof=Proof.SPACE,
     )
+    if len(guest.file_systems) > 1:
+        title = f"A file system of {guest.name} is nearly full: {disk.mountpoint}."
+        problem = replace(problem, title=title, parts=frozenset({disk.mountpoint}))
     if guest.in_pve is not None:
         problem = replace(problem, other_names=(guest.in_pve.name, str(guest.vmid)))
         if guest.declared is not None:
-            unmanaged = f"{guest.in_pve.name} ({guest.vmid})"
-            problem = replace(problem, accepted_as=unmanaged, former_keys=(_guest_key(unmanaged),))
+            problem = replace(problem, accepted_as=f"{guest.in_pve.name} ({guest.vmid})")
+    names = [*filter(None, (guest.name, problem.accepted_as))]
+    former = [_mount_key(name, disk) for name in names]
+    if sum(other.used_share >= FREED_SHARE for other in guest.file_systems) == 1:
+        former += map(_guest_key, names)  # Up to release 1.4, a guest had one key.
+    problem = replace(problem, former_keys=tuple(old for old in former if old != key))
     known = guest.declared or guest.in_pve
     has_reserve = known is not None and known.kind is GuestKind.CONTAINER
     return _rated(problem, disk.used_share, has_reserve=has_reserve)
@@ -128,21 +147,65 @@ def _rated(found: Problem, share: float, *, has_reserve: bool) -> Problem:
     )
 
 
-def freed(status: Status) -> dict[str, str]:
-    """Return the storages and guests that were seen with enough space, by the keys of problems."""
+def freed(status: Status) -> set[str]:
+    """Return the keys of the storages and file systems that were seen with enough space."""
     stores = (
         one for one in status.usage.storages if one.used_bytes < FREED_SHARE * one.total_bytes
     )
-    names = {storage_key(one): one.subject for one in stores}
+    keys = {*map(storage_key, stores)}
     for guest in GuestRecords(status):
-        if guest.file_systems and not _is_tight(guest.file_systems):
-            names[_guest_key(guest.name)] = guest.name
-    return names
+        roomy = [disk for disk in guest.file_systems if disk.used_share < FREED_SHARE]
+        keys.update(_mount_key(guest.name, disk) for disk in roomy)
+        if roomy and not _is_tight(guest.file_systems):
+            keys.add(_guest_key(guest.name))
+    return keys
+
+
+def is_unmounted(status: Status, key: str, subject: str) -> bool:
+    """Return whether a guest lists its file systems, and the one of this key is not among them."""
+    disks = _file_systems(status, subject) if key.startswith(_guest_key(subject)) else ()
+    if key == _guest_key(subject):
+        return len(disks) > 1 and _is_tight(disks)  # Each of them has its own key now.
+    return bool(disks) and all(key != _mount_key(subject, disk) for disk in disks)
+
+
+def is_outgrown(order: Accept, subject: str, status: Status, problems: Sequence[Problem]) -> bool:
+    """Return whether an acceptance would hide the next fault, because its own has become smaller."""
+    disks = _file_systems(status, subject)
+    parts = accepted_parts(order)
+    if not parts and len(disks) > 1:  # It is replaced if its file system is known.
+        return all(problem.accepted != order for problem in problems)
+    keys = {storage_key(store) for store in status.usage.storages if store.subject == subject}
+    keys.update(_mount_key(subject, disk) for disk in disks if disk.mountpoint in parts)
+    if disks and not parts:
+        keys.add(_guest_key(subject))
+    levels = [problem.near_level for problem in problems if problem.key in keys]
+    if RISKS.index(order.risk) <= max(levels, default=0):
+        return False
+    return bool(levels or keys & freed(status))
+
+
+def _file_systems(status: Status, subject: str) -> Sequence[FileSystem]:
+    for declared in status.subjects:
+        if declared.name == subject:
+            return file_systems_of(status, declared)
+    for other in status.unmanaged:
+        if str(other) == subject:
+            return file_systems_of(status, other)
+    return ()
 
 
 def inactive_key(storage: str) -> str:
     """Return the key of the problem that a storage does not answer."""
     return f"storage/{storage}"
+
+
+def _key_of(guest: GuestRecord, disk: FileSystem) -> str:
+    return _mount_key(guest.name, disk) if len(guest.file_systems) > 1 else _guest_key(guest.name)
+
+
+def _mount_key(name: str, disk: FileSystem) -> str:
+    return f"{_guest_key(name)}:{disk.mountpoint}"
 
 
 def _guest_key(name: str) -> str:
@@ -165,4 +228,5 @@ def inactive_storages(status: Status) -> Problems:
             remedy=Remedy("For the reason, run ", command("pvesm", "status"), f" on {found[0]}."),
             proof=Proof.STORAGE,
             risk="storage-off",
+            parts=frozenset(found),
         )

@@ -43,6 +43,8 @@ WITH_SUBJECT: Final[Mapping[str, Kind]] = {
     LOAD_TEST_FAILED: Kind(Proof.TESTED, Topic.HOLDS),
     MAINTENANCE_INTERRUPTED: Kind(Proof.CLUSTER, Topic.HOLDS),
 }
+_CAUSES: Final = {"watched-not-saved": ("own-disk-low", "stalled")}
+"""The problems that are sent in place of a warning."""
 
 
 def problems(warning: Finding, records: GuestRecords) -> Problems:
@@ -115,6 +117,7 @@ def _problem(warning: Finding) -> Problem:
         proof=kind.proof,
         risk=warning.code if kind.topic is Topic.DAEMON else "",
         finding=warning,
+        part_of=_CAUSES.get(warning.code, ()),
     )
 
 

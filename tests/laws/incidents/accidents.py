@@ -4,6 +4,8 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from pvesim.guests import power
+from tests.inherited.full_setup import Pair
+from tests.laws.incidents.oracle import REBOOT_S
 from tests.laws.incidents.stage import Stage
 from tests.laws.incidents.truth import Cause, Fault
 
@@ -149,6 +151,46 @@ def full_guest(stage: Stage, names: Names) -> None:
     stage.do("guest {} recover", *names)
 
 
+def fault_after_acceptance(stage: Stage, names: Names) -> None:
+    """The data disk of a recorder is always full. Its system disk then fills up too."""
+    name = next(filter(stage.has_agent, (*names, *stage.truth.vmids)))
+    fact = Fault.FULL_GUEST, name
+    stage.truth.stated.add(fact)
+    stage.do("guest {} load /video 99", name)
+    stage.await_alarms()
+    stage.close()
+    stage.accept(fact)
+    full_guest(stage, [name])
+
+
+def takeover_in_outage(stage: Stage, names: Names, pair: Pair) -> None:
+    """Each alarm and its end come once, whichever daemon is active."""
+
+    def take_over() -> None:
+        stage.note("the standby takes over")
+        stage.truth.restarts.append(stage.truth.world.now)
+        pair.take_over()
+        pair.start_standby()
+        stage.wait(240)
+
+    _hang(stage, names, _HANG_S)
+    stage.await_alarms()
+    take_over()
+    _mend(stage, names)
+    stage.close()
+    take_over()
+
+
+def broken_endpoint(stage: Stage, names: Names, service: str) -> None:
+    """A service stops on the node that qlop talks to, and a guest crashes on another one."""
+    others = [name for name in names if stage.truth.guest(name).node != "pve1"]
+    stage.do(f"service pve1 {service} down")
+    stage.wait(60)
+    stop(stage, others[:1], "crash")
+    stage.await_alarms()
+    stage.do(f"service pve1 {service} up")
+
+
 def full_storage(stage: Stage, names: Names) -> None:
     """QEMU halts the VM that writes first."""
     guest = stage.truth.guest(names[0])
@@ -189,6 +231,8 @@ def hang_then_dead_service(stage: Stage, names: Names) -> None:
 
 
 def _take_down(stage: Stage, node: str, fault: Fault, within_s: float = _STOP_S) -> None:
+    if fault is Fault.SHUT_DOWN:
+        within_s += REBOOT_S
     for name in stage.truth.vmids:
         if stage.truth.guest(name).node == node:
             stage.truth.causes[name] = Cause(name=fault.value, within_s=within_s, node=node)
@@ -216,7 +260,7 @@ def look_at_booting_node(stage: Stage, name: str, fault: Fault) -> None:
     """A cycle sees the node online before pvestatd has published anything."""
     node = stage.truth.guest(name).node
     _take_down(stage, node, fault)
-    stage.wait(420)
+    stage.wait(REBOOT_S + 300 if fault is Fault.SHUT_DOWN else 420)
     # This is right after a round of the status daemons.
     stage.wait((stage.truth.world.pushed_at[node] - stage.now) % 10 + 0.1)
     _bring_up(stage, node, fault)
@@ -304,6 +348,6 @@ ACCIDENTS: dict[str, Callable[[Stage, Names], None]] = {
     "dead-pvestatd": partial(dead_service, service="statd"),
     "node-reset": partial(lose_node, fault=Fault.POWER_CUT, off_s=45),
     "node-dead": partial(lose_node, fault=Fault.POWER_CUT, off_s=420),
-    "node-shut-down": partial(lose_node, fault=Fault.SHUT_DOWN, off_s=420),
+    "node-shut-down": partial(lose_node, fault=Fault.SHUT_DOWN, off_s=REBOOT_S + 300),
     "blackout": blackout,
 }

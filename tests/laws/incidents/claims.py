@@ -23,7 +23,7 @@ MEANINGS: dict[str, tuple[Fault, ...]] = {
     rf"qlop can't see whether guest {_GUEST} works\.": (Fault.HIDDEN,),
     rf"qlop can't check whether {_GUEST} would survive .*": (Fault.HIDDEN,),
     rf"Guest {_GUEST} is locked\.": (Fault.LOCK,),
-    rf"A file system of {_GUEST} is nearly full\.": (Fault.FULL_GUEST,),
+    rf"A file system of {_GUEST} is nearly full(?:: \S+)?\.": (Fault.FULL_GUEST,),
     rf"{_GUEST}: no recent backup.*": (Fault.NO_BACKUP,),
     rf"{_GUEST}: The guest is locked .*": (Fault.LOCK,),
     rf"{_GUEST}: .*[Pp]ool .*": (Fault.MISSING_POOL,),
@@ -31,7 +31,7 @@ MEANINGS: dict[str, tuple[Fault, ...]] = {
     r"Node (\w+) is offline\.": (Fault.OFFLINE,),
     r"Storage (.+) is (?:nearly )?full\.": (Fault.FULL_STORAGE,),
     r"ZFS pool (\w+ on \w+) is \w+\.": (Fault.BAD_POOL,),
-    r"The service (\w+) of node (\w+) does not work\.": (Fault.DEAD_SERVICE,),
+    r"The service ([\w-]+) of node (\w+) does not work\.": (Fault.DEAD_SERVICE,),
     r"(qlop) did not work for .*": (Fault.GAP,),
 }
 """What must be true of the subject of each title. "Resolved" says that the first has ended."""

@@ -14,6 +14,8 @@ BOOT_S = 30
 """A guest may be called recovered while it boots."""
 ERROR_S = 120
 """The error of one duration. So much time can pass between two questions to an agent."""
+REBOOT_S = 15 * 60
+"""The manual gives a node that was shut down this time to return."""
 SERIES = 3
 SHORT_IN_SERIES_S = 12 * 60
 """After "again and again", the manual promises a message only for longer outages."""
@@ -143,6 +145,10 @@ class Oracle:
             within_s = span.cause.within_s
         if within_s is None:
             return None
+        if span.fault is Fault.OFFLINE and self.truth.during(
+            (Fault.SHUT_DOWN, span.subject), span.begin, span.begin
+        ):
+            within_s += REBOOT_S
         if self._is_in_series(span):
             within_s = max(within_s, SHORT_IN_SERIES_S)
         gaps = self.truth.during((Fault.GAP, "qlop"), span.begin, span.begin)

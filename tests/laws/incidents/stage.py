@@ -15,7 +15,7 @@ from pvesim.guests import power
 from qlop.web import health
 from tests.inherited.site import InheritedSite, adopted, part, watched
 from tests.laws.incidents.oracle import Oracle, clock
-from tests.laws.incidents.truth import Fault, Truth, name_of
+from tests.laws.incidents.truth import Fact, Fault, Truth, name_of
 
 MODES = ("watched", "adopted", "built")
 VM, CONTAINER, IN_HA = GUESTS = ("erp-app", "wiki", "pacs")
@@ -150,6 +150,14 @@ class Stage:
         self.site.as_root(command[1], self.truth.guest(name).node, wait_s=0)
         self.oracle.counts["remedies"] += 1
         return True
+
+    def accept(self, fact: Fact) -> None:
+        """Type the command of an alarm. Its fault is intended from now on."""
+        alarm = self.oracle.open.pop(fact)
+        self.oracle.claims.remove(alarm)
+        self.site.type(re.findall(r"`(qlop accept .*?)`", alarm.text)[0])
+        self.truth.stated.remove(fact)
+        self.truth.sample()
 
     def close(self) -> None:
         """Wait for the last messages, and judge the play."""

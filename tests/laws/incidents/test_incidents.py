@@ -4,8 +4,9 @@ import itertools
 
 import pytest
 
+from tests.inherited.full_setup import all_endpoints, paired
 from tests.laws.incidents import accidents, work
-from tests.laws.incidents.stage import CONTAINER, GUESTS, MODES, staged
+from tests.laws.incidents.stage import CONTAINER, GUESTS, IN_HA, MODES, staged
 from tests.laws.incidents.truth import Fault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each test runs a daemon.
@@ -64,3 +65,39 @@ def test_ordinary_work_sends_nothing(tmp_path, mode):
         stage.wait(660)  # Some problems are sent after ten minutes.
 
     assert (stage.oracle.counts["messages"], stage.oracle.mistakes) == (0, []), stage.report()
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_acceptance_hides_no_second_fault(tmp_path, mode):
+    with staged(tmp_path, mode) as stage:
+        accidents.fault_after_acceptance(stage, GUESTS)
+        stage.close()
+
+    assert not stage.oracle.mistakes, stage.report()
+
+
+@pytest.mark.parametrize("mode", ["adopted", "built"])
+def test_takeover_loses_and_repeats_nothing(tmp_path, mode):
+    with staged(tmp_path, mode) as stage, paired(stage.site) as pair:
+        accidents.takeover_in_outage(stage, GUESTS, pair)
+        stage.close()
+
+    assert not stage.oracle.mistakes, stage.report()
+
+
+@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize(
+    "service", ["pve-cluster", "corosync", "pvedaemon", "pveproxy", "pvestatd"]
+)
+def test_stopped_service_of_the_endpoint_hides_nothing(tmp_path, mode, service):
+    with staged(tmp_path, mode) as stage, all_endpoints(stage.site):
+        if stage.truth.guest(IN_HA).node == "pve1":  # PVE HA would reset its node.
+            stage.in_gui(IN_HA, "POST", "/migrate", target="pve2", online="1")
+            stage.wait(90)
+        stage.truth.world.ha.active_nodes.discard(
+            "pve1"
+        )  # Its watchdog ends after ten idle minutes.
+        accidents.broken_endpoint(stage, GUESTS, service)
+        stage.close()
+
+    assert not stage.oracle.mistakes, stage.report()

@@ -69,6 +69,11 @@ def name_of(guest: Guest) -> str:
     return guest.config.get("name") or guest.config["hostname"]
 
 
+def _dead_services(node: Node) -> list[str]:
+    own = {"pvedaemon": node.daemon_up, "pveproxy": node.proxy_up, "pvestatd": node.statd_up}
+    return [*(service for service, is_up in own.items() if not is_up), *node.stopped_units]
+
+
 class Truth:
     """Samples the cluster. The play adds what no state shows: intentions and causes."""
 
@@ -140,9 +145,7 @@ class Truth:
             yield Fault.FULL_GUEST
         if not node.up:
             yield Fault.STRANDED
-        if not (
-            node.up and node.daemon_up and node.statd_up and self.world.nodes["pve1"].daemon_up
-        ):
+        if not node.up or _dead_services(node) or not self.world.nodes["pve1"].daemon_up:
             yield Fault.HIDDEN
         if guest.lock and not any(guest.vmid in loaded for loaded in self.world.loaded.values()):
             yield Fault.LOCK
@@ -164,10 +167,8 @@ class Truth:
         for name, node in self.world.nodes.items():
             if not node.up:
                 yield Fault.OFFLINE, name
-            if not node.daemon_up:
-                yield Fault.DEAD_SERVICE, f"pvedaemon on {name}"
-            if not node.statd_up:
-                yield Fault.DEAD_SERVICE, f"pvestatd on {name}"
+            for service in _dead_services(node):
+                yield Fault.DEAD_SERVICE, f"{service} on {name}"
             if "tank" in node.zfs_gone or node.zfs_health.get("tank", "ONLINE") != "ONLINE":
                 yield Fault.BAD_POOL, f"tank on {name}"
             yield from self._of_storages(name)

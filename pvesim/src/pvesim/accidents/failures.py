@@ -39,7 +39,8 @@ def power_on(world: World, name: str) -> None:
     node.boot_at = world.now
     node.proxy_up = node.daemon_up = node.statd_up = True
     if node.stopped_units & {"corosync", "pve-cluster"}:
-        isolation.rejoin(world, name)
+        with world.seen_from(""):
+            isolation.rejoin(world, name)
     node.stopped_units.clear()
     for guest in world.guests.values():
         if guest.node == name:

@@ -31,6 +31,7 @@ guest VMID slow-shutdown SECONDS                 each shutdown takes so long, ev
 guest VMID app ok | slow | wrong | hung | down   how the guest's services answer, also after restarts
 guest VMID app needs KEY=VALUE                   the services fail without this option
 guest VMID load cpu | memory | disk PERCENT      use this much; above 95% of its memory a VM swaps
+guest VMID load /PATH PERCENT                    give a VM another file system, which is so full
 guest VMID address 127.A.B.C PORT…               a real address at which the guest answers
 """
 
@@ -136,7 +137,8 @@ def _set_app(world: World, guest: Guest, words: list[str]) -> str:
 
 
 def _set_load(guest: Guest, resource: str, percent: float) -> str:
-    if resource not in {"cpu", "memory", "disk"} or not 0 <= percent <= 100:
+    is_known = resource in {"cpu", "memory", "disk"} or resource.startswith("/")
+    if not is_known or not 0 <= percent <= 100:
         raise ScriptError("guest VMID load cpu | memory | disk PERCENT, from 0 to 100")
     _running(guest).load[resource] = percent / 100
     return f"guest {guest.vmid} uses {percent:g} % of its {resource}"

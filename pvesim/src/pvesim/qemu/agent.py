@@ -193,7 +193,9 @@ def _facts(call: Call, guest: Guest, name: str) -> Json:
             {"phys-index": number, "online": True, "can-offline": True} for number in range(blocks)
         ],
         "get-memory-block-info": lambda: {"size": _BLOCK_BYTES},
-        "get-fsinfo": lambda: [_file_system(call, guest, mount) for mount in software.mounts],
+        "get-fsinfo": lambda: [
+            _file_system(call, guest, mount) for mount in (*software.mounts, *_added_mounts(guest))
+        ],
         "fstrim": lambda: {
             "paths": [
                 {"path": path, "minimum": 0, "trimmed": 41665536} for path in software.mounts
@@ -224,8 +226,22 @@ def _info(guest: Guest, software: Software) -> Json:
     return {"version": software.agent, "supported_commands": commands}
 
 
+def _added_mounts(guest: Guest) -> list[str]:
+    return [name for name in guest.run.load if name.startswith("/")] if guest.run else []
+
+
 def _file_system(call: Call, guest: Guest, mount: str) -> Json:
     root = power.root_volume(call.world, guest)
+    if guest.run is not None and mount in guest.run.load:
+        number = [*guest.run.load].index(mount) + 1
+        return {
+            "name": f"sdb{number}",
+            "type": "ext4",
+            "mountpoint": mount,
+            "disk": [{"bus-type": "scsi", "dev": f"/dev/sdb{number}"}],
+            "used-bytes": int(2**36 * guest.run.load[mount]),
+            "total-bytes": 2**36,
+        }
     return {
         "name": "sda1",
         "type": "ext4",

@@ -42,6 +42,8 @@ class AgentWatch:
     memory: Memory
     silent: dict[VmId, datetime] = field(default_factory=dict)
     """Since when an agent that has answered before does not."""
+    unproven: set[VmId] = field(default_factory=set)
+    """The VMs whose agent may never have answered. It may be missing, or they may hang."""
     _unanswered: dict[VmId, tuple[datetime, datetime]] = field(default_factory=dict)
     """The beginning and the end of the last silence of a VM, unless that had a reason."""
     _agents: dict[VmId, _Agent] = field(default_factory=dict)
@@ -76,6 +78,9 @@ class AgentWatch:
                 if known.is_awaited:
                     self.silent[vmid] = now
                 self._queue(vmid)
+        self.unproven = {
+            vmid for vmid in self._agents if not self.memory.guests[vmid].has_answered
+        }
         self.silent = {vmid: since for vmid, since in self.silent.items() if vmid in self._agents}
 
     def _leave_to_checks(self, guest: ObservedGuest, observed: Observed, now: datetime) -> None:
@@ -143,6 +148,7 @@ class AgentWatch:
         if not error:
             if guest.vmid in self.silent and guest.vmid in self._unanswered:
                 self._unanswered[guest.vmid] = self.silent[guest.vmid], now
+            self.unproven.discard(guest.vmid)
             known.has_answered = True
             known.answered_at = now + source.cluster_ahead
             self._end_hang(guest, now)

@@ -1,20 +1,21 @@
-"""Find the service of PVE that does not work on an online node.
-
-Each call for a node needs its pveproxy, and a ``protected`` one also its pvedaemon
-(``rest_handler``, PVE/HTTPServer.pm). Only pvestatd reports to the list of the cluster.
-"""
+"""Ask each node what ``node_health`` needs for its judgement, and remember the result."""
 
 import asyncio
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from qlop.features.oversight.run.node_memory import NodeMemory
 from qlop.features.oversight.run.stop_reads import TIMEOUT_S
+from qlop.model.features.protections.services import UnitState
 from qlop.model.ids import NodeName
-from qlop.model.observed.node import ObservedNode
+from qlop.model.observed.node import OUTSIDE_CLUSTER, REPORT_STILL_MAX, ObservedNode
 from qlop.model.observed.state import Observed
-from qlop.ports import NOT_CONNECTED, PortError, PveApi, PveCall
+from qlop.model.reading import Known
+from qlop.ports import ErrorKind, Json, PortError, PveApi, PveCall
 from qlop.pve.calls import oversight, read_calls
+from qlop.pve.calls.protections import cluster as cluster_calls
+from qlop.pve.node_health import NodeReply, failed_part, reply_of, reply_to_status
+from qlop.pve.parsers.parse_protections.cluster import parse_units
 
 EVERY = timedelta(minutes=1)
 IN_DOUBT_EVERY = timedelta(seconds=20)
@@ -28,52 +29,101 @@ class ServiceWatch:
 
     api: PveApi
     memory: NodeMemory
-    _asked_at: dict[NodeName, datetime] = field(default_factory=dict)
+    judged: dict[NodeName, bool] = field(default_factory=dict)
+    """Whether each node was online at its last judgement by this process."""
+    _asked: dict[NodeName, tuple[datetime, bool]] = field(default_factory=dict)
+    """When each node was asked, and whether it was online then."""
     _silent_since: dict[NodeName, datetime] = field(default_factory=dict)
 
     async def read_due(self, observed: Observed, now: datetime) -> None:
         """Ask the nodes whose turn it is."""
-        for name, node in observed.nodes.items():
-            if not node.online:
-                self._silent_since.pop(name, None)
-                continue
-            is_in_doubt = name in self._silent_since or not observed.complete
-            pause = IN_DOUBT_EVERY if is_in_doubt else EVERY
-            if name not in self._asked_at or now - self._asked_at[name] >= pause:
-                self._asked_at[name] = now
-                self._note(name, await self._silent_service(node), now)
+        # If the cluster can't be read, the node of the only endpoint may be the cause.
+        known = [ObservedNode(name=name, online=False) for name in self.memory.nodes]
+        due = [
+            node for node in observed.nodes.values() or known if self._is_due(node, observed, now)
+        ]
+        self._asked |= {node.name: (now, node.online) for node in due}
+        await asyncio.gather(*(self._judge(node, observed, now) for node in due))
 
-    def _note(self, name: NodeName, service: str | None, now: datetime) -> None:
-        if not service:
-            self._silent_since.pop(name, None)
-        seen = self.memory.nodes.get(name)
-        if service is None or seen is None:
+    def _is_due(self, node: ObservedNode, observed: Observed, now: datetime) -> bool:
+        if node.name not in self._asked:
+            return True
+        asked_at, was_online = self._asked[node.name]
+        is_calm = observed.complete and node.has_report and node.name not in self._silent_since
+        return was_online != node.online or now - asked_at >= (
+            EVERY if is_calm else IN_DOUBT_EVERY
+        )
+
+    async def _judge(self, node: ObservedNode, observed: Observed, now: datetime) -> None:
+        if not observed.nodes:
+            reply = await self._own_reply(node.name)
+            part = failed_part(node, reply, reply) if reply is NodeReply.NO_CLUSTER_FILES else None
+        elif node.online:
+            part = await self._of_member(node)
+        elif observed.complete:
+            part = await self._of_absent(node)
+        else:
+            part = None  # The asked node may be the one that is cut off.
+        self._note(node, part, now)
+
+    def _note(self, node: ObservedNode, part: str | None, now: datetime) -> None:
+        if not part:
+            self._silent_since.pop(node.name, None)
+        seen = self.memory.nodes.get(node.name)
+        if part is None or seen is None:
             return
-        seen.silent_service = service
-        if not service:
+        self.judged[node.name] = node.online
+        if not part or (node.online and seen.silent_service in OUTSIDE_CLUSTER - {part}):
+            self._silent_since.pop(node.name, None)
             seen.is_service_dead = False
             seen.silent_since = None
-        elif now - self._silent_since.setdefault(name, now) >= DEAD_AFTER:
+        seen.silent_service = part
+        if not part:
+            return
+        first = now
+        if part == "pvestatd":  # Its report has stood still before this turn.
+            first -= REPORT_STILL_MAX + IN_DOUBT_EVERY
+        since = self._silent_since.setdefault(node.name, first)
+        # A node outside the cluster gets no patience, or it would be called off meanwhile.
+        if now - since >= DEAD_AFTER or not node.online:
             seen.is_service_dead = True
-            seen.silent_since = seen.silent_since or self._silent_since[name]
+            seen.silent_since = seen.silent_since or since
 
-    async def _silent_service(self, node: ObservedNode) -> str | None:
-        """Return the service, empty if all work, None if qlop does not reach the cluster."""
-        if await self._answers(oversight.through_pvedaemon(node.name)):
-            return "" if node.has_report else "pvestatd"
-        if await self._answers(read_calls.node_time(node.name)):
-            return "pvedaemon"
-        if await self._answers(read_calls.version()):
-            return "pveproxy"
-        return None
+    async def _of_member(self, node: ObservedNode) -> str | None:
+        """Return what fails, empty if all works, None if qlop does not reach the cluster."""
+        daemon = proxy = reply_of(await self._result(oversight.through_pvedaemon(node.name)))
+        if not daemon.has_arrived:
+            proxy = reply_of(await self._result(read_calls.node_time(node.name)))
+        if not proxy.has_arrived and not await self._reaches_cluster():
+            return None
+        return failed_part(node, daemon, proxy)
 
-    async def _answers(self, call: PveCall) -> bool:
-        """Return whether a call has arrived. From 595, errors are those of the way to a service."""
+    async def _of_absent(self, node: ObservedNode) -> str | None:
+        """Do the same for a node that the cluster calls offline. The others still pass calls on."""
+        own, units = await asyncio.gather(
+            self._own_reply(node.name), self._result(cluster_calls.services(node.name))
+        )
+        if not isinstance(units, PortError):
+            states = parse_units(units)
+            if isinstance(states, Known) and states.value.get("corosync") is not UnitState.RUNNING:
+                return "corosync"
+        passed_on = reply_of(units)
+        if passed_on is NodeReply.NO_CLUSTER_FILES and not await self._reaches_cluster():
+            return None
+        return failed_part(node, own, own) or failed_part(node, passed_on, passed_on)
+
+    async def _own_reply(self, name: NodeName) -> NodeReply:
+        result = await self._result(replace(read_calls.cluster_status(), endpoint_of=name))
+        return reply_to_status(result)
+
+    async def _reaches_cluster(self) -> bool:
+        return reply_of(await self._result(read_calls.version())).has_arrived
+
+    async def _result(self, call: PveCall) -> Json | PortError:
         try:
             async with asyncio.timeout(TIMEOUT_S):
-                await self.api.call(call)
+                return await self.api.call(call)
         except PortError as error:
-            return error.status is not None and error.status < NOT_CONNECTED
+            return error
         except TimeoutError:
-            return False
-        return True
+            return PortError(ErrorKind.TRANSIENT, "no answer")

@@ -14,9 +14,11 @@ from qlop.features.oversight.run.node_memory import NodeMemory, SeenNode
 from qlop.features.oversight.run.node_services import ServiceWatch
 from qlop.features.oversight.run.stop_reads import TIMEOUT_S
 from qlop.model.ids import NodeName
+from qlop.model.observed.node import OUTSIDE_CLUSTER
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.model.status.node_outage import with_proven_outages
 from qlop.model.status.status import NodeStatus, Status
 from qlop.ports import Clock, PveApi
 from qlop.pve.calls import oversight
@@ -64,14 +66,17 @@ class NodeWatch:
 
     def _described(self, node: NodeStatus) -> NodeStatus:
         seen = self.memory.nodes.get(node.name, SeenNode())
+        node = replace(node, is_judged=self.services.judged.get(node.name) == node.online)
         if not node.online:
-            return replace(node, shut_down_at=seen.shut_down_at)
+            node = replace(node, shut_down_at=seen.shut_down_at)
+            if seen.silent_service not in OUTSIDE_CLUSTER:
+                return node
         return replace(
             node,
             silent_service=seen.silent_service,
             silent_since=seen.silent_since,
             hides_guests=seen.is_service_dead,
-            clock_ahead_s=seen.clock_ahead_s,
+            clock_ahead_s=seen.clock_ahead_s if node.online else 0,
         )
 
     def _tell(self, observed: Observed, now: datetime) -> None:
@@ -93,7 +98,7 @@ class NodeWatch:
         if status.is_read and self._source is not None:
             self.log.note_tasks((*self._older_tasks, *self._source.observed.tasks), status)
             self._older_tasks = []
-            self.log.note_guests(status)
+            self.log.note_guests(with_proven_outages(status))
         since = status.at - NEWS_FOR
         news = (new for new in self.log.incidents if new.told_at and new.told_at > since)
         return replace(status, incidents=tuple(news))

@@ -75,6 +75,7 @@ class SiteWatch:
             report,
             guests=tuple(guest for _, guest in sorted(memory.troubled.items())),
             silent=self._agents.awaited(),
+            unanswered=frozenset(self._agents.unproven),
             names=self._names,
             deleted_names={**self._memory.deleted_names},
             former_names=identities.former_names(self._memory),

@@ -1,6 +1,5 @@
 """Read the exact state of a guest, and the tasks that tell why it has stopped."""
 
-import asyncio
 from dataclasses import replace
 
 from qlop.features.risks.plan.report import without_manifests
@@ -10,8 +9,9 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
-from qlop.pve.parsers import parse, parse_oversight
+from qlop.pve.parsers import parse_oversight
 from qlop.pve.reads.api_reads import ask
+from qlop.pve.reads.task_lists import tasks_of_guest
 
 TIMEOUT_S = 15.0
 
@@ -26,17 +26,8 @@ async def tasks_of(
     api: PveApi, guest: ObservedGuest, observed: Observed
 ) -> Known[tuple[ObservedTask, ...]] | Unknown:
     """Read the tasks on all nodes, because the guest may have moved after its stop."""
-    nodes = filter(observed.is_online, observed.nodes)
-    calls = [read_calls.node_tasks(node, guest.vmid) for node in nodes]
-    answers = await asyncio.gather(
-        *(ask(api, call, parse.parse_tasks, TIMEOUT_S) for call in calls)
-    )
-    tasks: list[ObservedTask] = []
-    for answer in answers:
-        if isinstance(answer, Unknown):
-            return answer
-        tasks += answer.value
-    return Known(parse.newest_first(tasks))
+    nodes = [*filter(observed.is_online, observed.nodes)]
+    return await tasks_of_guest(api, guest.vmid, guest.node, nodes)
 
 
 def alone(

@@ -24,10 +24,14 @@ def note_accepted(memory: Memory, orders: Collection[Accept], now: datetime) -> 
     for vmid, guest in memory.troubled.items():
         risk = SILENT_AGENT if guest.trouble is Trouble.HUNG else STAYS_OFF
         own = [order for order in orders if order.risk == risk and str(vmid) in order.other_names]
-        ends = [order.until for order in own if guest.since <= order.at]
+        since = guest.since
+        if memory.guests[vmid].node is None and not memory.guests[vmid].is_running:
+            # qlop does not remember that it ran, so this is the stop that was accepted.
+            since = min([since, *(order.at for order in own)])
+        ends = [order.until for order in own if since <= order.at]
         is_for_good = any(end - now > _FOR_GOOD for end in ends)
         memory.guests[vmid].lacks_agent = risk == SILENT_AGENT and is_for_good
-        memory.troubled[vmid] = replace(guest, is_accepted=bool(ends))
+        memory.troubled[vmid] = replace(guest, since=since, is_accepted=bool(ends))
 
 
 def give_up_unwanted(memory: Memory, records: GuestRecords) -> None:

@@ -26,6 +26,8 @@ GATHERS_FOR: Final = timedelta(minutes=30)
 """Parts that fail within this time belong to the first message. Later ones are told."""
 SPREADS_EVERY: Final = timedelta(hours=2)
 MENDED_KEPT: Final = timedelta(days=3)
+_LONG_PATIENCE: Final = timedelta(hours=2)
+"""Such a patience does not begin again after each failed read, or restart of qlop."""
 
 
 def updated(before: ProtectionReport, sights: Sequence[Sight], now: datetime) -> ProtectionReport:
@@ -38,7 +40,9 @@ def updated(before: ProtectionReport, sights: Sequence[Sight], now: datetime) ->
 
     mended = {key: at for key, at in before.mended.items() if now - at < MENDED_KEPT}
     by_place = {(sight.protection, sight.node): sight for sight in sights}
-    for key, breakage in before.broken.items():
+    for key, breakage in before.breakages.items():
+        if not breakage.is_confirmed and breakage.fault.patience < _LONG_PATIENCE:
+            continue
         seen = by_place.get((breakage.protection, breakage.seen_on))
         if key in breakages or seen is None:
             continue
@@ -47,7 +51,7 @@ def updated(before: ProtectionReport, sights: Sequence[Sight], now: datetime) ->
             continue  # It is still broken, and has another problem now.
         if seen.is_hidden or parts & seen.undecided:
             breakages[key] = breakage
-        elif parts & seen.working:
+        elif parts & seen.working and breakage.is_confirmed:
             mended[key] = now
 
     for key, breakage in breakages.items():

@@ -54,7 +54,7 @@ class Look:
         if node is None or not node.online or 0 < node.uptime_s < BOOT_TIME.total_seconds():
             return False
         for seen in self.status.nodes:
-            if seen.name == name and seen.silent_service in {"pvedaemon", "pveproxy"}:
+            if seen.name == name and seen.silent_service not in {"", "pvestatd"}:
                 return False
         # Without pvestatd, a node has no uptime. In its first seconds it has none either.
         return node.has_report or any(n.name == name and n.hides_guests for n in self.status.nodes)

@@ -94,6 +94,7 @@ def _of_servers(report: RiskReport) -> Problems:
             topic=Topic.BACKUPS,
             proof=Proof.RISK,
             risk=first.kind.value,
+            parts=frozenset(str(guest.vmid) for guest in guests if not guest.is_expected),
         )
 
 
@@ -142,6 +143,7 @@ def _problem(
         is_unknown=kind in _UNREAD,
         part_of=(f"risk/{guest.vmid}/backup",) if is_unsaved and not is_about_job else (),
         risk=kind.value,
+        parts=frozenset(guest.detail.split(", ") if kind is RiskKind.DISK_LEFT_OUT else ()),
         accepted_as=guest.name_and_vmid,
         other_names=(guest.name, str(guest.vmid)),
     )

@@ -1,6 +1,6 @@
 """Judge the services that the guests of a site, or their protections, depend on.
 
-A dead pvedaemon, pveproxy or pvestatd hides guests, so ``features/oversight`` tells it as an outage.
+The services without which qlop can't see a node are part of ``pve/node_health.py``.
 """
 
 from collections.abc import Iterator, Mapping
@@ -42,8 +42,6 @@ _HARM: Final = {
     SCHEDULER: "The node starts no backup job and no replication.",
     HA_AGENT: "PVE HA can't start guests on this node, and may not recover those that it has.",
     HA_MANAGER: "The node can't take over as the manager of PVE HA.",
-    "corosync": "The node has no link to the cluster.",
-    "pve-cluster": "The node has no /etc/pve, so it can't start guests.",
     "sshd": "Replication to this node fails.",
     "qmeventd": "PVE does not clean up after a VM has shut down, and can't finish its reboot.",
     "lxcfs": "Containers can't read parts of /proc. Restart them after the service.",
@@ -51,6 +49,14 @@ _HARM: Final = {
     **dict.fromkeys(_CLOCKS, "The clock of the node drifts, and so do those of its containers."),
     **dict.fromkeys(_FIREWALLS, "The rules of the firewall are missing or outdated on this node."),
 }
+_DISARMED: Final = Fault(
+    subject="pve-ha",
+    cause="disarmed",
+    title="PVE HA is still disarmed.",
+    message="If a node fails, PVE HA recovers none of its guests.",
+    remedy="When the work on the cluster is over, run `ha-manager crm-command arm-ha` on a node.",
+    patience=timedelta(hours=4),
+)
 
 
 def check(look: Look) -> Iterator[Sight]:
@@ -70,9 +76,7 @@ def check(look: Look) -> Iterator[Sight]:
 
 def _used_units(observed: Observed, *, has_ha: bool) -> dict[NodeName, set[str]]:
     """Return the units that each node needs, without those of its clock."""
-    everywhere = {"pve-cluster", *_FIREWALLS}
-    if len(observed.nodes) > 1:
-        everywhere.add("corosync")
+    everywhere = {*_FIREWALLS}
     if has_ha:
         everywhere |= {HA_AGENT, HA_MANAGER}
     if _may_have_backup_jobs(observed):
@@ -185,12 +189,18 @@ def _armed_ha(observed: Observed) -> HaServices | None:
 
 def _of_manager(look: Look) -> Sight:
     observed = look.source.observed
+    if isinstance(observed.ha_services, Known) and not observed.ha_services.value.is_armed:
+        return Sight(
+            protection=Protection.SERVICES, faults=(_DISARMED,), undecided=frozenset({HA_MANAGER})
+        )
     services = _armed_ha(observed)
     if services is None or not any(map(look.can_ask, observed.nodes)):
         failure = observed.ha_services if isinstance(observed.ha_services, Unknown) else None
         return hidden(Protection.SERVICES, None, failure)
     if services.has_manager:
-        return Sight(protection=Protection.SERVICES, working=frozenset({HA_MANAGER}))
+        return Sight(
+            protection=Protection.SERVICES, working=frozenset({HA_MANAGER, _DISARMED.subject})
+        )
     fault = Fault(
         subject=HA_MANAGER,
         cause="no-manager",

@@ -1,0 +1,95 @@
+"""qlop names what fails on a node, and goes on with the rest of the cluster."""
+
+import pytest
+
+from tests.inherited.full_setup import all_endpoints
+from tests.inherited.site import adopted, watched
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
+
+
+@pytest.mark.parametrize("service", ["pve-cluster", "corosync", "pvedaemon", "pveproxy"])
+def test_crashed_guest_is_started_although_the_endpoint_is_broken(tmp_path, service):
+    with adopted(tmp_path, "files", "erp-app") as site, all_endpoints(site):
+        site.wait(30)
+        site.do(f"service pve1 {service} down", wait_s=5)
+        site.do("guest 104 crash", wait_s=90)
+        assert site.guest("erp-app").is_running, site.type("qlop status")
+        site.wait(270)
+
+        (message,) = site.told(f"The service {service} of node pve1")
+        assert not site.told("is offline") + site.told("cluster is unknown"), site.messages
+        assert f"`systemctl restart {service}` on pve1" in message
+        site.do(f"service pve1 {service} up", wait_s=180)
+
+        assert site.told(f"Resolved: The service {service}"), site.messages
+        assert not site.told("Guest files"), site.messages
+
+
+def test_node_without_its_link_is_called_off_only_when_it_stops_answering(tmp_path):
+    with watched(tmp_path, "erp-app") as site, all_endpoints(site):
+        site.do("node pve2 isolate", wait_s=180)
+        assert site.told("pve2 has lost its link"), site.messages
+        assert not site.told("is offline")
+
+        site.do("node pve2 down", wait_s=180)
+
+        assert site.told("erp-app (104) is on node pve2, which is offline"), site.messages
+        assert not site.told("Resolved")
+
+
+def test_only_endpoint_without_pve_cluster_is_named(tmp_path):
+    with watched(tmp_path, "erp-app") as site, all_endpoints(site, count=1):
+        site.wait(30)
+        site.do("service pve1 pve-cluster down", wait_s=150)
+
+        assert site.told("`systemctl restart pve-cluster` on pve1"), site.messages
+
+
+def test_report_that_stands_still_hides_no_crash(tmp_path):
+    with watched(tmp_path, "erp-app") as site:
+        site.do("service pve2 pvestatd down", wait_s=60)
+        site.do("guest 104 crash", wait_s=180)
+
+        assert site.told("The service pvestatd of node pve2"), site.messages
+        assert site.told("erp-app (104) is not running"), site.messages
+
+
+@pytest.mark.parametrize("enter", [watched, adopted])
+def test_reboot_is_sent_only_after_fifteen_minutes(tmp_path, enter):
+    with enter(tmp_path, "erp-app") as site:
+        site.wait(120)
+        site.forget_messages()
+        site.do("node pve2 shutdown", wait_s=720)
+        assert "erp-app" in site.type("qlop status").partition("DOWN")[2]
+        site.do("node pve2 up", wait_s=300)
+        assert site.messages == []
+
+        site.do("node pve2 shutdown", wait_s=1020)
+        assert site.told("It was shut down at")
+        site.do("node pve2 up", wait_s=300)
+
+        assert site.told("It was shut down with its node"), site.messages
+        assert not site.told("may be lost")
+
+
+def test_forgotten_disarming_of_ha_is_told(tmp_path):
+    with watched(tmp_path, "pacs") as site:
+        site.as_root(
+            "pvesh create /cluster/ha/status/disarm-ha --resource-mode freeze", wait_s=420
+        )
+        assert not site.told("still disarmed")
+        site.stop_daemon()
+        site.sleep_through(4 * 3600)
+        site.start_daemon()
+        site.wait(420)
+
+        assert site.told("still disarmed"), (
+            site.view().status.protections.breakages,
+            site.view().source.observed.ha_services,
+            site.messages,
+        )
+        (message,) = site.told("still disarmed")
+        assert "crm-command arm-ha" in message
+        site.as_root("pvesh create /cluster/ha/status/arm-ha", wait_s=420)
+        assert site.told("Resolved: PVE HA is still disarmed")
