@@ -1,9 +1,11 @@
 """qlop names what fails on a node, and goes on with the rest of the cluster."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.inherited.full_setup import all_endpoints
-from tests.inherited.site import adopted, watched
+from tests.inherited.site import adopted, part, watched
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
 
@@ -74,7 +76,9 @@ def test_reboot_is_sent_only_after_fifteen_minutes(tmp_path, enter):
 
 
 def test_forgotten_disarming_of_ha_is_told(tmp_path):
-    with watched(tmp_path, "pacs") as site:
+    spec = part("pacs")
+    spec = replace(spec, nodes=[replace(node, version="9.2.11") for node in spec.nodes])
+    with watched(tmp_path, spec=spec) as site:
         site.as_root(
             "pvesh create /cluster/ha/status/disarm-ha --resource-mode freeze", wait_s=420
         )
@@ -84,11 +88,6 @@ def test_forgotten_disarming_of_ha_is_told(tmp_path):
         site.start_daemon()
         site.wait(420)
 
-        assert site.told("still disarmed"), (
-            site.view().status.protections.breakages,
-            site.view().source.observed.ha_services,
-            site.messages,
-        )
         (message,) = site.told("still disarmed")
         assert "crm-command arm-ha" in message
         site.as_root("pvesh create /cluster/ha/status/arm-ha", wait_s=420)

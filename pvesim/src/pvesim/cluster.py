@@ -34,6 +34,7 @@ _LOOKUP_S = 6.15
 _CONNECT_S = 30.0
 """How long a proxy tries to connect to a node without a link."""
 
+_LINKS = frozenset({"corosync", "pve-cluster"})
 _METHODS = frozenset({"GET", "HEAD", "POST", "PUT", "DELETE"})
 
 _TOP = ("version", "cluster", "nodes", "storage", "access", "pools")
@@ -146,8 +147,11 @@ class Cluster:
         return found[0].protected or _node_for(*found, contacted) != contacted
 
     def _first_node(self) -> str:
+        for name, node in self.world.nodes.items():
+            if self.world.is_reachable(name) and _LINKS.isdisjoint(node.stopped_units):
+                return name
         names = list(self.world.nodes)
-        return next((name for name in names if self.world.is_reachable(name)), names[0])
+        return next(filter(self.world.is_reachable, names), names[0])
 
     def _check_reachable(self, contacted: str) -> None:
         if contacted not in self.world.nodes or not self.world.is_reachable(contacted):
@@ -217,7 +221,7 @@ class Cluster:
             raise ApiError(text, delay_s=_LOOKUP_S)
         # A stopped service ends the membership of a node, but not its network.
         stopped = world.nodes[node].stopped_units | world.nodes[contacted].stopped_units
-        if not world.is_linked(node) and stopped.isdisjoint({"corosync", "pve-cluster"}):
+        if not world.is_linked(node) and _LINKS.isdisjoint(stopped):
             raise ApiError("Connection timed out", status=595, empty=True, delay_s=_CONNECT_S)
         if node != contacted and not world.is_reachable(node):
             raise ApiError("Connection refused", status=595, empty=True)
