@@ -176,7 +176,7 @@ async def test_power_on_an_offline_node_is_unknown() -> None:
 
     assert powers(seen) == {100: Power.RUNNING, 101: Power.UNKNOWN}
     assert seen.guests[VmId(101)].config == before.guests[VmId(101)].config
-    assert asked == dict.fromkeys(IDLE, 1)
+    assert asked == dict.fromkeys(IDLE, 1) | {"/cluster/ha/status/manager_status": 1}
     assert (seen.complete, seen.nodes[PVE2].online) == (True, False)
     assert powers(back) == powers(before)
 

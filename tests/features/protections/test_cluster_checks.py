@@ -131,7 +131,7 @@ def test_single_node_with_a_vm_needs_only_some_services(units, firewall, told):
 
 @pytest.mark.parametrize(
     ("is_armed", "has_manager", "told"),
-    [(True, True, ["pve-ha-lrm@pve3"]), (True, False, ["pve-ha-crm"]), (False, False, [])],
+    [(True, True, ["pve-ha-lrm@pve3"]), (True, False, ["pve-ha-crm"]), (False, False, ["pve-ha"])],
 )
 def test_ha_service_that_runs_and_does_not_report_is_told(is_armed, has_manager, told):
     state = HaServices(is_armed=is_armed, has_manager=has_manager, working=frozenset(b.NODES[:2]))
