@@ -30,6 +30,7 @@ from qlop.features.oversight.run.snapshots import SnapshotLists
 from qlop.features.protections.plan.all_checks import new_checks
 from qlop.features.protections.run.watch import ProtectionWatch
 from qlop.features.restore_tests.show import in_daemon as restore_tests
+from qlop.features.risks.show import in_daemon as risks
 from qlop.features.software.run import round_file
 from qlop.features.software.show import in_daemon as software
 from qlop.features.survive.show import in_daemon as survive
@@ -157,7 +158,7 @@ FEATURES = (
     Feature("files", (), {}, None),
     Feature("images", (), {}, None),
     Feature("objects", (), {}, None),
-    Feature("risks", (), {}, None),
+    Feature("risks", risks.GAUGES, {}, None),
     Feature("oversight", (), {}, _oversight),
     Feature("protections", (), {}, _protections),
 )

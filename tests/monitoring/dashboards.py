@@ -8,6 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from qlop.model.status.topic import Topic
+
 DIRECTORY = Path(__file__).parents[2] / "grafana"
 SOURCE = {"type": "prometheus", "uid": "${datasource}"}
 COLUMNS = 24
@@ -17,11 +19,51 @@ Colors = Sequence[tuple[str, float | None]]
 """Each color, and the value at which it begins."""
 
 PLAIN: Colors = (("text", None),)
-BAD: Colors = (("green", None), ("red", 1))
-NOTABLE: Colors = (("green", None), ("orange", 1))
-FULL: Colors = (("green", None), ("orange", 0.85), ("red", 0.95))
+GOOD: Colors = (*PLAIN, ("green", 0))
+"""A panel without a value has the first color, so that one is never green."""
+BAD: Colors = (*GOOD, ("red", 1))
+NOTABLE: Colors = (*GOOD, ("orange", 1))
+FULL: Colors = (*GOOD, ("orange", 0.85), ("red", 0.95))
 SHARE = "percentunit"
 LAST = {"calcs": ["lastNotNull"], "fields": "", "values": False}
+OUTDATED_S = 300
+SEES = (
+    '(qlop_cluster_read{job="$job"} == 1'
+    f' and time() - qlop_last_observation_timestamp_seconds{{job="$job"}} < {OUTDATED_S})'
+)
+"""It has a series while a daemon reads the cluster. A standby has none."""
+
+
+def seen(query: str) -> str:
+    """Return a query that has no result while qlop can't see the cluster."""
+    return f"({query}) and on () {SEES}"
+
+
+def faults(query: str) -> str:
+    """Return a query for a number of faults, which is 0 only while qlop sees the cluster."""
+    return f"({query}) > 0 or {seen(query)}"
+
+
+def counted(series: str, proof: str = SEES) -> str:
+    """Return a query for the number of series, which is 0 only while ``proof`` has a result."""
+    return f"count(group without (instance) ({series})) or 0 * group({proof})"
+
+
+def problems(topic: Topic, proof: str = SEES) -> str:
+    return counted(f'qlop_problem{{job="$job",topic="{topic.value}"}}', proof)
+
+
+def guests(states: str) -> str:
+    return f'qlop_guest_state{{job="$job",state=~"{states}"}}'
+
+
+def usage(name: str) -> str:
+    """Return a figure of all guests. Unmanaged ones can share a name, so they get their VMID."""
+    names = '(qlop_guest_state{} and qlop_guest_state{service=""})'
+    unmanaged = (
+        f"qlop_unmanaged_guest_{name} * on (job, instance, vmid) group_left (guest) {names}"
+    )
+    return f"max by (guest, mountpoint) (qlop_guest_{name}{{}} or {unmanaged})"
 
 
 def panel(
@@ -59,10 +101,9 @@ def panel(
 def number(
     title: str, query: str, colors: Colors = PLAIN, unit: str = "none", words: Sequence[str] = ()
 ) -> Json:
-    """Return a panel with one number, or with one of ``words`` for 0 and 1."""
+    """Return a panel with one number, or with one of ``words`` for 0, 1 and so on."""
     options = {"reduceOptions": LAST, "colorMode": "value", "graphMode": "none"}
     found = panel("stat", title, {title: query}, unit, colors, **options)
-    # Without this, a missing value would have the color of 0: green.
     unknown = {"match": "null", "result": {"text": "unknown", "color": "text"}}
     mappings: list[Json] = [{"type": "special", "options": unknown}]
     if words:
@@ -80,7 +121,7 @@ def plot(title: str, unit: str, queries: Mapping[str, str]) -> Json:
 
 def bars(title: str, legend: str, query: str, unit: str = SHARE, colors: Colors = FULL) -> Json:
     options = {"reduceOptions": LAST, "orientation": "horizontal", "displayMode": "basic"}
-    found = panel("bargauge", title, {legend: query}, unit, colors, **options)
+    found = panel("bargauge", title, {legend: seen(query)}, unit, colors, **options)
     # Grafana hides the legend of a single bar, but not its display name.
     found["fieldConfig"]["defaults"]["displayName"] = legend.replace(
         "{{", "${__field.labels."
@@ -104,12 +145,13 @@ def table(title: str, labels: str, query: str) -> Json:
 def placed(rows: Sequence[Sequence[Json]], selector: str) -> Iterator[Json]:
     top = 0
     for row in rows:
-        width, height = COLUMNS // len(row), 4 if row[0]["type"] == "stat" else 8
+        height = 4 if row[0]["type"] == "stat" else 8
         for column, found in enumerate(row):
             targets = [
                 {**one, "expr": one["expr"].replace("{}", selector)} for one in found["targets"]
             ]
-            position = {"x": column * width, "y": top, "w": width, "h": height}
+            left, right = column * COLUMNS // len(row), (column + 1) * COLUMNS // len(row)
+            position = {"x": left, "y": top, "w": right - left, "h": height}
             yield {**found, "targets": targets, "gridPos": position}
         top += height
 
@@ -145,35 +187,49 @@ def dashboard(name: str, variables: Mapping[str, str], *rows: Sequence[Json]) ->
 
 
 JOB = {"job": "qlop_build_info"}
-FILE_SYSTEMS = "qlop_guest_filesystem_used_bytes{} / qlop_guest_filesystem_size_bytes{}"
+FILE_SYSTEMS = f"{usage('filesystem_used_bytes')} / {usage('filesystem_size_bytes')}"
+BACKUP_AGES = "time() - max by (guest) (qlop_guest_newest_backup_timestamp_seconds{})"
 STORAGES = "qlop_storage_used_bytes{} / qlop_storage_size_bytes{}"
 STORAGE = "{{storage}} {{node}}"
 FIRING = 'ALERTS{alertstate="firing",alertname=~"Qlop.*"'
 LAST_SEEN = number(
     "Time since the cluster was read",
     "time() - max(qlop_last_observation_timestamp_seconds{} > 0)",
-    (("green", None), ("red", 300)),
+    (*PLAIN, ("red", OUTDATED_S)),
     "s",
+)
+RUNS = number(
+    "Daemon",
+    f"0 * group({SEES}) or group(up{{}} == 1) or vector(2)",
+    BAD,
+    words=("runs", "can't see the cluster", "down"),
 )
 
 CLUSTER = dashboard(
     "cluster",
     JOB,
     [
-        number("Guests down", "sum(qlop_guest_down{})", BAD),
-        number("Nodes down", "sum(qlop_node_down{})", BAD),
-        number("Guests running", "sum(qlop_guest_running{})"),
+        RUNS,
         number(
-            "Guests with backup problems",
-            'sum(qlop_guests_backup{job="$job",state!~"good|undeclared"})',
-            BAD,
+            "Guests down", counted(guests("down"), f"{SEES} unless on () {guests('unknown')}"), BAD
         ),
-        number("Approvals waiting", "max(qlop_approvals_wanted{})", NOTABLE),
+        number("Nodes down", faults("sum(max by (node) (qlop_node_down{}))"), BAD),
+        number("Guests working", counted(guests("works"))),
         LAST_SEEN,
     ],
     [
+        number("Outages and their risks", problems(Topic.OUTAGES), BAD),
+        number(
+            "Backup problems", problems(Topic.BACKUPS, seen("qlop_backups_checked{} == 1")), BAD
+        ),
+        number("Approvals waiting", problems(Topic.APPROVALS), NOTABLE),
+        number("Holds and warnings", problems(Topic.HOLDS), NOTABLE),
+        number("Problems of qlop", problems(Topic.DAEMON), BAD),
+    ],
+    [
+        table("Problems", "topic, code, subject", "qlop_problem{}"),
+        table("Guests that are down or unknown", "guest, node, state", guests("down|unknown")),
         table("Alerts", "alertname, severity, guest, node, storage", FIRING + "}"),
-        table("Guests that are down", "guest, service", "qlop_guest_down{} == 1"),
     ],
     [
         plot("CPU of nodes", SHARE, {"{{node}}": "qlop_node_cpu_ratio{}"}),
@@ -200,37 +256,51 @@ CLUSTER = dashboard(
         plot("Used space of storages", SHARE, {STORAGE: STORAGES}),
     ],
     [
-        bars("Busiest guests (CPU)", "{{guest}}", "topk(10, qlop_guest_cpu_ratio{})"),
+        bars("Busiest guests (CPU)", "{{guest}}", f"topk(10, {usage('cpu_ratio')})"),
         bars("Fullest file systems", "{{guest}} {{mountpoint}}", f"topk(10, {FILE_SYSTEMS})"),
         bars(
             "Longest time since a backup",
             "{{guest}}",
-            "topk(10, time() - (qlop_guest_backup_timestamp_seconds{} > 0))",
+            f"topk(10, {BACKUP_AGES})",
             "s",
             (("blue", None),),
         ),
     ],
 )
 
+
+def has_state(states: str) -> str:
+    return f'group(qlop_guest_state{{job="$job",guest="$guest",state=~"{states}"}})'
+
+
+STATES = ("works", "off", "interrupted", "down")
+STATE = number(
+    "State",
+    seen(" or ".join(f"{value} * {has_state(state)}" for value, state in enumerate(STATES))),
+    (*GOOD, ("text", 1), ("orange", 2), ("red", 3)),
+    words=STATES,
+)
+IS_DOWN = f"{has_state('down')} or 0 * {has_state('works|off|interrupted')}"
+
 GUEST = dashboard(
     "guest",
-    {**JOB, "guest": 'qlop_guest_ready{job="$job"}'},
+    {**JOB, "guest": 'qlop_guest_state{job="$job"}'},
     [
-        number("Down", "max(qlop_guest_down{})", BAD, words=("no", "yes")),
-        number("Health checks", "1 - min(qlop_guest_healthy{})", BAD, words=("pass", "fail")),
-        number("Manifest", "1 - min(qlop_guest_ready{})", NOTABLE, words=("matches", "differs")),
+        STATE,
         number(
-            "Time since the last backup",
-            "time() - max(qlop_guest_backup_timestamp_seconds{} > 0)",
-            unit="s",
+            "Health checks", faults("1 - min(qlop_guest_healthy{})"), BAD, words=("pass", "fail")
         ),
+        number(
+            "Manifest", seen("1 - min(qlop_guest_ready{})"), NOTABLE, words=("matches", "differs")
+        ),
+        number("Time since the last backup", seen(f"min({BACKUP_AGES})"), unit="s"),
     ],
     [
-        plot("CPU", SHARE, {"used": "qlop_guest_cpu_ratio{}"}),
+        plot("CPU", SHARE, {"used": usage("cpu_ratio")}),
         plot(
             "Memory (of a VM: with its file cache)",
             "bytes",
-            {"used": "qlop_guest_memory_used_bytes{}", "size": "qlop_guest_memory_bytes{}"},
+            {"used": usage("memory_used_bytes"), "size": usage("memory_bytes")},
         ),
         plot("File systems", SHARE, {"{{mountpoint}}": FILE_SYSTEMS}),
     ],
@@ -238,10 +308,11 @@ GUEST = dashboard(
         plot(
             "Outages and maintenance",
             "bool_yes_no",
-            {"down": "qlop_guest_down{}", "{{reason}}": "qlop_guest_maintenance{}"},
+            {"down": IS_DOWN, "{{reason}}": "qlop_guest_maintenance{}"},
         ),
+        table("Problems", "topic, code", 'qlop_problem{job="$job",subject="$guest"}'),
         table("Alerts", "alertname, severity, mountpoint", FIRING + ',guest="$guest"}'),
-        table("Location", "service, type, node, vmid", "qlop_guest_info{}"),
+        table("Location", "service, type, node, vmid", "qlop_guest_state{}"),
     ],
 )
 
@@ -254,11 +325,16 @@ DAEMON = dashboard(
     "daemon",
     JOB,
     [
-        number("Daemon", "1 - max(up{})", BAD, words=("runs", "down")),
-        number("Changes", "max(qlop_stalled{})", BAD, words=("possible", "stalled")),
-        number("Journal", "max(qlop_journal_failing{})", BAD, words=("works", "fails")),
-        number("Tripped fuses", "max(qlop_fuses_blown{})", BAD),
-        number("API endpoints down", "sum(1 - qlop_api_endpoint_up{})", NOTABLE),
+        RUNS,
+        number(
+            "Cycles",
+            faults("max(qlop_stalled{} and qlop_leading{} == 1) or max(qlop_stalled{})"),
+            BAD,
+            words=("work", "stalled"),
+        ),
+        number("Journal", faults("max(qlop_journal_failing{})"), BAD, words=("works", "fails")),
+        number("Tripped fuses", faults("max(qlop_fuses_blown{})"), BAD),
+        number("API endpoints down", faults("sum(1 - qlop_api_endpoint_up{})"), NOTABLE),
         LAST_SEEN,
     ],
     [

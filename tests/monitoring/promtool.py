@@ -65,10 +65,12 @@ def _value(name: str, found: Scrape) -> str:
     return f"{found[name] - (BEGAN.timestamp() if '_timestamp_' in name else 0):f}"
 
 
-def check(directory: Path, *cases: Mapping[str, Any]) -> None:
+def check(
+    directory: Path, *cases: Mapping[str, Any], rules: Sequence[Path] = (RULES_FILE,)
+) -> None:
     """Run tests that have the same step."""
     file = directory / "tests.yaml"  # JSON is YAML.
-    content = {"rule_files": [str(RULES_FILE)], "evaluation_interval": cases[0]["interval"]}
+    content = {"rule_files": [*map(str, rules)], "evaluation_interval": cases[0]["interval"]}
     file.write_text(json.dumps({**content, "tests": cases}))
     done = subprocess.run(
         ["promtool", "test", "rules", file], capture_output=True, check=False, text=True

@@ -78,6 +78,9 @@ def test_outage_reaches_probes_people_and_dashboards(hospital: Monitored, guide:
     wait_until(lambda: daemon.get("/cluster-ok") == (200, "ok\n"))
     assert guide.run(shell, "/cluster-ok") == "ok\n"
     assert json.loads(guide.run(shell, "/targets"))[0]["labels"]["guest"] == "db"
+    guests = ("db", "web")
+    wait_until(lambda: servers.query("qlop_backups_checked == 1"))
+    empty_before = set(empty_queries(servers, guests))  # The outage makes some values unknown.
 
     for command in (f"guest {WEB} load disk 97", f"lock {WEB} backup"):
         site.do(command)
@@ -97,10 +100,11 @@ def test_outage_reaches_probes_people_and_dashboards(hospital: Monitored, guide:
     wait_until(lambda: servers.query('patients{guest="db",service="db",job="qlop-guests"} == 7'))
     pushes = hospital.kuma.requests
     wait_until(lambda: "/api/push/hush?status=down&msg=Node+pve3+is+offline." in pushes[-1][0])
-    guests = ("db", "web")
-    wait_until(
-        lambda: not empty_queries(servers, guests), why=lambda: empty_queries(servers, guests)
-    )
+
+    def always_empty() -> set[str]:
+        return empty_before.intersection(empty_queries(servers, guests))
+
+    wait_until(lambda: not always_empty(), why=always_empty)
 
     site.do("node pve3 up")
     servers.wait_for("resolved", "QlopGuestDown", guest="lab")

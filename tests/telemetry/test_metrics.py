@@ -89,6 +89,9 @@ def test_status_is_published() -> None:
 
     metrics.publish(STATUS, queued=7, journal_error="full")
 
+    unknown = (
+        'qlop_guest_state{{guest="{}",node="pve1",service="{}",state="unknown",type="",vmid="{}"}}'
+    )
     assert changes(before, metrics) == {
         "qlop_last_observation_timestamp_seconds": AT.timestamp(),
         'qlop_problem{code="cluster-unreadable",subject="cluster",topic="outages"}': 1,
@@ -104,6 +107,8 @@ def test_status_is_published() -> None:
         "qlop_guests_drifted": 2,
         'qlop_guests_held{reason="locked"}': 2,
         "qlop_guests_unmanaged": 1,
+        **{unknown.format(name, "web", 110): 1 for name in "abcd"},
+        unknown.format("mail (101)", "", 101): 1,
         'qlop_guest_ready{guest="a",service="web"}': 1,
         **{f'qlop_guest_ready{{guest="{name}",service="web"}}': 0 for name in "bcd"},
         **{f'qlop_guest_held{{guest="{name}",reason="locked",service="web"}}': 1 for name in "bc"},

@@ -31,6 +31,11 @@ def _nodes_down(status: Status) -> Series:
 _of_nodes = of_each("node", ("node",), lambda status: (((one.name,), one) for one in status.nodes))
 
 GAUGES = (
+    single(
+        "cluster_read",
+        "1 while qlop reads the whole cluster, and the cluster has a quorum. With 0, `qlop_problem` is incomplete.",
+        lambda status: status.is_read,
+    ),
     single("cluster_quorate", "1 while the cluster has a quorum.", lambda status: status.quorate),
     single(
         "cluster_quorum_lost",

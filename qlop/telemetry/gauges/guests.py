@@ -41,6 +41,24 @@ def _info(status: Status) -> Series:
             yield (guest.name, guest.service, guest.node or "", str(guest.vmid), kind), 1
 
 
+def _own_labels(guest: GuestRecord) -> tuple[str, str]:
+    return guest.name, guest.declared.service if guest.declared else ""
+
+
+def _states(status: Status) -> Series:
+    for guest in GuestRecords(status):
+        known = guest.in_pve or guest.declared
+        kind = known.kind.name.lower() if known and known.kind else ""
+        place = guest.node or "", str(guest.vmid or "")
+        yield (*_own_labels(guest), *place, kind, guest.state.value), 1
+
+
+def _newest_backups(status: Status) -> Series:
+    for guest in GuestRecords(status):
+        if guest.backup is not None and guest.backup.newest_at is not None:
+            yield _own_labels(guest), timestamp(guest.backup.newest_at)
+
+
 def _labels(guest: GuestRecord) -> tuple[str, str]:
     return guest.short_name, str(guest.vmid)
 
@@ -137,6 +155,20 @@ GAUGES = (
         "Always 1, for each guest that exists. `type` is `vm` or `container`.",
         (*GUEST, "node", "vmid", "type"),
         _info,
+    ),
+    StatusGauge(
+        "guest_state",
+        "Always 1, for each guest. `state` is `works`, `down`, `interrupted`, `off` or `unknown`."
+        " Without a manifest, `guest` is `NAME (VMID)`, and `service` is empty.",
+        (*GUEST, "node", "vmid", "type", "state"),
+        _states,
+    ),
+    StatusGauge(
+        "guest_newest_backup_timestamp_seconds",
+        "Time of the newest usable backup of each guest in `qlop_guest_state`, from any job; no"
+        " series if none is known.",
+        GUEST,
+        _newest_backups,
     ),
     StatusGauge(
         "guest_down",

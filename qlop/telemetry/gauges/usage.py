@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from qlop.model.observed.usage import DAY_S, FileSystem, Load, VmDetails
+from qlop.model.status.guest_record import GuestRecords
 from qlop.model.status.status import Status
 from qlop.text.gauge import GUEST, StatusGauge, of_each
 
@@ -26,6 +27,22 @@ def _file_systems(status: Status) -> Iterator[tuple[tuple[str, ...], FileSystem]
             yield (*labels, found.mountpoint), found
 
 
+def _unmanaged_loads(status: Status) -> Iterator[tuple[tuple[str, str], Load]]:
+    for guest in GuestRecords(status).others():
+        if guest.vmid is not None and (load := status.usage.guests.get(guest.vmid)):
+            yield (guest.short_name, str(guest.vmid)), load
+
+
+def _unmanaged_file_systems(status: Status) -> Iterator[tuple[tuple[str, ...], FileSystem]]:
+    for labels, load in _unmanaged_loads(status):
+        for found in load.file_systems:
+            yield (*labels, found.mountpoint), found
+
+
+_of_unmanaged = of_each("unmanaged_guest", ("guest", "vmid"), _unmanaged_loads)
+_of_unmanaged_file_systems = of_each(
+    "unmanaged_guest_filesystem", ("guest", "vmid", "mountpoint"), _unmanaged_file_systems
+)
 _of_guests = of_each("guest", GUEST, _loads)
 _of_vms = of_each("guest", GUEST, _vms)
 _of_file_systems = of_each("guest_filesystem", (*GUEST, "mountpoint"), _file_systems)
@@ -63,6 +80,31 @@ GAUGES = (
     ),
     _of_file_systems(
         "used_bytes", "Used space of a file system in the guest.", lambda found: found.used_bytes
+    ),
+    _of_unmanaged(
+        "cpu_ratio",
+        "CPU usage of a running guest without a manifest, 0 to 1.",
+        lambda load: load.cpu,
+    ),
+    _of_unmanaged(
+        "memory_bytes",
+        "Memory of a running guest without a manifest.",
+        lambda load: load.memory_bytes,
+    ),
+    _of_unmanaged(
+        "memory_used_bytes",
+        "Used memory of a guest without a manifest. For a VM this includes its file cache.",
+        lambda load: load.memory_used_bytes,
+    ),
+    _of_unmanaged_file_systems(
+        "size_bytes",
+        "Size of a file system in a guest without a manifest.",
+        lambda found: found.total_bytes,
+    ),
+    _of_unmanaged_file_systems(
+        "used_bytes",
+        "Used space of a file system in a guest without a manifest.",
+        lambda found: found.used_bytes,
     ),
     _of_nodes("cpu_ratio", "CPU usage of the node, 0 to 1.", lambda load: load.cpu),
     _of_nodes(

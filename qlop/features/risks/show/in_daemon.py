@@ -19,6 +19,7 @@ from qlop.model.status.problem import Problem, Problems, Proof
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
 from qlop.model.status.waits import UnreadBackups, need_in
+from qlop.text.gauge import single
 
 _UNREAD: Final = frozenset({RiskKind.BACKUP_UNKNOWN, RiskKind.JOB_UNKNOWN, RiskKind.UNREAD})
 _IN_BACKUP_STATE: Final = frozenset(
@@ -157,6 +158,16 @@ def is_complete(status: Status) -> bool:
         or report.is_reading
         or any(risk.kind in _UNREAD and not risk.is_lasting for risk in report.risks)
     )
+
+
+GAUGES = (
+    single(
+        "backups_checked",
+        "1 while qlop has checked the backups of all guests.",
+        is_complete,
+        after="guests_backup",
+    ),
+)
 
 
 class Checked:
