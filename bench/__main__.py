@@ -44,6 +44,7 @@ PARTS = {
     "placement": "placement against OR-tools; 3,000 guests on 32 nodes",
     "plan_profile": "where `qlop plan` without a daemon spends its CPU time",
     "recovery": "minutes until a service works again, with qlop and by hand, in simulated time",
+    "rehearsal": "the plans for the failure of each node, beside the other work of a daemon",
     "status": "`qlop status` without a daemon, against `qlop plan`",
 }
 """The title of each part. Its module has a function ``measure``, which returns a row or rows."""
@@ -70,6 +71,7 @@ def main() -> None:
             | "makespan"
             | "peers"
             | "plan_profile"
+            | "rehearsal"
             | "status" as name,
             *sizes,
         ]:
@@ -97,7 +99,7 @@ def main() -> None:
         case []:
             _all()
         case _:
-            sized = "adoption GUESTS... | makespan GUESTS... | commands GUESTS ROUNDS | edited_plan GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | plan_profile GUESTS ROUNDS | status GUESTS ROUNDS | idle GUESTS | images MIB | against CHECKOUT [GUESTS] | old_journal CHECKOUT"
+            sized = "adoption GUESTS... | makespan GUESTS... | commands GUESTS ROUNDS | edited_plan GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | plan_profile GUESTS ROUNDS | rehearsal GUESTS... | status GUESTS ROUNDS | idle GUESTS | images MIB | against CHECKOUT [GUESTS] | old_journal CHECKOUT"
             raise SystemExit(f"usage: scripts/bench [{' | '.join(PARTS)} | {sized}]")
 
 

@@ -294,6 +294,7 @@ class Daemon:
         parts.warn_early()
         parts.cycle_runner.features.lists_backups = True
         parts.cycle_runner.features.report_risks()
+        parts.tasks.append(parts.cycle_runner.features.rehearsals(parts.triggers.request_cycle))
         try:
             await parts.run(on_cycle=partial(self._on_cycle, parts), on_error=self._on_error)
         finally:

@@ -3,9 +3,11 @@
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from functools import partial
 from operator import is_
 from typing import Self
 
+from qlop.controller.background import Silent, Task
 from qlop.controller.early_warnings.next_start import NextStartCheck
 from qlop.features.backups.plan import backup_status
 from qlop.features.backups.run.past_damage import PastDamage
@@ -24,7 +26,7 @@ from qlop.features.risks.plan.outside_backups import OutsideBackups
 from qlop.features.risks.plan.report import without_manifests
 from qlop.features.risks.run.backup_caveats import BackupCaveats
 from qlop.features.risks.run.check import RiskCheck
-from qlop.features.risks.run.kept_rehearsal import Rehearse
+from qlop.features.risks.run.kept_rehearsal import Rehearse, no_rehearsal
 from qlop.features.survive.plan.causes import with_causes
 from qlop.features.survive.plan.outlook_check import OutlookCheck
 from qlop.features.survive.run.failover_watch import FailoverWatch
@@ -77,7 +79,7 @@ class CycleFeatures:
     """None unless ``report_risks`` was called."""
     protections: ProtectionWatch | None = None
     """The same."""
-    rehearse: Rehearse = lambda _source, _plan: {}
+    rehearse: Rehearse = no_rehearsal
     """Plans the failure of each node, for the risks."""
     add_watched: Callable[[Status, PlanInput], Status] = lambda status, _: status
     """Adds the unmanaged guests that are down. Only the daemon follows them."""
@@ -98,6 +100,12 @@ class CycleFeatures:
         """Add the risks of all guests to each status, also without manifests."""
         self.risks = RiskCheck(self.rehearse)
         self.protections = self.protections or ProtectionWatch(new_checks(reads_smart=False))
+
+    def rehearsals(self, request_cycle: Callable[[str], None]) -> Task:
+        """Return the task that takes the rehearsals of a large site out of the cycles."""
+        assert self.risks is not None, "the risks are reported"
+        self.risks.rehearsal.has_task = True
+        return Silent(partial(self.risks.rehearsal.run, partial(request_cycle, "rehearsal ended")))
 
     def reads_without_manifests(self) -> WantedReads | None:
         """Return what the status needs if there are no manifests, None if it needs nothing."""

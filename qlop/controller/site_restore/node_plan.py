@@ -5,7 +5,7 @@ PVE can't show these guests, so the plan uses the journal. The planner compares 
 order after the move.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
 
@@ -21,7 +21,7 @@ from qlop.controller.site_restore.stranded import Stranded
 from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource, Identity
 from qlop.model.guest.guest import Power
 from qlop.model.guest.means import Means
-from qlop.model.ids import GuestName, NodeName, StorageId, VmId
+from qlop.model.ids import GuestName, NodeName, StorageId
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.observed.state import BackupContent
 from qlop.model.orders.orders import Restore
@@ -41,17 +41,10 @@ from qlop.rules.stops import memory
 class NodePlan(SitePlan):
     """The plan for a node whose guests are not missing, because PVE has their configurations."""
 
-    def __init__(
-        self,
-        source: PlanInput,
-        cycle: Plan | None,
-        wishes: Wishes,
-        ha_choices: Mapping[VmId, NodeName] | None = None,
-    ) -> None:
-        """Plan all guests. A rehearsal assumes ``ha_choices``: the nodes that PVE HA will take."""
+    def __init__(self, source: PlanInput, cycle: Plan | None, wishes: Wishes) -> None:
         assert wishes.node is not None, "the plan is for one node"
         self.node: NodeName = wishes.node
-        self._cycle, self._ha_choices = cycle, ha_choices or {}
+        self._cycle = cycle
         self._left_off = cycle.left_off if cycle is not None else {}
         self._staying: set[GuestName] = set()
         self._by_ha: dict[GuestName, Comeback] = {}
@@ -110,7 +103,7 @@ class NodePlan(SitePlan):
         return None
 
     @override
-    def _prepare(self) -> None:
+    def _prepare(self) -> Iterator[None]:
         builder, records = self.builder, dict(self.source.history.last_known)
         if self._cycle is not None and self._cycle.seen is not None:
             records |= {known.vmid: known for known in self._cycle.seen.guests}
@@ -128,26 +121,27 @@ class NodePlan(SitePlan):
         for stranded in guests:  # PVE HA takes its memory first, whatever the plan says.
             if row := ha_guests.recovery(builder, stranded, self.ha_nodes(stranded)):
                 self._by_ha[stranded.name] = row
+            if stranded.guest.ha_state:
+                yield
 
     def ha_nodes(self, stranded: Stranded) -> tuple[NodeName, ...]:
         """Return the nodes on which PVE HA may try to start a guest."""
-        if stranded.guest.vmid in self._ha_choices:
-            return (self._ha_choices[stranded.guest.vmid],)
         return ha_guests.nodes_of(self.source.observed, stranded)
 
     def _gone(self, stranded: Stranded) -> VanishedGuest:
         return VanishedGuest(guest=stranded.known, since=self.source.now)
 
     @override
-    def _finish(self) -> None:
+    def _finish(self) -> Iterator[None]:
         unmanaged = (stranded for stranded in self.stranded.values() if stranded.want is None)
         ways = {Way.RESTORE, Way.BUILD, Way.EMPTY}
         wanted = self.source.desired.guests
         new = [wanted[row.name] for row in self.guests if row.way in ways and not row.stays]
-        self.others = tuple(
-            self._unmanaged.out_of_the_way(stranded, self._row(stranded), new)
-            for stranded in unmanaged
-        )
+        others = []
+        for stranded in unmanaged:
+            others.append(self._unmanaged.out_of_the_way(stranded, self._row(stranded), new))
+            yield
+        self.others = tuple(others)
 
     @override
     def _is_meant(self, want: DesiredGuest) -> bool:

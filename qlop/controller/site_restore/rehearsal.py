@@ -1,44 +1,97 @@
 """Make the plan of ``qlop restore --node`` for each node while it still works."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import product
 from math import prod
 from typing import Final
 
+from typing_extensions import override
+
 from qlop.controller.site_restore import new_home, without_node
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.site_plan import Wishes
+from qlop.controller.site_restore.stranded import Stranded
 from qlop.model.ids import NodeName, VmId
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.site_restore import Comeback, Rehearsal, Way
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.site_restore import Comeback, RehearsalSteps, Way
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 HA_OUTCOMES_MAX: Final = 16
 """Each costs a plan. With more, the memory of a guest is reserved on each node that PVE HA may take."""
 
 
-def rehearse(source: PlanInput, cycle: Plan | None) -> Rehearsal:
+class _BuilderWithoutQuestions(PlanBuilder):
+    @override
+    def ask(self, more: Questions) -> None:
+        """Collect nothing, because a rehearsal reads nothing."""
+
+
+class _RehearsedPlan(NodePlan):
+    """A plan that is complete only after the caller has run its ``steps``."""
+
+    _builder_class = _BuilderWithoutQuestions
+
+    def __init__(
+        self,
+        source: PlanInput,
+        cycle: Plan | None,
+        node: NodeName,
+        ha_choices: Mapping[VmId, NodeName],
+        backup_rows: dict[VmId, Comeback],
+    ) -> None:
+        """Assume that PVE HA takes ``ha_choices``. The plans of a node share ``backup_rows``."""
+        self._ha_choices, self._backup_rows = ha_choices, backup_rows
+        super().__init__(source, cycle, Wishes(node=node))
+
+    @override
+    def _take(self, steps: Iterator[None]) -> None:
+        self.steps = steps
+
+    @override
+    def ha_nodes(self, stranded: Stranded) -> tuple[NodeName, ...]:
+        if stranded.guest.vmid in self._ha_choices:
+            return (self._ha_choices[stranded.guest.vmid],)
+        return super().ha_nodes(stranded)
+
+    @override
+    def _backup_row(self, stranded: Stranded) -> Comeback:
+        vmid = stranded.guest.vmid
+        if vmid not in self._backup_rows:
+            self._backup_rows[vmid] = super()._backup_row(stranded)
+        return self._backup_rows[vmid]
+
+
+def rehearse(source: PlanInput, cycle: Plan | None) -> RehearsalSteps:
     """Return the plan for each guest of a working node, from the data that the status has."""
     source = without_node.with_answers(source, cycle)
     nodes = {guest.node for guest in source.observed.guests.values()}
     rows: dict[VmId, Comeback] = {}
     for node in sorted(filter(source.observed.is_online, nodes)):
-        rows |= _of_node(without_node.after_failure(source, node), cycle, node)
+        rows |= yield from _of_node(without_node.after_failure(source, node), cycle, node)
     return rows
 
 
-def _of_node(source: PlanInput, cycle: Plan | None, node: NodeName) -> dict[VmId, Comeback]:
+def _of_node(source: PlanInput, cycle: Plan | None, node: NodeName) -> RehearsalSteps:
     """Return the worst row of each guest, whichever nodes PVE HA chooses."""
-    plans = [NodePlan(source, cycle, Wishes(node=node))]
-    if outcomes := _ha_outcomes(plans[0]):
-        plans = [NodePlan(source, cycle, Wishes(node=node), choices) for choices in outcomes]
+    backup_rows: dict[VmId, Comeback] = {}
+    plan = _RehearsedPlan(source, cycle, node, {}, backup_rows)
+    yield from plan.steps
+    outcomes = _ha_outcomes(plan)
+    if not outcomes:
+        return _rows_of(plan)
     rows: dict[VmId, Comeback] = {}
-    for plan in plans:
-        for row, stranded in plan.rows():
-            if not stranded.has_left:
-                vmid = stranded.guest.vmid
-                rows[vmid] = _worse(rows.get(vmid, row), row)
+    for choices in outcomes:
+        plan = _RehearsedPlan(source, cycle, node, choices, backup_rows)
+        yield from plan.steps
+        for vmid, row in _rows_of(plan).items():
+            rows[vmid] = _worse(rows.get(vmid, row), row)
     return rows
+
+
+def _rows_of(plan: NodePlan) -> dict[VmId, Comeback]:
+    return {stranded.guest.vmid: row for row, stranded in plan.rows() if not stranded.has_left}
 
 
 def _ha_outcomes(plan: NodePlan) -> list[Mapping[VmId, NodeName]]:

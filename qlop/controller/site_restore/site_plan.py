@@ -72,10 +72,12 @@ class Wishes:
 class SitePlan:
     """How each guest comes back, in the order of the work."""
 
+    _builder_class = PlanBuilder
+
     def __init__(self, source: PlanInput, cycle: Plan | None, wishes: Wishes) -> None:
         """Plan with the data and the plan of a ``cycle``. A watcher has no such plan."""
         self.source, self.wishes = source, wishes
-        self.builder = builder = PlanBuilder(source)
+        self.builder = builder = self._builder_class(source)
         unrecorded = cycle.seen if cycle is not None else None
         newly_vanished = unrecorded.vanished if unrecorded is not None else ()
         self.vanished: dict[ReplicaId, VanishedGuest] = {
@@ -94,24 +96,42 @@ class SitePlan:
         builder.ask(Questions(vmid_uses=True, archived=True))
         self.without_manifest = deleted_guests.without_manifest(builder)
         """The newest backups of lost guests that this plan can't bring back."""
-        self._prepare()
+        self.guests: tuple[Comeback, ...] = ()
+        self.questions = Questions()
+        self._take(self._steps())
+
+    def _take(self, steps: Iterator[None]) -> None:
+        """Make the whole plan now."""
+        for _ in steps:
+            pass
+
+    def _steps(self) -> Iterator[None]:
+        """Make the plan, and yield after each guest."""
+        builder = self.builder
+        yield from self._prepare()
         wanted = [want for want in by_priority(self.source.desired) if self._is_meant(want)]
-        rows = {want.name: self._comeback(want) for want in wanted}
+        rows = {}
+        for want in wanted:
+            rows[want.name] = self._comeback(want)
+            yield
         for want in wanted:  # As in a cycle, restores get their room first.
             if rows[want.name].way in {Way.BUILD, Way.EMPTY}:
                 rows[want.name] = self._placed(want, rows[want.name])
+                yield
         self.guests = tuple(rows.values())
-        self._finish()
+        yield from self._finish()
         self.has_gap |= self.source.history.is_gap_confirmed and any(
             map(self._is_in_doubt, wanted)
         )
         self.questions = builder.questions.joined(builder.capacity.questions())
 
-    def _prepare(self) -> None:
+    def _prepare(self) -> Iterator[None]:
         """Adjust the builder before the first guest is planned. Missing guests need nothing."""
+        yield from ()
 
-    def _finish(self) -> None:
+    def _finish(self) -> Iterator[None]:
         """Plan what gets the room that the managed guests have left."""
+        yield from ()
 
     def ordered(self, want: DesiredGuest) -> Restore | None:
         """Return the order of an earlier run that still waits to restore a guest."""

@@ -1,6 +1,6 @@
 """Describe how the guests of a lost site or node come back."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import Enum
@@ -147,6 +147,9 @@ class OutsideBackup:
 
 Rehearsal = Mapping[VmId, Comeback]
 """The plan for each guest, if its node died now."""
+
+RehearsalSteps = Generator[None, None, Rehearsal]
+"""Makes a rehearsal, and yields after each guest, so that other work can run in between."""
 
 Restorable = Mapping[str, Sequence[OfferedDump]]
 """The dumps of each DatabaseDump of a guest."""

@@ -19,7 +19,7 @@ class RiskCheck:
     """The last report, and the data for which it is valid."""
 
     def __init__(self, rehearse: Rehearse) -> None:
-        self._rehearsal = KeptRehearsal(rehearse)
+        self.rehearsal = KeptRehearsal(rehearse)
         self._has_ha = True
         """After the first report, PVE HA is read only if it has guests."""
         self.awaits_backups = False
@@ -47,7 +47,7 @@ class RiskCheck:
             why = "; ".join(observed.gaps) or "the cluster could not be read completely"
             return RiskReport(unread=why)
         down = {one.vmid for one in status.watched.guests} if status.watched else set()
-        rehearsal = self._rehearsal.current(source, plan)
+        rehearsal = self.rehearsal.current(source, plan)
         made_from = (
             rehearsal,
             down,

@@ -1,19 +1,53 @@
-"""Keep the plans for the failure of each node, until their inputs change."""
+"""Keep the plans for the failure of each node, and make them again when their inputs change.
 
+A daemon rehearses a large site beside its cycles, a few guests at a time. A thread would share the
+interpreter's lock with each cycle, and so slow it down.
+"""
+
+import asyncio
 from collections.abc import Callable
 from datetime import datetime, timedelta
 
-from qlop.model.orders.active_orders import in_force
+from qlop.features.risks.run.rehearsal_inputs import RehearsalInputs, unknown_rows, valid_rows
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.site_restore import Rehearsal
-from qlop.model.units import GIB
+from qlop.model.plan.site_restore import Rehearsal, RehearsalSteps
 
-Rehearse = Callable[[PlanInput, Plan | None], Rehearsal]
+Rehearse = Callable[[PlanInput, Plan | None], RehearsalSteps]
 """The planner of ``qlop restore --node``, which features may not import."""
 
+SMALL_SITE = 40
+"""Up to this number of guests, the rehearsal is short enough to be part of the cycle."""
+STEPS_AT_ONCE = 10
+REST_S = 0.002
+"""The time for other work after these steps. Without it, threads would rarely get the lock."""
 PAUSE_PER_GUEST = timedelta(milliseconds=100)
-SMALL_SITE = 100
-"""On a site with more guests, something changes in each cycle. So the plans get a pause."""
+"""On a large site, something changes in each cycle. So the rehearsals get a pause."""
+SHORT_PAUSE_PER_GUEST = timedelta(milliseconds=10)
+"""The pause while the status lacks a valid plan."""
+
+
+def no_rehearsal(_source: PlanInput, _cycle: Plan | None) -> RehearsalSteps:
+    """Plan no guest."""
+    yield from ()
+    return {}
+
+
+def at_once(steps: RehearsalSteps) -> Rehearsal:
+    """Return the result of a rehearsal, without a rest."""
+    while (rows := _advance(steps)) is None:
+        pass
+    return rows
+
+
+def _advance(steps: RehearsalSteps) -> Rehearsal | None:
+    """Take some steps, and return the result if they were the last ones."""
+    try:
+        for _ in range(STEPS_AT_ONCE):
+            next(steps)
+    except StopIteration as end:
+        rows: Rehearsal = end.value
+        return rows
+    return None
 
 
 class KeptRehearsal:
@@ -21,45 +55,57 @@ class KeptRehearsal:
 
     def __init__(self, rehearse: Rehearse) -> None:
         self._rehearse = rehearse
-        self._inputs: tuple[object, ...] = ()
-        self._paused_at: datetime | None = None
+        self.has_task = False
+        """Whether somebody calls ``run``. A command waits for the plans instead."""
+        self._inputs: RehearsalInputs | None = None
         self._rows: Rehearsal = {}
+        self._requests: asyncio.Queue[RehearsalInputs] = asyncio.Queue()
+        self._is_working = self._is_awaited = False
+        self._began_at: datetime | None = None
+        self._error: Exception | None = None
 
     def current(self, source: PlanInput, cycle: Plan | None) -> Rehearsal:
         """Return the plan for each guest. It is the same object while nothing changes."""
-        observed = source.observed
-        pause = PAUSE_PER_GUEST * max(0, len(observed.guests) - SMALL_SITE)
-        if self._paused_at is not None and abs(source.now - self._paused_at) < pause:
+        if error := self._error:
+            self._error = None
+            raise error
+        inputs = RehearsalInputs.of(source, cycle)
+        if inputs == self._inputs:
             return self._rows
-        inputs = _inputs_of(source, cycle)
-        if inputs != self._inputs:
-            self._inputs, self._rows = inputs, self._rehearse(source, cycle)
-            self._paused_at = source.now if observed.listed_backups is not None else None
-        return self._rows
+        if not self.has_task or len(source.observed.guests) <= SMALL_SITE:
+            self._inputs, self._rows = inputs, at_once(self._rehearse(source, cycle))
+            return self._rows
+        if self._inputs is None:
+            rows = unknown_rows(source.observed)
+        else:
+            rows = valid_rows(self._rows, self._inputs, inputs)
+        self._is_awaited = rows != self._rows
+        if self._is_due(source):
+            self._is_working = True
+            self._began_at = source.now if source.observed.listed_backups is not None else None
+            self._requests.put_nowait(inputs)
+        return rows
 
+    def _is_due(self, source: PlanInput) -> bool:
+        if self._is_working:
+            return False
+        if self._began_at is None:
+            return True
+        per_guest = SHORT_PAUSE_PER_GUEST if self._is_awaited else PAUSE_PER_GUEST
+        return abs(source.now - self._began_at) >= per_guest * len(source.observed.guests)
 
-def _inputs_of(source: PlanInput, cycle: Plan | None) -> tuple[object, ...]:
-    observed = source.observed
-    return (
-        source.desired.revision,
-        in_force(source.orders, source.now),
-        source.history.last_known,
-        cycle.left_off if cycle is not None else None,
-        observed.guests,
-        [(node.online, node.maintenance, node.memory_bytes) for node in observed.nodes.values()],
-        {
-            place: (seen.active, seen.free_bytes // GIB)
-            for place, seen in observed.storages.items()
-        },
-        observed.listed_backups,
-        observed.opened_backups,
-        observed.hidden_backups,
-        observed.disabled_storages,
-        observed.storage_servers,
-        observed.reused_vmids,
-        observed.replication,
-        observed.offers,
-        observed.own_rights,
-        observed.node_limits,
-        observed.ha_services,
-    )
+    async def run(self, request_cycle: Callable[[], None]) -> None:
+        """Make the plans that the cycles ask for, until this is cancelled."""
+        while True:
+            inputs = await self._requests.get()
+            try:
+                steps = self._rehearse(inputs.source, inputs.cycle)
+                while (rows := _advance(steps)) is None:  # noqa: ASYNC110 - this is the work
+                    await asyncio.sleep(REST_S)
+            except Exception as error:  # noqa: BLE001 - it fails the next cycle, not the daemon
+                self._error = error
+            else:
+                self._inputs, self._rows = inputs, rows
+                if self._is_awaited:
+                    request_cycle()
+            self._is_working = False
