@@ -31,7 +31,7 @@ class _BuilderWithoutQuestions(PlanBuilder):
 class _RehearsedPlan(NodePlan):
     """A plan that is complete only after the caller has run its ``steps``."""
 
-    _builder_class = _BuilderWithoutQuestions
+    _builder_class: type[PlanBuilder] = _BuilderWithoutQuestions
 
     def __init__(
         self,

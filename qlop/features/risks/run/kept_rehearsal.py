@@ -76,7 +76,7 @@ class KeptRehearsal:
             self._inputs, self._rows = inputs, at_once(self._rehearse(source, cycle))
             return self._rows
         if self._inputs is None:
-            rows = unknown_rows(source.observed)
+            rows: Rehearsal = unknown_rows(source.observed)
         else:
             rows = valid_rows(self._rows, self._inputs, inputs)
         self._is_awaited = rows != self._rows
