@@ -1,6 +1,6 @@
 """Give a node that was shut down, and its guests, the time of a reboot before anybody is told.
 
-PVE leaves the same traces for Reboot and for Shutdown.
+PVE runs the same tasks for Reboot and for Shutdown.
 """
 
 from collections.abc import Collection

@@ -152,6 +152,10 @@ class Observer:
             await self._read_privileges()
         now = self._clock.now()
         listings = await api_reads.listings(self._api, self._shell)
+        if await self._still_reports.are_from_cut_off_node(self._api, listings, now):
+            listings = await api_reads.listings(
+                self._api, self._shell
+            )  # The client leaves it now.
         gaps: list[str] = []  # What could not be read, for people. The steps below add to it.
         rows = _rows(listings, gaps)
         if rows is None:

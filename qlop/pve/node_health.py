@@ -10,6 +10,7 @@ from qlop.model.observed.node import LOST_LINK, ObservedNode
 from qlop.model.reading import Known
 from qlop.ports import Json, PortError
 from qlop.pve.parsers.parse_resources import parse_cluster_status
+from qlop.pve.parsers.payload import rows_of
 
 _NOT_CONNECTED = 595
 """From this status on, an error is that of the way to a service."""
@@ -42,6 +43,8 @@ def reply_of(result: Json | PortError) -> NodeReply:
         return NodeReply.SILENT
     if any(text in result.message for text in _WITHOUT_CLUSTER_FILES):
         return NodeReply.NO_CLUSTER_FILES
+    if "no quorum" in result.message:
+        return NodeReply.NO_QUORUM
     if result.status >= _NOT_CONNECTED:
         return NodeReply.NOT_PASSED_ON
     return NodeReply.REFUSES
@@ -55,6 +58,25 @@ def reply_to_status(result: Json | PortError) -> NodeReply:
     if not isinstance(status, Known):
         return NodeReply.REFUSES
     return NodeReply.WORKS if status.value.quorate else NodeReply.NO_QUORUM
+
+
+def true_quorum(ha_status: Json | PortError) -> bool | None:
+    """Return whether a node has a quorum by the status of PVE HA, None if that does not show it.
+
+    After a stop of corosync, the status of the cluster goes on showing a quorum, because pvedaemon
+    caches it. This answer is not cached, and needs no guest in PVE HA.
+    """
+    if isinstance(ha_status, list):
+        for row in ha_status:
+            if isinstance(row, dict) and row.get("type") == "quorum":
+                return row.get("quorate") in (1, "1")
+    return None
+
+
+def without_quorum(status: Json) -> Json:
+    """Return such an outdated status of the cluster as it should be."""
+    rows = rows_of(status)
+    return [{**row, "quorate": 0} if "quorate" in row else {**row} for row in rows]
 
 
 def failed_part(node: ObservedNode, daemon: NodeReply, proxy: NodeReply) -> str:

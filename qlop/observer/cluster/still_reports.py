@@ -4,9 +4,14 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from qlop.model.observed.node import REPORT_STILL_MAX
-from qlop.ports import Json
+from qlop.model.reading import Known
+from qlop.ports import Json, PveApi
+from qlop.pve.node_health import true_quorum
 from qlop.pve.parsers.payload import Row
+from qlop.pve.reads import api_reads, migration
+from qlop.pve.reads.api_reads import Listings
 
+TIMEOUT_S = 5.0
 _REPORTED = ("node", "qemu", "lxc")
 
 
@@ -28,6 +33,19 @@ class StillReports:
                 report = str(row.get("node")), uptime
                 self._since[report] = before.get(report, now)
         return [node for (node, _), at in self._since.items() if now - at >= REPORT_STILL_MAX]
+
+    async def are_from_cut_off_node(self, api: PveApi, listings: Listings, now: datetime) -> bool:
+        """Return whether the reports of all other nodes are missing, because corosync has stopped."""
+        listed = listings.resources.value if isinstance(listings.resources, Known) else None
+        if not isinstance(listed, list):
+            return False
+        nodes = [row for row in listed if isinstance(row, dict) and row.get("type") == "node"]
+        states = [row.get("status") for row in without_reports(nodes, self.nodes_in(nodes, now))]
+        if "unknown" not in states or states.count("online") > 1 or len(states) == 1:
+            return False
+        answer = await api_reads.read(api, migration.ha_status(), TIMEOUT_S)
+        quorum = true_quorum(answer.value) if isinstance(answer, Known) else None
+        return quorum is False
 
 
 def without_reports(rows: Sequence[Row], nodes: Sequence[Json]) -> list[Row]:

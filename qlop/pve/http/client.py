@@ -34,7 +34,7 @@ from qlop.pve.http.answer import TOO_LARGE, HttpAnswer, NoAnswerError, UnsentErr
 from qlop.pve.http.endpoints import REST_MAX_S, Endpoints
 from qlop.pve.http.mask_answer import AnswerMasker
 from qlop.pve.http.reader import Reader
-from qlop.pve.node_health import NodeReply, reply_of, reply_to_status
+from qlop.pve.node_health import NodeReply, reply_of, reply_to_status, true_quorum, without_quorum
 from qlop.pve.parsers import parse_resources
 from qlop.settings.connections import ApiSettings
 
@@ -57,6 +57,7 @@ SEARCH_PAUSE_S = 5.0
 HEAD_START_S = 1.0
 """How long a new client asks only its first endpoint, which may be a dead node."""
 _STATUS_ROUTE = read_calls.cluster_status().route
+_HA_STATUS = PveCall(method=Method.GET, route="/cluster/ha/status/current")
 
 CallHook = Callable[[str, Method, int, float], None]
 """Receives route, method, HTTP status (0: no answer) and seconds of each request."""
@@ -105,6 +106,8 @@ class ProxmoxerApi(PveApi):
         self._has_choice = len(settings.endpoints) > 1
         self._was_status_asked = False
         self._searched_at = -math.inf
+        self._doubted: set[str] = set()
+        """The endpoints whose other answers have shown no quorum, whatever their status says."""
         self._has_quorum = False
         """Whether the last search found an endpoint with a quorum."""
         self._searches: set[asyncio.Event] = set()
@@ -224,7 +227,7 @@ class ProxmoxerApi(PveApi):
     async def _check_endpoint(self, result: Json | PortError) -> None:
         """Ask for the status after the failure of a service. It may be that of another node."""
         is_recent = self._monotonic() - self._searched_at < SEARCH_PAUSE_S
-        if not (reply_of(result).has_arrived or is_recent):
+        if reply_of(result) not in {NodeReply.WORKS, NodeReply.REFUSES} and not is_recent:
             with suppress(PortError):
                 await self._search_quorum()
 
@@ -357,12 +360,26 @@ class ProxmoxerApi(PveApi):
             self._trial = trial
         try:
             result = await self._send(authority, call, timeout_s)
+            if call.route == _STATUS_ROUTE and (authority in self._doubted or call.endpoint_of):
+                result = await self._verified(authority, result)
             self._note(authority, call, result)
         finally:
             trial.set()
             if self._trial is trial:
                 self._trial = None
         return result
+
+    async def _verified(self, authority: str, status: Json | PortError) -> Json | PortError:
+        """Return the status of the cluster, without a quorum that the node has lost."""
+        if isinstance(status, PortError) or not _is_quorate(status):
+            return status
+        has_quorum = true_quorum(await self._send(authority, _HA_STATUS, OTHER_STATUS_S))
+        if has_quorum is False:
+            self._doubted.add(authority)
+            return without_quorum(status)
+        if has_quorum:
+            self._doubted.discard(authority)
+        return status
 
     def _note(self, authority: str, call: PveCall, result: Json | PortError) -> None:
         """Note whether the endpoint has answered, and whether it has a quorum. Log changes."""
@@ -374,6 +391,9 @@ class ProxmoxerApi(PveApi):
                 errors = self.endpoints.errors()
                 log.warning("PVE API does not answer; pausing calls", error=errors)
             return
+        quorum = true_quorum(result) if call.route == _HA_STATUS.route else None
+        if reply_of(result) is NodeReply.NO_QUORUM or quorum is False:
+            self._doubted.add(authority)
         if call.route == _STATUS_ROUTE:
             self.endpoints.note_quorum(authority, now, quorate=_is_quorate(result))
         if call.route == _STATUS_ROUTE and not isinstance(result, PortError):

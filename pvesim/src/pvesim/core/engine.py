@@ -265,6 +265,11 @@ class World:
                 given += third
         return 2 * given > total
 
+    @property
+    def has_stale_members(self) -> bool:
+        """Return whether the viewer has lost corosync. Its API goes on listing the last members."""
+        return bool(self.viewer) and "corosync" in self.nodes[self.viewer].stopped_units
+
     def seems_quorate(self) -> bool:
         """Return the result of ``check_cfs_quorum`` in ``PVE/Cluster.pm``, which is a second late."""
         return self.is_quorate() or self.is_quorate(ago_s=_ATTRIBUTES_S)

@@ -28,7 +28,7 @@ def cluster_status(call: Call) -> Json:
                 "name": world.spec.name,
                 "version": len(world.nodes),
                 "nodes": len(world.nodes),
-                "quorate": 1 if world.is_quorate() else 0,
+                "quorate": 1 if world.is_quorate() or world.has_stale_members else 0,
             }
         )
     rows += [
@@ -38,7 +38,7 @@ def cluster_status(call: Call) -> Json:
             "name": node.name,
             "nodeid": node.node_id if len(world.nodes) > 1 else 0,
             "ip": node.api_ip or node.ip,
-            "online": 1 if world.is_online(node.name) else 0,
+            "online": 1 if world.is_online(node.name) or world.has_stale_members else 0,
             "local": 1 if node.name == call.contacted else 0,
             "level": "",
         }

@@ -133,7 +133,7 @@ def node_rows(call: Call) -> Iterator[Row]:
 def node_row(world: World, name: str, *, full: bool) -> Row:
     """Return a node's row in the list of nodes."""
     node = world.nodes[name]
-    online = world.is_online(name)
+    online = world.is_online(name) or world.has_stale_members
     row: Row = {
         "id": f"node/{name}",
         "node": name,
