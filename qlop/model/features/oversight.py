@@ -125,6 +125,8 @@ class WatchReport:
     """Since when qlop waits for the agent of a running VM, which has answered before."""
     unanswered: frozenset[VmId] = frozenset()
     """The running VMs whose agent has never answered, as far as qlop remembers."""
+    without_sizes: tuple[VmId, ...] = ()
+    """The VMs whose agent answers, and does not tell how full their file systems are."""
     stuck: Mapping[VmId, datetime] = field(default_factory=dict)
     """Since when a guest has a lock without a task."""
     names: Mapping[VmId, str] = field(default_factory=dict)

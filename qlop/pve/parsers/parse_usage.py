@@ -63,11 +63,15 @@ def parse_guest_load(payload: Json, vmid: int) -> list[Load]:
 
 @reading_of("file systems")
 def parse_file_systems(payload: Json) -> tuple[FileSystem, ...]:
-    """Return the file systems in ``GET …/agent/get-fsinfo``, the largest ones if there are many.
+    """Return the file systems in ``GET …/agent/get-fsinfo``, the fullest ones if there are many.
 
-    A device with several mount points is returned once, with the shortest one.
+    A device with several mount points is returned once, with the shortest one. The result is
+    empty for an agent that lacks this command, or that tells no sizes.
     """
-    rows = rows_of(row_of(payload).get("result"))
+    result = row_of(payload).get("result")
+    if _lacks_command(result):
+        return ()
+    rows = rows_of(result)
     devices: dict[str, FileSystem] = {}
     for row in sorted(rows, key=lambda row: len(text(row, "mountpoint"))):
         if text(row, "type").lower() in _ALWAYS_FULL:
@@ -76,8 +80,17 @@ def parse_file_systems(payload: Json) -> tuple[FileSystem, ...]:
         for found in _file_system(path, integer(row, "used-bytes"), integer(row, "total-bytes")):
             devices.setdefault(text(row, "name", path), found)
     by_path = {found.mountpoint: found for found in devices.values()}
-    largest = sorted(by_path, key=lambda path: -by_path[path].total_bytes)[:FILE_SYSTEMS_MAX]
-    return tuple(by_path[path] for path in sorted(largest))
+    fullest = sorted(by_path, key=lambda path: -by_path[path].used_share)[:FILE_SYSTEMS_MAX]
+    return tuple(by_path[path] for path in sorted(fullest))
+
+
+def _lacks_command(result: Json) -> bool:
+    """Return whether an agent refuses a command for good. A frozen one uses the same class."""
+    if not isinstance(result, dict) or "error" not in result:
+        return False
+    error = row_of(result["error"])
+    is_refused = text(error, "class") in {"CommandNotFound", "CommandDisabled"}
+    return is_refused and "frozen" not in text(error, "desc")
 
 
 def _file_system(mountpoint: str, used: int, total: int) -> tuple[FileSystem, ...]:

@@ -143,6 +143,11 @@ class CrashLog:
                 kept.append(crash)
         self.memory.crashes = kept
 
+    def forget_deleted(self) -> None:
+        """Forget the stops of the guests that no longer exist."""
+        for vmid in self._stops.keys() - self.memory.guests.keys():
+            del self._stops[vmid]
+
     def note_running(self, vmid: VmId) -> None:
         """Note the end of a stop. The task of its start may appear only in the next cycle."""
         if self.memory.at is not None:

@@ -1,4 +1,4 @@
-"""Find what qlop can't see of unmanaged guests."""
+"""Find what qlop can't see of guests."""
 
 from collections.abc import Collection
 
@@ -9,7 +9,7 @@ from qlop.model.reading import Known
 
 
 def note(memory: Memory, guests: Collection[ObservedGuest], observed: Observed) -> None:
-    """Note the limits. One ends only if all guests were read, so that it is told once."""
+    """Note the limits for unmanaged guests. One ends only if all guests were read, so that it is told once."""
     rights = observed.own_rights
     if rights is None:
         return
@@ -29,3 +29,13 @@ def note(memory: Memory, guests: Collection[ObservedGuest], observed: Observed) 
     if len(read) == len(guests) and not observed.disabled:
         memory.unseen.difference_update(found)
     memory.unseen.update(one for one, is_unseen in found.items() if is_unseen)
+
+
+def note_sizes(memory: Memory, observed: Observed) -> None:
+    """Note the VMs whose free space is unknown. Only an answer of the agent changes that."""
+    for vmid, details in observed.usage.details.items():
+        if details.file_systems:
+            memory.without_sizes.discard(vmid)
+        elif details.agent_answers:
+            memory.without_sizes.add(vmid)
+    memory.without_sizes = {vmid for vmid in memory.without_sizes if vmid in memory.guests}

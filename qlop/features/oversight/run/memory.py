@@ -74,6 +74,8 @@ class Memory:
     """The replicas whose guests were down when somebody deleted them."""
     pools: tuple[DamagedPool, ...] = ()
     unseen: set[Unseen] = field(default_factory=set)
+    without_sizes: set[VmId] = field(default_factory=set)
+    """The VMs whose agent has last answered without the size of any file system."""
 
     def trouble_of(self, vmid: VmId) -> Trouble | None:
         """Return why a guest does not work, None if nothing is known against it."""

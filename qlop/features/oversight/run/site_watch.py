@@ -81,6 +81,7 @@ class SiteWatch:
             former_names=identities.former_names(self._memory),
             pools=memory.pools,
             pool_healths=dict(self._pools.healths),
+            without_sizes=tuple(sorted(memory.without_sizes)),
             unseen=tuple(limit for limit in Unseen if limit in memory.unseen),
         )
         status = last_names.in_status(status, self._names)
@@ -107,6 +108,7 @@ class SiteWatch:
             self._stops.note_ended(task, source)
         self._note_running_tasks(observed)
         moved_guests.note(self._memory, source)
+        limits.note_sizes(self._memory, observed)
         accepted = [order for order in status.orders if isinstance(order, Accept)]
         self._pools.accepted = accepted
         wishes.note_accepted(self._memory, accepted, source.now)
@@ -178,6 +180,7 @@ class SiteWatch:
             memory.note(guests[vmid], troubled.trouble, troubled.since, troubled.task)
         wishes.note_starts_by_hand(memory, guests, status)
         self._stops.note_guests(guests, source)
+        self._crashes.forget_deleted()
         self._agents.note_guests(guests, source.observed, source.now)
         self._locked = [guest for guest in guests.values() if guest.lock]
         others = [guests[guest.vmid] for guest in status.unmanaged if guest.vmid in guests]

@@ -1,9 +1,10 @@
 """Make problems of damaged pools, and of what qlop can't see."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from qlop.model.features.oversight import MISSING_POOL, DamagedPool, Unseen, pool_key
+from qlop.model.messages.text import names_text
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import NOTE, Delay, Problem, Problems, Proof
 from qlop.model.status.status import Status
@@ -48,12 +49,40 @@ def problems(status: Status) -> Problems:
             proof=Proof.CLUSTER,
             is_news=True,
         )
+    if names := _without_sizes(status):
+        yield Problem(
+            key=f"{NOTE}file-systems",
+            code="not-watched",
+            need=Need.INFO,
+            title=f"qlop can't see {_unseen_space(names)}.",
+            message=f"These VMs have a guest agent that reports no sizes: {', '.join(names)}.",
+            remedy="Update the guest agent, and allow its command guest-get-fsinfo."
+            " If that is not possible, watch this space with another tool.",
+            topic=Topic.DAEMON,
+            delay=Delay.SLOW,  # The first round of questions takes minutes.
+            proof=Proof.CLUSTER,
+            is_news=True,
+            parts=frozenset(map(str, report.without_sizes)),
+        )
 
 
 def unseen_text(status: Status) -> str:
     """Return what qlop can't see in one sentence, empty if there is nothing."""
-    found = "; ".join(_UNSEEN[one][0] for one in _unseen(status))
+    limits = [_UNSEEN[one][0] for one in _unseen(status)]
+    if names := _without_sizes(status):
+        limits.append(_unseen_space(names))
+    found = "; ".join(limits)
     return found and f"qlop can't see: {found}."
+
+
+def _without_sizes(status: Status) -> list[str]:
+    """Return the names of the VMs whose agent reports no sizes of file systems."""
+    vmids = [vmid for vmid in status.seen.without_sizes if vmid in status.guests]
+    return [status.guests[vmid].name or str(vmid) for vmid in vmids]
+
+
+def _unseen_space(names: Sequence[str]) -> str:
+    return f"the free space in {names_text(names)}"
 
 
 def _unseen(status: Status) -> Iterator[Unseen]:
