@@ -351,7 +351,10 @@ class Observer:
         self._privileges_due = self._clock.now() + self._options.refresh_period
         given = await api_reads.ask(self._api, read_calls.permissions(), parse.parse_propagation)
         if isinstance(given, Known):
+            before = self._rights
             self._rights = TokenRights.of(given.value, version=())
+            if before is not None and before.by_path != self._rights.by_path:
+                await self._answers.note_new_rights()
             self._missing_privilege = assemble.lacks_privilege(self._rights.by_path)
         version = await api_reads.ask(self._api, read_calls.version(), parse.parse_version)
         if isinstance(version, Known):

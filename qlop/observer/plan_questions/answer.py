@@ -134,6 +134,10 @@ class AnswerReader:
         """Read the backups again in the next observation, because they may have changed."""
         self._archives.forget()
 
+    async def note_new_rights(self) -> None:
+        """Note that the API token may now see other backups."""
+        await self._archives.discard()
+
     def forget_idle_nodes(self) -> None:
         """Note that the cluster could not be read, so a node may have been away."""
         self._archives.idle.forget()

@@ -83,6 +83,12 @@ class ArchiveReader:
         """Read the lists again when a plan needs them next."""
         self._is_outdated = True
 
+    async def discard(self) -> None:
+        """Drop the lists for the status. PVE has filtered them by earlier privileges."""
+        await self.close()
+        self.listed = None
+        self._is_outdated = True
+
     async def close(self) -> None:
         """Cancel the current read."""
         if self._reading is not None:
