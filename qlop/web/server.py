@@ -162,6 +162,8 @@ def _guard(find_caller: page.FindCaller) -> Callable[..., Awaitable[web.StreamRe
             and caller.right is not Right.OPERATE
         ):
             response = text_answer(f"The token of {caller.name} has the right `read` only.\n", 403)
+        elif (request.content_length or 0) > BODY_BYTES_MAX:
+            response = text_answer("This request is too large.\n", 413)
         else:
             try:
                 response = await handler(request)

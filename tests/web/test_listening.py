@@ -88,3 +88,16 @@ def test_idle_connections_do_not_prevent_requests() -> None:
                 assert response.status == 200
 
     serve(Port(address=Address(host="127.0.0.1", port=0)), use)
+
+
+def test_body_that_is_announced_as_too_large_is_refused_before_it_arrives(tmp_path: Path) -> None:
+    path = tmp_path / "qlop.sock"
+
+    async def use(listener: Listener) -> None:
+        await wait_until_listening(listener)
+        reader, writer = await asyncio.open_unix_connection(path)
+        writer.write(b"POST /keep HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000000\r\n\r\n")
+        assert b" 413 " in await reader.readline()
+        writer.close()
+
+    serve(LocalSocket(path=path, group="no-such-group"), use)
