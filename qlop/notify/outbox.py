@@ -20,6 +20,8 @@ NOTICES_MAX: Final = 10_000
 """More notices are not kept for a destination that is down. Its next message has their number."""
 ENDS_KEPT: Final = timedelta(days=3)
 """No news is about an older incident."""
+_BELOW_EACH_LEVEL: Final = -1
+"""A problem that was sent with this level is sent again, because it seems to be worse."""
 
 _REMEMBERED: Final = {
     table.GUESTS: CRASHES_OFTEN,
@@ -135,12 +137,17 @@ class Outbox(BaseModel):
         self.ends = {key: at for key, at in self.ends.items() if now - at <= ENDS_KEPT}
 
     def follow(self, watcher: "Outbox") -> None:
-        """Note the past incidents that a watcher has delivered. Open outages are sent again."""
+        """Go on from what a watcher has delivered. An open outage is sent again, or resolved."""
         undelivered = {notice.problem.key for notice in watcher.notices}
         for key, notice in watcher.reported.items():
-            is_past = notice.problem.is_news or key.startswith(CRASHES_OFTEN)
-            if is_past and key not in undelivered:
+            if key in undelivered:
+                continue
+            if notice.problem.is_news or key.startswith(CRASHES_OFTEN):
                 self.reported[key] = notice
+            elif notice.problem.topic is Topic.OUTAGES:
+                told = replace(notice.problem, level=_BELOW_EACH_LEVEL)
+                self.reported[key] = replace(notice, problem=told, remedies=None)
+        self.notices = [notice for notice in watcher.notices if notice.ended_at is not None]
         self.ends = {key: at for key, at in watcher.ends.items() if key not in undelivered}
 
     def add_first_risks(self, summary: Collection[Notice], risks: Collection[Notice]) -> None:

@@ -129,3 +129,21 @@ def test_daemon_whose_disk_turns_read_only_leaves_the_lease(tmp_path, monkeypatc
         assert "Read-only" in health.why_not_ready(site.view())
         assert len(site.titles("Read-only")) == 1
         assert site.guest("erp-app").is_running
+
+
+@pytest.mark.parametrize("ended_s", [20, 80])
+def test_alarm_of_a_watcher_is_resolved_by_the_managing_daemon(tmp_path, ended_s):
+    with adopted(tmp_path, "erp-app") as site:
+        site.stop_daemon()
+        (tmp_path / "state" / "notifications.json").unlink(missing_ok=True)
+        site.is_watched = True
+        site.start_daemon()
+        site.do("node pve3 down", wait_s=200)
+        assert site.told("pve3 is offline")
+        site.do("node pve3 up", wait_s=ended_s)
+        site.stop_daemon()
+        site.is_watched = False
+        site.start_daemon()
+        site.wait(300)
+
+        assert len(site.told("Resolved: Node pve3 is offline")) == 1, site.messages
