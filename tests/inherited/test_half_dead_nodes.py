@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from qlop.model.orders.orders import Restore
 from tests.inherited.full_setup import all_endpoints
 from tests.inherited.site import adopted, part, watched
 
@@ -92,3 +93,13 @@ def test_forgotten_disarming_of_ha_is_told(tmp_path):
         assert "crm-command arm-ha" in message
         site.as_root("pvesh create /cluster/ha/status/arm-ha", wait_s=420)
         assert site.told("Resolved: PVE HA is still disarmed")
+
+
+def test_finished_restore_is_no_new_order_while_the_cluster_is_unknown(tmp_path):
+    with adopted(tmp_path, "erp-app") as site, all_endpoints(site, count=1):
+        site.type("qlop restore erp-app --swap --yes --wait")
+        site.wait(30)
+        site.do("service pve1 pve-cluster down", wait_s=60)
+
+        assert not site.view().status.is_read
+        assert not [order for order in site.view().status.orders if isinstance(order, Restore)]

@@ -5,7 +5,9 @@ from collections.abc import Mapping
 from qlop.controller.manifests.active import ActiveManifests
 from qlop.controller.status import cycle_warnings, status, working
 from qlop.controller.status.status import with_progress
-from qlop.model.ids import CycleId, SubjectId
+from qlop.model.ids import CycleId, OrderId, SubjectId
+from qlop.model.orders.active_orders import in_force
+from qlop.model.orders.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.status.status import NodeStatus, Status, SubjectStatus
@@ -17,6 +19,16 @@ class StatusBuilder:
     def __init__(self) -> None:
         self._subjects: tuple[SubjectStatus, ...] = ()
         """The guests of the last plan, without the progress of their actions."""
+        self._used: set[OrderId] = set()
+        """The orders that the last complete observation has shown to be carried out."""
+
+    def _orders(self, source: PlanInput) -> tuple[Order, ...]:
+        """Return the open orders. One that was carried out stays so while its guest is unknown."""
+        unused = status.orders(source)
+        if source.observed.complete:
+            active = in_force(source.orders, source.now)
+            self._used = {order.id for order in active} - {order.id for order in unused}
+        return tuple(order for order in unused if order.id not in self._used)
 
     def build(
         self,
@@ -65,7 +77,7 @@ class StatusBuilder:
             gaps=observed.gaps,
             skipped=observed.skipped,
             usage=observed.usage,
-            orders=status.orders(source),
+            orders=self._orders(source),
             by_hand=plan.by_hand,
             keeping=plan.keeping,
             timed_snapshots=plan.timed_snapshots,
