@@ -206,7 +206,7 @@ def _without_room(report: RiskReport) -> list[str]:
     for guest in report.losses:
         if guest.lacks_room:
             names.setdefault(guest.node, []).append(guest.name)
-    return [f"no room for {names_text(names[node])} if {node} fails" for node in sorted(names)]
+    return [f"no node can run {names_text(names[node])} if {node} fails" for node in sorted(names)]
 
 
 def _also(parts: Sequence[str], shown: int) -> str:

@@ -21,6 +21,6 @@ def test_guest_on_a_bridge_of_one_node_has_no_place(tmp_path: Path) -> None:
         with served.run_daemon(site) as daemon:
             served.wait_until(daemon.is_converged)
 
-            assert "no room for pacs if pve1 fails" in daemon.get("/status?as=text")[1]
+            assert "no node can run pacs if pve1 fails" in daemon.get("/status?as=text")[1]
             assert "no bridge vmbr7" in " ".join(daemon.get("/status/all?as=text")[1].split())
             served.wait_until(lambda: "no bridge vmbr7" in daemon.get("/page/overview")[1])
