@@ -70,6 +70,8 @@ class OfflineNodeWatch:
         if observed.guests is self._guests:
             return
         self._guests = observed.guests
+        if observed.complete:
+            self._running.intersection_update(observed.guests)
         for vmid, guest in observed.guests.items():
             if guest.power in {Power.RUNNING, Power.PAUSED}:
                 self._running.add(vmid)

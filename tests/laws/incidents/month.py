@@ -4,6 +4,7 @@
 
 Each day has a job in the web interface and an accident. pvesim runs all the time. The daemon is
 stopped in the calm hours between the days, unless it is ``awake``, and must tell each such gap.
+A daemon that is awake never restarts, and none of its collections may grow from day to day.
 """
 
 import argparse
@@ -17,7 +18,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from tests.laws.incidents import work
+from tests.laws.incidents import growth, work
 from tests.laws.incidents.accidents import ACCIDENTS
 from tests.laws.incidents.stage import Stage, staged
 from tests.laws.incidents.truth import Fault
@@ -29,6 +30,7 @@ _BEFORE_BACKUPS_S = 25 * 60
 _WORKED_ON = ("erp-app", "pacs", "intranet", "pbx", "dns", "wiki", "print")
 """PVE can do each job on these guests. Others have a snapshot, a replica or a disk that prevents one."""
 _NEVER_SAVED = "unifi"
+_WITH_RESTART = ("restart-of-qlop", "blackout", "crash-in-gap", "restart-in-outage")
 _ROWS = (
     "accidents", "jobs", "remedies", "outages", "outages told", "invisible outages",
     "other faults", "other faults told", "gaps", "gaps told", "messages", "resolved", "false",
@@ -63,6 +65,10 @@ def simulate(mode: str, *, days: int, seed: int, awake: bool = False) -> Month:
     draw = random.Random(seed)
     accidents = _shuffled(ACCIDENTS, draw)
     jobs = _shuffled(work.JOBS, draw)
+    if awake:
+        jobs = (job for job in jobs if job not in _WITH_RESTART)
+        accidents = (name for name in accidents if name not in _WITH_RESTART)
+    sizes = []
     with tempfile.TemporaryDirectory() as root, staged(Path(root), mode, is_whole=True) as stage:
         began_at = stage.now
         midnight = began_at - began_at % _DAY_S
@@ -71,6 +77,9 @@ def simulate(mode: str, *, days: int, seed: int, awake: bool = False) -> Month:
             # Every fifth day, the daemon also sees the nightly backups.
             time_s = _BEFORE_BACKUPS_S if day % 5 == 0 else draw.uniform(5, 18) * _HOUR_S
             _rest(stage, midnight + day * _DAY_S + time_s, awake=awake)
+            if awake:
+                sizes.append(growth.sizes())
+                work.try_out_guests(stage, range(1000 + 10 * day, 1004 + 10 * day))
             _work(stage, next(jobs), draw.choice(_WORKED_ON))
             _suffer(stage, next(accidents), draw.sample(guests, 3))
         gaps = stage.truth.during((Fault.GAP, "qlop"), began_at, stage.now)
@@ -78,9 +87,8 @@ def simulate(mode: str, *, days: int, seed: int, awake: bool = False) -> Month:
     counts = stage.oracle.counts
     counts["hours with daemon"] = round(watched_s / _HOUR_S)
     counts["CPU seconds"] = round(time.process_time() - began_s)
-    return Month(
-        mode=mode, counts=counts, mistakes=stage.oracle.mistakes, transcript=stage.transcript
-    )
+    mistakes = [*stage.oracle.mistakes, *growth.mistakes(sizes)]
+    return Month(mode=mode, counts=counts, mistakes=mistakes, transcript=stage.transcript)
 
 
 def _shuffled(names: Iterable[str], draw: random.Random) -> Iterator[str]:

@@ -5,7 +5,7 @@ import itertools
 import pytest
 
 from tests.inherited.full_setup import all_endpoints, paired
-from tests.laws.incidents import accidents, work
+from tests.laws.incidents import accidents, growth, work
 from tests.laws.incidents.stage import CONTAINER, GUESTS, IN_HA, MODES, staged
 from tests.laws.incidents.truth import Fault
 
@@ -101,3 +101,14 @@ def test_stopped_service_of_the_endpoint_hides_nothing(tmp_path, mode, service):
         stage.close()
 
     assert not stage.oracle.mistakes, stage.report()
+
+
+@pytest.mark.parametrize("mode", ["watched", "adopted"])
+def test_deleted_guests_leave_nothing_in_memory(tmp_path, mode):
+    with staged(tmp_path, mode) as stage:
+        work.try_out_guests(stage, [4711])
+        stage.wait(900)
+
+        tables = [found for found in growth.collections() if isinstance(found[1], dict | set)]
+        assert [name for name, table in tables if 4711 in table] == []
+        assert stage.oracle.counts["messages"] == 0, stage.report()

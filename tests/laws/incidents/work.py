@@ -1,8 +1,9 @@
 """The ordinary work of a colleague in PVE's web interface. None of it is worth a message."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 
+from pvesim.accidents import colleague
 from pvesim.backup import archives
 from pvesim.guests import power
 from tests.laws.incidents.stage import Stage
@@ -10,6 +11,7 @@ from tests.laws.incidents.stage import Stage
 _STOPPED = "old-his"
 _WITH_CD = "pharmacy"
 _COPY = "900"
+_TEMPLATE = 9000
 _RESTORE_S = 200
 
 
@@ -27,6 +29,23 @@ def play(stage: Stage, job: str, name: str) -> None:
         if tasks[upid].user == "budi@pve" and tasks[upid].exit != "OK":
             stage.oracle.object("failed work", f"{upid} {tasks[upid].exit}")
     stage.oracle.counts["jobs"] += 1
+
+
+def try_out_guests(stage: Stage, vmids: Iterable[int]) -> None:
+    """Create guests, run them for some minutes, and delete them."""
+    template = stage.truth.world.guests[_TEMPLATE]
+    paths = [f"/nodes/{template.node}/qemu/{vmid}" for vmid in vmids]
+    for path in paths:
+        newid = path.rpartition("/")[2]
+        stage.call("POST", f"{colleague.path_of(template)}/clone", newid=newid, name=f"t{newid}")
+        _finish(stage)
+    for action in ("start", "stop", "start", "stop"):
+        for path in paths:
+            stage.call("POST", f"{path}/status/{action}")
+        stage.wait(60)
+    for path in paths:
+        stage.call("DELETE", path, purge="1")
+    _finish(stage)
 
 
 def _finish(stage: Stage) -> None:

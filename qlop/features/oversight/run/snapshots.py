@@ -87,6 +87,7 @@ class SnapshotLists:
                 self._due.append(guest)
         self._guests = guests
         self._lists = lists
+        self._digests = {vmid: self._digests[vmid] for vmid in lists}
 
     async def _read_some(self) -> None:
         for _ in range(READS_MAX):
