@@ -22,7 +22,7 @@ def volume(number, mountpoint, used_gib, total_gib):
 def file_systems(monkeypatch):
     """Return the answers of agents by VMID. The other agents answer as usual."""
     answers = {}
-    usual = agent._facts
+    usual = agent._facts  # noqa: SLF001 - pvesim has only agents that work
 
     def facts(call, guest, name):
         if name == "get-fsinfo" and guest.vmid in answers:
