@@ -3,7 +3,7 @@
 import math
 from dataclasses import replace
 
-from pvesim.core.disk_state import Disk
+from pvesim.core.disk_state import WARNINGS, Disk
 from pvesim.core.state import Node, Storage
 from pvesim.messages import ScriptError
 
@@ -13,12 +13,19 @@ node NODE memory fill PERCENT                    other programs fill its memory 
 node NODE arc fill PERCENT                       ZFS's cache takes this share of the memory, if it is free
 disk NODE NAME health VERDICT                    what SMART says about sda, …: PASSED, FAILED, UNKNOWN
 disk NODE NAME wear PERCENT                      the used part of an SSD's life
+disk NODE NAME wear-style STYLE                  the value that PVE reads: normal, upwards, zero
+disk NODE NAME kind KIND                         ssd (at first), hdd, nvme, sas, raid, usb
+disk NODE NAME pending | uncorrectable N         unreadable sectors; NVMe has only the second, as media errors
+disk NODE NAME defects N                         reallocated sectors, or the grown defects of SAS
+disk NODE NAME warning REASON                    of NVMe: spare, temperature, reliability, read-only, none
+disk NODE NAME smart fail | work                 whether smartctl can read its attributes
 disk NODE NAME replace                           put in a new disk, with another serial number
 zpool NODE POOL read | write | cksum N           its disk has had N errors, which ZFS has repaired
 zpool NODE POOL clear                            `zpool clear`: reset these counters
 zpool NODE POOL scan scrub | resilver | none     show a running scan
+zpool NODE POOL spare AVAIL | INUSE | none       give the pool a hot spare
 """
-POOL_VERBS = frozenset({"read", "write", "cksum", "clear", "scan"})
+POOL_VERBS = frozenset({"read", "write", "cksum", "clear", "scan", "spare"})
 
 
 def share_of(percent: str) -> float:
@@ -77,6 +84,10 @@ def pool(node: Node, words: list[str]) -> str:
             node.zfs_scans.pop(name, None)
         case ["scan", "scrub" | "resilver" as scan]:
             node.zfs_scans[name] = scan
+        case ["spare", "none"]:
+            node.zfs_spares.pop(name, None)
+        case ["spare", "AVAIL" | "INUSE" as state]:
+            node.zfs_spares[name] = state
         case _:
             raise ScriptError(f"'zpool {node.name} {' '.join(words)}' is unknown. See 'help'.")
     return f"pool {name} on {node.name}: {' '.join(words[1:])}"
@@ -95,8 +106,24 @@ def disk(node: Node, words: list[str]) -> str:
             node.disks[name] = replace(old, health="FAILED!" if verdict == "FAILED" else verdict)
         case ["wear", percent]:
             node.disks[name] = replace(old, wear_percent=int(percent.rstrip("%")))
+        case ["wear-style", "normal" | "upwards" | "zero" as style]:
+            node.disks[name] = replace(old, wear_style=style)
+        case ["kind", "ssd" | "hdd" | "nvme" | "sas" | "raid" | "usb" as kind]:
+            node.disks[name] = replace(old, kind=kind)
+        case ["pending", count]:
+            node.disks[name] = replace(old, pending=int(count))
+        case ["uncorrectable", count]:
+            node.disks[name] = replace(old, uncorrectable=int(count))
+        case ["defects", count]:
+            node.disks[name] = replace(old, defects=int(count))
+        case ["warning", "none"]:
+            node.disks[name] = replace(old, warning="")
+        case ["warning", reason] if reason in WARNINGS:
+            node.disks[name] = replace(old, kind="nvme", warning=reason)
+        case ["smart", "fail" | "work" as outcome]:
+            node.disks[name] = replace(old, answers_smart=outcome == "work")
         case ["replace"]:
-            node.disks[name] = Disk(replacements=old.replacements + 1)
+            node.disks[name] = Disk(kind=old.kind, replacements=old.replacements + 1)
         case _:
-            raise ScriptError("disk NODE NAME health VERDICT | wear PERCENT | replace")
+            raise ScriptError(f"'disk {node.name} {' '.join(words)}' is unknown. See 'help'.")
     return f"disk {name} on {node.name}: {' '.join(words[1:])}"

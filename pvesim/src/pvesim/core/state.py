@@ -467,6 +467,8 @@ class Node:
     """The error of its clock. Only ``GET /nodes/{node}/time`` shows it."""
     zfs_counters: dict[str, dict[str, int]] = field(default_factory=dict)
     """The ``read``, ``write`` and ``cksum`` errors of each pool's disk that ZFS has repaired."""
+    zfs_spares: dict[str, str] = field(default_factory=dict)
+    """The state of the hot spare of each pool that has one."""
     zfs_scans: dict[str, str] = field(default_factory=dict)
     """The running ``scrub`` or ``resilver`` of each pool."""
     zfs_health: dict[str, str] = field(default_factory=dict)

@@ -8,10 +8,10 @@ from pvesim.core.state import Task, Worker
 from pvesim.datacenter import resources
 from pvesim.guests import option_rules, processor
 from pvesim.messages import ApiError, Row, bad_parameters
-from pvesim.nodes import guests, shutdown, startall, zfs
+from pvesim.nodes import disks, guests, shutdown, startall, zfs
 from pvesim.outside import Json
 from pvesim.qemu.config import split_list
-from pvesim.storage import thin_pools, volumes
+from pvesim.storage import thin_pools
 
 
 def nodes(call: Call) -> Json:
@@ -218,34 +218,6 @@ def stop_all(call: Call) -> Json:
     return call.fork("stopall", "", lambda task: guests.stop_all(call, task))
 
 
-def disks(call: Call) -> Json:
-    """Answer ``GET /nodes/{node}/disks/list``."""
-    total = sum(
-        storage.total_bytes
-        for storage in call.world.storages.values()
-        if not storage.shared and volumes.is_on_node(storage, call.node)
-    )
-    rows: list[Json] = []
-    for name, disk in sorted(call.world.nodes[call.node].disks.items()):
-        health = "UNKNOWN" if call.flag("skipsmart") else disk.health
-        is_first = name == "sda" and not disk.replacements
-        rows.append(
-            {
-                "devpath": f"/dev/{name}",
-                "type": "ssd",
-                "size": total,
-                "used": "LVM",
-                "health": health,
-                "wearout": "N/A" if health == "UNKNOWN" else 100 - disk.wear_percent,
-                "gpt": 1,
-                "model": "SIMULATED",
-                "serial": call.node if is_first else f"{call.node}-{name}-{disk.replacements}",
-                "vendor": "ATA",
-            }
-        )
-    return rows
-
-
 def subscription(call: Call) -> Json:
     """Answer ``GET /nodes/{node}/subscription``: no node has a subscription."""
     row: Row = {
@@ -307,7 +279,8 @@ HANDLERS: Handlers = {
     "POST /nodes/{node}/startall": start_all,
     "POST /nodes/{node}/stopall": stop_all,
     "GET /nodes/{node}/scan": constant([{"method": name} for name in _SCANS]),
-    "GET /nodes/{node}/disks/list": disks,
+    "GET /nodes/{node}/disks/list": disks.listing,
+    "GET /nodes/{node}/disks/smart": disks.smart,
     "GET /nodes/{node}/disks/zfs": zfs.pools,
     "GET /nodes/{node}/disks/zfs/{name}": zfs.detail,
     "GET /nodes/{node}/disks/lvmthin": thin_pools.listing,

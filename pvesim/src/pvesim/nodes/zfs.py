@@ -43,7 +43,14 @@ def detail(call: Call) -> Json:
     repaired = node.zfs_counters.get(name, {})
     disk: Row = {**counters, **repaired, "name": "/dev/sdb1", "leaf": 1}
     root: Row = {**counters, "name": name, "leaf": 0, "children": [disk]}
-    row: Row = {"name": name, "state": state, "leaf": 0, "children": [root]}
+    sections: list[Json] = [root]
+    if name in node.zfs_spares:
+        spare: Row = {"name": "/dev/sdc1", "state": node.zfs_spares[name], "msg": "", "leaf": 1}
+        sections.append({"name": "spares", "msg": "", "leaf": 0, "children": [spare]})
+        if spare["state"] == "INUSE":
+            pair: list[Json] = [disk, {**counters, **spare, "state": "ONLINE"}]
+            root["children"] = [{**counters, "name": "spare-0", "leaf": 0, "children": pair}]
+    row: Row = {"name": name, "state": state, "leaf": 0, "children": sections}
     row["errors"] = "No known data errors"
     if name in node.zfs_scans:
         row["scan"] = f"{node.zfs_scans[name]} in progress since Sun Jan 11 00:24:01 2026"
