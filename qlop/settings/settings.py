@@ -81,7 +81,7 @@ class Settings(Section):
     interval: Interval | None = None
     """Time between two cycles. In each cycle, qlop compares the cluster with the manifests. Default: the value in the `Cluster` manifest."""
     read_smart: bool = True
-    """Read the SMART verdict and the wear of all disks once a day, and after each start of qlop or of a node. This wakes sleeping disks. `false` turns it off."""
+    """Read the SMART values of all disks once a day, and after each start of qlop or of a node. This wakes sleeping disks. `false` turns it off."""
     own_guest: OwnGuest | None = None
     """VMID of the guest in which the daemon runs. qlop never stops, reboots or disconnects this guest. By default, qlop recognizes the guest by its network cards."""
 

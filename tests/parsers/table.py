@@ -50,6 +50,7 @@ from qlop.pve.parsers import (
     vmlist,
 )
 from qlop.pve.parsers.parse_protections import hardware
+from qlop.pve.parsers.parse_protections.smart import parse_smart
 from qlop.pve.parsers.parse_protections.thin_metadata import parse_metadata
 from qlop.pve.reads import migration
 from qlop.rules.builder import missing_privilege
@@ -401,6 +402,14 @@ CLUSTER: Mapping[str, Parser] = {
         {"state": "ONLINE", "errors": "1 data errors", "children": [{"name": "a", "cksum": 1}]},
     ),
     "physical disks": of_json(hardware.parse_disks, [{"devpath": "a", "wearout": 9}]),
+    "SMART values": of_json(
+        parse_smart,
+        {
+            "health": "OK",
+            "attributes": [{"id": "5", "name": "a", "raw": "1"}],
+            "text": "read: 0 1",
+        },
+    ),
     "node memory": of_json(hardware.parse_memory_sample, [{"memused": 2, "arcsize": 1}]),
     "storage history": of_json(parse_usage.parse_storage_history, [{"time": 1, "used": 2}]),
     "lease": of_json(lease_calls.parse_entry, {"digest": "a", "map": [LEASE_MAP]}, PortError),

@@ -115,6 +115,7 @@ def every_call() -> Iterator[PveCall]:
     yield from (
         read_calls.storage_history(NODE, StorageId("local"), "month"),
         hardware.disks(NODE),
+        hardware.smart(NODE, "/dev/sda"),
         hardware.zfs_pool(NODE, "tank"),
         hardware.last_hour(NODE),
     )

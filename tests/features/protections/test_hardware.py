@@ -1,11 +1,10 @@
-"""Failing disks, and nodes without space or memory, are told. Their usual work is not."""
+"""Damaged pools, and nodes without space or memory, are told. Their usual work is not."""
 
-from datetime import timedelta
 from types import SimpleNamespace
 
 import pytest
 
-from qlop.features.protections.plan.checks import disk_health, node_memory, root_space, zfs_data
+from qlop.features.protections.plan.checks import node_memory, root_space, zfs_data
 from qlop.model.features.oversight import WatchReport
 from qlop.model.observed.usage import FileSystem, Load, StorageUsage
 from tests.features.protections.node_look import NodeLook
@@ -37,6 +36,8 @@ def pool(cksum=0, spare="AVAIL", **fields):
         ("ONLINE", pool(status="Some supported and requested features are not enabled."), []),
         ("ONLINE", pool(cksum=1.2), ["devices"]),
         ("ONLINE", pool(spare="UNAVAIL"), ["devices"]),
+        ("ONLINE", pool(spare="INUSE"), ["spare"]),
+        ("ONLINE", pool(spare="INUSE", scan="resilver in progress since Sun Jan 11"), []),
         ("ONLINE", pool(errors=DAMAGE), ["data-1"]),
         ("ONLINE", pool(cksum=9, state="DEGRADED"), []),
         ("DEGRADED", pool(cksum=9, state="DEGRADED"), []),
@@ -45,6 +46,15 @@ def pool(cksum=0, spare="AVAIL", **fields):
 )
 def test_only_errors_are_a_fault_of_a_pool(health, answer, causes):
     assert with_pool(zfs_data.check, health).causes(answer) == causes
+
+
+def test_spare_that_steps_in_is_a_new_part_of_an_open_problem():
+    node = with_pool(zfs_data.check)
+    (before,) = node.faults(pool(cksum=3))
+
+    (fault,) = node.faults(pool(cksum=3, spare="INUSE"))
+
+    assert fault.parts - before.parts == {"/dev/sdc1"}
 
 
 def test_damaged_data_stays_while_zfs_can_not_list_it():
@@ -63,43 +73,6 @@ def test_counters_that_a_boot_has_reset_resolve_nothing(uptime_s, is_mended):
     node.faults(pool(), uptime_s=uptime_s)
 
     assert bool(node.report.mended) == is_mended
-
-
-def disk(**fields):
-    row = {"devpath": "/dev/sda", "serial": "S1", "health": "PASSED", "used": "LVM"}
-    return {"disks/list": [{**row, "wearout": "N/A", **fields}]}
-
-
-@pytest.mark.parametrize(
-    ("answer", "causes", "is_unseen"),
-    [
-        (disk(wearout=11.5), [], False),
-        (disk(wearout=1, model="WDC_WDS200T2B0A"), [], False),
-        (disk(health="OK"), [], False),
-        (disk(wearout=10), ["worn"], False),
-        (disk(wearout=0), ["worn-out"], False),
-        (disk(health="FAILED!"), ["failing"], False),
-        (disk(health="FAILURE PREDICTION THRESHOLD EXCEEDED"), ["failing"], False),
-        (disk(health="UNKNOWN"), [], True),
-        (disk(health="SMART Disabled"), [], True),
-        (disk(health="UNKNOWN", type="usb"), [], False),
-    ],
-)
-def test_disk_is_judged_once_a_day(answer, causes, is_unseen):
-    node = NodeLook(disk_health.check)
-
-    assert node.causes(answer) == causes
-    assert bool(node.report.blind_spots) == is_unseen
-    assert all(read.every == read.after_failure == timedelta(days=1) for read in node.reads)
-
-
-def test_failing_disk_stays_one_problem_under_another_path():
-    node = NodeLook(disk_health.check)
-    node.faults(disk(health="FAILED!"))
-
-    (fault,) = node.faults(disk(health="UNKNOWN", devpath="/dev/sdb"))
-
-    assert fault.subject == "S1@pve1"
 
 
 def load(memory=10, root=10):

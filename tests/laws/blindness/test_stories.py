@@ -74,6 +74,7 @@ OF_PROTECTIONS = frozenset(
     for route in (
         "/cluster/config/totem",
         "/nodes/{node}/disks/list",
+        "/nodes/{node}/disks/smart",
         "/nodes/{node}/disks/zfs/{name}",
         "/nodes/{node}/firewall/options",
         "/nodes/{node}/hosts",

@@ -27,6 +27,8 @@ class Read(Generic[T]):
     every: timedelta
     after_failure: timedelta = timedelta(minutes=10)
     """The pause after a failed read. A call that hangs occupies a worker of PVE."""
+    about: str = ""
+    """What the call reaches now, such as the disk at a path. A new one needs a new answer."""
 
 
 class Answers(Protocol):

@@ -56,7 +56,8 @@ class SideReads:
         return self._entry(read).answered_at
 
     def _entry(self, read: Read[T]) -> _Entry:
-        key = f"{read.call.route} {read.call.at} {read.call.params} {read.parse.__qualname__}"
+        call = read.call
+        key = f"{call.route} {call.at} {call.params} {read.about} {read.parse.__qualname__}"
         entry = self._entries.setdefault(key, _Entry(read))
         if key not in self._asked or read.every < entry.read.every:
             entry.read = read

@@ -12,6 +12,9 @@ class PoolErrors:
     """ZFS had no good copy of these blocks."""
     devices: tuple[str, ...]
     """The devices that have failed, or have had errors since the last import or ``zpool clear``."""
+    used_spares: tuple[str, ...]
+    """The hot spares that stand in for another device."""
+    is_resilvering: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -25,14 +28,20 @@ class PhysicalDisk:
     verdict: str
     """What SMART says, empty if PVE could not ask."""
     life_left_percent: int | None
-    """Only SSDs report it."""
+    """What PVE takes for the remaining life of an SSD."""
+    is_ssd: bool
     should_have_smart: bool
-    """False for USB disks, and for unused ones, such as the virtual media of a server."""
+    """False for USB hard disks, and for unused disks, such as the virtual media of a server."""
 
     @property
-    def is_failing(self) -> bool:
-        """Return whether SMART predicts a failure. SAS disks have many texts for that."""
-        return self.verdict not in {"", "PASSED", "OK"}
+    def name(self) -> str:
+        """Return the serial number, or the name of the device if that is unknown."""
+        return self.serial or self.path.removeprefix("/dev/")
+
+    @property
+    def is_nvme(self) -> bool:
+        """Return whether it is an NVMe disk, whose figures mean the same for all makers."""
+        return self.path.startswith("/dev/nvme")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -39,6 +39,8 @@ class Fault:
     """It tells apart the faults that one subject can have at the same time."""
     parts: frozenset[str] = frozenset()
     """The things that it has broken, such as jobs. Empty if that is just the subject."""
+    signs: Mapping[str, int] = field(default_factory=dict, hash=False)
+    """What is wrong with a disk, each with its amount at the time when it was told."""
     title: str
     message: str = ""
     remedy: str

@@ -15,6 +15,12 @@ def disks(node: NodeName) -> PveCall:
     return PveCall(method=Method.GET, route="/nodes/{node}/disks/list", at={"node": node})
 
 
+def smart(node: NodeName, path: str) -> PveCall:
+    """Read the SMART values of one disk. This occupies a worker of pvedaemon."""
+    route = "/nodes/{node}/disks/smart"
+    return PveCall(method=Method.GET, route=route, at={"node": node}, params={"disk": path})
+
+
 def last_hour(node: NodeName) -> PveCall:
     """Read the statistics of a node. From PVE 9 on, they have the size of ZFS's cache."""
     route = "/nodes/{node}/rrddata"

@@ -5,24 +5,26 @@ import re
 from qlop.model.features.protections.hardware import MemorySample, PhysicalDisk, PoolErrors
 from qlop.model.messages.text import short
 from qlop.ports import Json
+from qlop.pve.parsers.parse_protections.smart import verdict_in
 from qlop.pve.parsers.payload import Row, integer, name_in, reading_of, row_of, rows_of, text
 
 _DEAD = frozenset({"FAULTED", "UNAVAIL", "REMOVED"})
 """A pool stays ``ONLINE`` if a spare or a cache device has such a state."""
-_NO_VERDICT = ("UNKNOWN", "SMART Disabled")
 
 
 @reading_of("ZFS pool")
 def parse_pool_errors(payload: Json) -> PoolErrors:
     """Return the errors in ``GET /nodes/{node}/disks/zfs/{name}``.
 
-    ``status`` and ``scan`` are left out. They also tell of scrubs, and of features not enabled.
+    ``status`` is left out. It also tells of resilvers, and of features that are not enabled.
     """
     pool = row_of(payload)
     return PoolErrors(
         health=name_in(pool, "state"),
         data_errors=_data_errors(text(pool, "errors")),
         devices=tuple(sorted(_bad_devices(pool))),
+        used_spares=tuple(sorted(_used_spares(pool))),
+        is_resilvering=text(pool, "scan").startswith("resilver in progress"),
     )
 
 
@@ -47,6 +49,15 @@ def _bad_devices(device: Row) -> set[str]:
     return names
 
 
+def _used_spares(pool: Row) -> set[str]:
+    return {
+        name_in(device, "name")
+        for section in rows_of(pool.get("children", []))
+        for device in rows_of(section.get("children", []))
+        if text(device, "state") == "INUSE"
+    }
+
+
 @reading_of("disks")
 def parse_disks(payload: Json) -> tuple[PhysicalDisk, ...]:
     """Return the disks in ``GET /nodes/{node}/disks/list``."""
@@ -54,16 +65,16 @@ def parse_disks(payload: Json) -> tuple[PhysicalDisk, ...]:
 
 
 def _disk(row: Row) -> PhysicalDisk:
-    serial, verdict = text(row, "serial"), text(row, "health").strip()
+    serial, kind = text(row, "serial"), text(row, "type")
     has_wear = text(row, "wearout") not in {"", "N/A"}
-    is_usb = text(row, "type") == "usb" or "/usb-" in text(row, "by_id_link")
     return PhysicalDisk(
         path=name_in(row, "devpath"),
         serial="" if serial == "unknown" else serial,
         model=text(row, "model"),
-        verdict="" if verdict.startswith(_NO_VERDICT) else verdict,
+        verdict=verdict_in(row),
         life_left_percent=integer(row, "wearout") if has_wear else None,
-        should_have_smart=bool(row.get("used")) and not is_usb,
+        is_ssd=kind in {"ssd", "nvme"},
+        should_have_smart=bool(row.get("used")) and kind != "usb",
     )
 
 

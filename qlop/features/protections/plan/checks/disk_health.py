@@ -1,107 +1,122 @@
-"""Find disks for which SMART predicts a failure, and SSDs that are worn out."""
+"""Find disks that are failing or have unreadable sectors, and SSDs that are worn out."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import timedelta
 from typing import Final
 
+from qlop.features.protections.plan.disks import worsening
+from qlop.features.protections.plan.disks.blindness import Asked, notes
+from qlop.features.protections.plan.disks.fault import fault_of, subject_of
+from qlop.features.protections.plan.disks.signs import FAILING, signs_of
 from qlop.features.protections.plan.look import Look, Read, hidden
 from qlop.model.features.protections.hardware import PhysicalDisk
-from qlop.model.features.protections.report import Fault, Protection, Sight
+from qlop.model.features.protections.report import Breakage, Fault, Protection, Sight, key_of
+from qlop.model.features.protections.smart import predicts_failure
 from qlop.model.ids import NodeName
-from qlop.model.messages.text import names_text
 from qlop.model.reading import Known
 from qlop.pve.calls.protections import hardware
 from qlop.pve.parsers.parse_protections.hardware import parse_disks
+from qlop.pve.parsers.parse_protections.smart import parse_smart
 
 EVERY: Final = timedelta(days=1)
 """Also after a failure, because each try wakes the disks, and may block a worker of PVE."""
-_WORN_PERCENT: Final = 10
+_SOON: Final = timedelta(minutes=10)
+"""A disk that has failed may recover, for example when it cools down."""
+_HOURLY: Final = timedelta(hours=1)
 
 
 def check(look: Look) -> Iterator[Sight]:
     """Yield a sight for each node."""
     for node in look.source.observed.nodes:
-        read = Read(call=hardware.disks(node), parse=parse_disks, every=EVERY, after_failure=EVERY)
+        pause = _HOURLY if _has_failing_disk(look, node) else EVERY
+        read = Read(call=hardware.disks(node), parse=parse_disks, every=EVERY, after_failure=pause)
         answer = look.of_node(node, read)
-        if isinstance(answer, Known):
-            yield _sight(node, answer.value)
-        else:
+        if not isinstance(answer, Known):
             yield hidden(Protection.DISKS, node, answer)
+            continue
+        disks = [_asked(look, node, disk) for disk in answer.value]
+        # The list wakes all disks, so it is read early only if it may be out of date.
+        for one in filter(_has_unconfirmed_failure, disks):
+            if one.answer is not None:
+                every = _HOURLY if one.has_failed else _SOON
+                look.of_node(node, replace(read, every=every))
+        yield _sight(look, node, disks)
 
 
-def _sight(node: NodeName, disks: Sequence[PhysicalDisk]) -> Sight:
+def _has_failing_disk(look: Look, node: NodeName) -> bool:
+    faults = look.before.faults_of(Protection.DISKS)
+    return any(one.node == node and worsening.kind_of(one) == FAILING for one in faults)
+
+
+def _earlier(look: Look, node: NodeName, disk: PhysicalDisk) -> Breakage | None:
+    return look.before.breakages.get(key_of(Protection.DISKS, subject_of(disk, node)))
+
+
+def _asked(look: Look, node: NodeName, disk: PhysicalDisk) -> Asked:
+    if not disk.verdict:
+        return Asked(disk, None)
+    pause = _pause(look, _earlier(look, node, disk))
+    read = Read(
+        call=hardware.smart(node, disk.path),
+        parse=parse_smart,
+        every=pause,
+        after_failure=max(pause, _HOURLY),
+        about=disk.serial,
+    )
+    return Asked(disk, look.of_node(node, read))
+
+
+def _pause(look: Look, earlier: Breakage | None) -> timedelta:
+    if earlier is None or worsening.kind_of(earlier.fault) != FAILING:
+        return EVERY
+    return _SOON if look.source.now - earlier.since < EVERY else _HOURLY
+
+
+def _has_unconfirmed_failure(asked: Asked) -> bool:
+    """Return whether only the list says that a disk fails."""
+    is_confirmed = asked.smart is not None and predicts_failure(asked.smart.verdict)
+    return predicts_failure(asked.disk.verdict) and not is_confirmed
+
+
+def _sight(look: Look, node: NodeName, disks: Sequence[Asked]) -> Sight:
     faults: list[Fault] = []
     working: set[str] = set()
     undecided: set[str] = set()
-    for disk in disks:
-        life = None if _counts_wear_upwards(disk) else disk.life_left_percent
-        if disk.is_failing:
-            faults.append(_failing(disk, node))
-        elif life is not None and life <= _WORN_PERCENT:
-            faults.append(_worn(disk, node, life))
-        elif disk.verdict:
-            working.add(_subject(disk, node))
+    for asked in disks:
+        if fault := _fault(look, node, asked):
+            faults.append(fault)
+        elif _is_certain(asked):
+            working.add(subject_of(asked.disk, node))
         else:
-            undecided.add(_subject(disk, node))
+            undecided.add(subject_of(asked.disk, node))
     return Sight(
         protection=Protection.DISKS,
         node=node,
         faults=tuple(faults),
         working=frozenset(working),
         undecided=frozenset(undecided),
-        unread=_unseen(node, disks),
+        is_hidden=any(one.disk.verdict and one.answer is None for one in disks),
+        unread=" ".join(notes(node, disks)),
     )
 
 
-def _counts_wear_upwards(disk: PhysicalDisk) -> bool:
-    """Return whether PVE may take the used life for the rest. A new disk then looks worn out."""
-    model = disk.model.upper().replace(" ", "_")
-    return disk.path.startswith("/dev/sd") and model.startswith(("WDC_", "WD_", "SANDISK"))
+def _is_certain(asked: Asked) -> bool:
+    """Return whether the answers about a disk can show that it has become better."""
+    return asked.smart is not None and not asked.is_volume and not _has_unconfirmed_failure(asked)
 
 
-def _unseen(node: NodeName, disks: Sequence[PhysicalDisk]) -> str:
-    paths = [disk.path for disk in disks if disk.should_have_smart and not disk.verdict]
-    if not paths:
-        return ""
-    return (
-        f"PVE gets no SMART verdict for {names_text(paths)} on {node}."
-        " Behind a RAID controller, only the tool of that controller shows the disks."
-    )
-
-
-def _name(disk: PhysicalDisk) -> str:
-    return disk.serial or disk.path.removeprefix("/dev/")
-
-
-def _subject(disk: PhysicalDisk, node: NodeName) -> str:
-    return f"{_name(disk)}@{node}"
-
-
-def _label(disk: PhysicalDisk) -> str:
-    return f"Model: {disk.model or 'unknown'}, serial number: {disk.serial or 'unknown'}."
-
-
-def _failing(disk: PhysicalDisk, node: NodeName) -> Fault:
-    return Fault(
-        subject=_subject(disk, node),
-        cause="failing",
-        title=f"Disk {disk.path} on {node} is failing.",
-        message=f'SMART says "{disk.verdict}". {_label(disk)}',
-        remedy=f"Back up its guests, and replace the disk. In PVE, {node} > Disks shows its"
-        " SMART values. qlop reads them once a day.",
-        node=node,
-        other_names=(_name(disk), disk.path),
-        level=2,
-    )
-
-
-def _worn(disk: PhysicalDisk, node: NodeName, life_percent: int) -> Fault:
-    is_used_up = life_percent <= 1  # Many SATA disks stop counting at 1.
-    return replace(
-        _failing(disk, node),
-        cause="worn-out" if is_used_up else "worn",
-        title=f"Disk {disk.path} on {node} has a wearout of {100 - life_percent}%.",
-        message=f"From 100%, an SSD may refuse writes or lose data. {_label(disk)}",
-        level=int(is_used_up),
-    )
+def _fault(look: Look, node: NodeName, asked: Asked) -> Fault | None:
+    """Return the fault of a disk, None if it has none or keeps its last result."""
+    if asked.answer is None:
+        return None  # The first message waits for the reason.
+    signs = signs_of(asked.disk, asked.smart)
+    if not signs:
+        return None
+    fault = fault_of(asked.disk, node, signs)
+    earlier = _earlier(look, node, asked.disk)
+    if earlier is None:
+        return worsening.continued(fault, None)
+    if _is_certain(asked) or worsening.is_worse(fault, earlier.fault):
+        return worsening.continued(fault, earlier.fault)
+    return None

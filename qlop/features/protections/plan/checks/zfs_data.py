@@ -1,4 +1,4 @@
-"""Find damaged data and failing devices in ZFS pools that call themselves ``ONLINE``."""
+"""Find damaged data, failing devices and used spares in ZFS pools that call themselves ``ONLINE``."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -55,6 +55,10 @@ def _sight(look: Look, node: NodeName, healths: Mapping[str, str]) -> Sight:
             undecided.add(subject)
         elif errors.data_errors or errors.devices:
             faults.append(_fault(name, node, errors))
+        elif errors.used_spares and errors.is_resilvering:
+            undecided.add(subject)  # A replacement by hand frees the spare when it ends.
+        elif errors.used_spares:
+            faults.append(_spare_in_use(name, node, errors))
         elif not _has_lost_counters(look, node):
             working.add(subject)
     return Sight(
@@ -73,14 +77,33 @@ def _has_lost_counters(look: Look, node: NodeName) -> bool:
     return 0 < look.source.observed.nodes[node].uptime_s < _AFTER_BOOT.total_seconds()
 
 
+def _spare_in_use(name: str, node: NodeName, errors: PoolErrors) -> Fault:
+    subject = f"{name}@{node}"
+    return Fault(
+        subject=subject,
+        cause="spare",
+        parts=frozenset({subject, *errors.used_spares}),
+        title=f"ZFS pool {name} on {node} uses a hot spare.",
+        message="A device has failed or was missing. Spares that are not free for the next"
+        f" failure: {names_text(errors.used_spares)}.",
+        remedy=f"On {node}, `zpool status {name}` shows the device beside the spare. Replace it"
+        " with `zpool replace`. If it is sound, free the spare with `zpool detach`.",
+        node=node,
+        other_names=(name,),
+        part_of=(pool_key(node, name),),
+    )
+
+
 def _fault(name: str, node: NodeName, errors: PoolErrors) -> Fault:
     subject = f"{name}@{node}"
     devices = f" Devices with errors: {names_text(errors.devices)}." if errors.devices else ""
+    if errors.used_spares:
+        devices += f" Spares in use: {names_text(errors.used_spares)}."
     clear, scrub = command("zpool", "clear", name), command("zpool", "scrub", "-w", name)
     fault = Fault(
         subject=subject,
         cause="devices",
-        parts=frozenset({subject, *errors.devices}),
+        parts=frozenset({subject, *errors.devices, *errors.used_spares}),
         title=f"A device of ZFS pool {name} on {node} has errors.",
         message=f"ZFS knows of no lost data.{devices}",
         remedy=Remedy(

@@ -1,0 +1,1 @@
+"""Judge the SMART values of one disk, for the check ``disk_health``."""
