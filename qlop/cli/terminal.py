@@ -4,8 +4,10 @@ Lines get their times in the time zone of the site. JSON and ``show_text`` stay 
 """
 
 import json
+import signal
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, TextIO
 
 from qlop.cli import output
@@ -100,6 +102,16 @@ def show_error(message: str, remedy: str = "") -> None:
     """Write an error to standard error, and below it what a person can do."""
     remedy_lines = [line(f"  {text}") for text in remedy.splitlines()]
     show_on_stderr([line(Span("error: ", Tone.BAD), message), *remedy_lines])
+
+
+@contextmanager
+def immediate_interrupt() -> Iterator[None]:
+    """Let Ctrl-C end a call that blocks. Inside ``asyncio.run``, it would wait for that call."""
+    handler = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGINT, handler)
 
 
 def is_confirmed(word: str, question: str, *, flag: str) -> bool:

@@ -132,12 +132,16 @@ def results(guests: Sequence[Comeback], found: SiteProgress) -> dict[GuestName, 
     return ends
 
 
-def result_lines(ends: Mapping[GuestName, GuestProgress], desired: Desired) -> list[Line]:
-    """Return a row for each guest, and how many services work."""
+def result_lines(
+    ends: Mapping[GuestName, GuestProgress], desired: Desired, *, is_current: bool = True
+) -> list[Line]:
+    """Return a row for each guest. If the rows are current, add how many services work."""
     rows = [
         (Span(name, Tone.STRONG), end_word(end.stage, end.need), Span(end.message))
         for name, end in ends.items()
     ]
+    if not is_current:
+        return [*table(rows)]
     services = {desired.guests[name].service for name in ends}
     bad = {
         desired.guests[name].service

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 
-from qlop.cli import daemon_client, terminal
+from qlop.cli import daemon_client, own_cycles, terminal
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.progress import count_bar
 from qlop.controller.background import in_background
@@ -92,22 +92,16 @@ async def write_marks(
 ) -> MarkResult:
     """Run cycles that only write owner marks, until all guests are done or no more will be."""
     last: CycleResult | None = None
-    errors: list[Exception] = []
     parts.observer.learn(order.cache)
     parts.cycle_runner.allow = partial(only_marks, vmids=order.vmids)
     deadline = _Deadline(at=_now())
 
-    def on_cycle(result: CycleResult, _: float) -> None:
+    def is_over(result: CycleResult) -> bool:
         nonlocal last
         last = result
         done = len(order.done(result))
         show_done(done)
-        if done == len(order.vmids) or deadline.is_over(done, _now()):
-            parts.stop()
-
-    def on_error(error: Exception) -> None:
-        errors.append(error)
-        parts.stop()
+        return done == len(order.vmids) or deadline.is_over(done, _now())
 
     async def show_written() -> None:  # One cycle can write all marks.
         while parts.executor is not None:
@@ -115,9 +109,7 @@ async def write_marks(
             show_done(parts.executor.marks_written)
 
     async with in_background(show_written()):
-        await parts.run(on_cycle=on_cycle, on_error=on_error)
-    if errors:
-        raise errors[0]
+        await own_cycles.run(parts, is_over)
     return MarkResult(done=order.done(last) if last else frozenset(), last=last)
 
 

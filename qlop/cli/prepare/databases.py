@@ -3,7 +3,6 @@
 import contextlib
 import os
 import re
-import time
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
@@ -12,8 +11,8 @@ from typing import Final
 
 import typer
 
-from qlop.cli import daemon_client, options, terminal
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli import options, terminal
+from qlop.cli.daemon_poll import DaemonPoll
 from qlop.cli.doctor import images
 from qlop.cli.new import checks
 from qlop.cli.new.draft import Spec
@@ -21,7 +20,7 @@ from qlop.cli.new.wishes import Wishes
 from qlop.cli.prepare import database_guest
 from qlop.cli.prepare.database_guest import BOOT_S, DatabaseGuest, Inspection, Server
 from qlop.cli.prepare.own_machine import OwnMachine
-from qlop.cli.prepare.site import AGAIN, POLL_S, Site, Step
+from qlop.cli.prepare.site import AGAIN, Site, Step
 from qlop.cli.prepare.wishes import DumpWishes, Engine
 from qlop.cli.recovery.dumps import dump_tasks, offline_key
 from qlop.cli.setup import files
@@ -366,11 +365,10 @@ def _verifies_recent(dump: DesiredDump, socket: Path, since: datetime) -> bool:
 
     An older one would not prove that the daemon can log in today.
     """
-    while isinstance(answer := daemon_client.ask(socket, "dumps", dump.name), DaemonReply):
-        if not any(one.get("doing") for one in documents_in(answer.document)):
-            break
-        time.sleep(POLL_S)
     with contextlib.suppress(CommandError):
+        for reply in DaemonPoll(socket).replies("dumps", dump.name):
+            if not any(server.get("doing") for server in documents_in(reply.document)):
+                break
         began_at = str(dump_tasks.dumps_of(dump.name, socket)[0][-1]["began_at"])
         if datetime.fromisoformat(began_at) >= since:
             dump_tasks.do(VerifyRequest(dump=dump.name), socket)

@@ -2,7 +2,6 @@
 
 import asyncio
 import sys
-import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Annotated, Final
@@ -10,9 +9,16 @@ from typing import Annotated, Final
 import typer
 from pydantic import TypeAdapter
 
-from qlop.cli import daemon_client, options, order_options, read_cluster, terminal
+from qlop.cli import (
+    daemon_poll,
+    options,
+    order_options,
+    own_cycles,
+    read_cluster,
+    terminal,
+)
 from qlop.cli.applying import apply_state
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli.daemon_poll import DaemonPoll, WaitEndedError
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.progress import step_bar
 from qlop.cli.terminal import CommandError
@@ -43,7 +49,6 @@ from qlop.render.site_progress import SiteProgress
 from qlop.text.line import line
 from qlop.wiring import for_commands
 
-POLL_S: Final = 0.5
 HELD_S: Final = 3.0
 """An order counts as held if it is still held after this time."""
 OFF_S: Final = 900.0
@@ -96,12 +101,14 @@ def follow(
     recorded = [order for order in stored if isinstance(order, Followed)]
     new = (order for order in stored if not isinstance(order, Revoke))
     terminal.show_on_stderr(order_options.confirmation(new, order_options.labels_at(given)))
-    has_daemon = daemon_client.ask(options.socket_of(given.config, given.overrides), "time-zone")
+    poll = DaemonPoll.of(given.config, given.overrides)
+    has_daemon = poll.has_daemon()
+    shows_chores = has_daemon and any(map(_changes_vmid, recorded))
     try:
         with step_bar(terminal.error_console()) as show:
-            results = _Results(recorded, show)
-            if has_daemon is not None:
-                _await_daemon(results, given)
+            results = _Results(recorded, show, poll.now)
+            if has_daemon:
+                _await_daemon(results, poll)
             else:
                 asyncio.run(_carry_out(results, given))
     except KeyboardInterrupt:
@@ -109,6 +116,9 @@ def follow(
         revoke = "; ".join(f"qlop revoke {order.id}" for order in recorded)
         terminal.show_note(f"Stopped waiting. The order stays. {by} it. To end it: `{revoke}`.")
         return INTERRUPTED
+    except WaitEndedError as error:
+        results.give_up(error)
+        shows_chores = False
     for number, end in results.ends.items():
         if left_out and end.stage is Stage.DONE:
             more = (text for text in left_out if text not in end.message)
@@ -121,7 +131,7 @@ def follow(
                 remedy=f"{end.remedy}{then}".strip(),
             )
     code = _report(results, as_json=as_json)
-    if has_daemon is not None and any(map(_changes_vmid, recorded)):
+    if shows_chores:
         _show_chores(given)
     return code
 
@@ -146,10 +156,13 @@ def _show_chores(given: OrderOptions) -> None:
 class _Results:
     """The orders that a command waits for, and the ends of those that have ended."""
 
-    def __init__(self, orders: Sequence[Followed], show: Callable[[str], None]) -> None:
+    def __init__(
+        self, orders: Sequence[Followed], show: Callable[[str], None], now: Callable[[], float]
+    ) -> None:
         self.orders = orders
         self.ends: dict[OrderId, OrderProgress] = {}
         self._show = show
+        self._now = now
         self._last: dict[OrderId, tuple[OrderProgress, float]] = {}
 
     @property
@@ -159,9 +172,18 @@ class _Results:
     def was_off(self, order: Followed) -> bool:
         return order.id in self._last and self._last[order.id][0].is_off
 
+    def give_up(self, error: WaitEndedError) -> None:
+        """End the waiting for all orders whose result is unknown."""
+        for order in self.open:
+            message = str(error)
+            if self.was_off(order):
+                message += " The guest was shut down, and may not have started again."
+            remedy = f"{error.remedy} To end the order: `qlop revoke {order.id}`."
+            self.ends[order.id] = OrderProgress(Stage.HELD, message, remedy)
+
     def note(self, order: Followed, found: OrderProgress) -> None:
         """Show the progress of an order. End the waiting if it has not moved for too long."""
-        now = time.monotonic()
+        now = self._now()
         before, since = self._last.get(order.id, (None, now))
         is_queued = found.stage is Stage.UNSURE and any(
             self._last[one.id][0].stage is Stage.WORKING
@@ -188,21 +210,19 @@ class _Results:
             self._show(found.message)
 
 
-def _await_daemon(results: _Results, given: OrderOptions) -> None:
-    socket, adapter = options.socket_of(given.config, given.overrides), TypeAdapter(OrderProgress)
+def _await_daemon(results: _Results, poll: DaemonPoll) -> None:
+    of_order = TypeAdapter(OrderProgress)
     while results.open:
-        time.sleep(POLL_S)
+        poll.pause()
+        is_off = any(map(results.was_off, results.open))
+        poll.patience_s = OFF_S if is_off else daemon_poll.PATIENCE_S
         for order in results.open:
-            path = ("progress",) if _has_dumps(order) else ("orders", order.id)
-            reply = daemon_client.ask(socket, *path)
-            if isinstance(reply, DaemonReply) and _has_dumps(order):
-                site = TypeAdapter(SiteProgress).validate_python(reply.document)
+            if _has_dumps(order):
+                site = TypeAdapter(SiteProgress).validate_python(poll.ask("progress").document)
                 results.note(order, _with_dumps(order, site))
-            elif isinstance(reply, DaemonReply):
-                results.note(order, adapter.validate_python(reply.document))
-            else:  # It may be restarting.
-                problem = (reply or daemon_client.NO_DAEMON).message
-                results.note(order, order_progress.stalled(problem, is_off=results.was_off(order)))
+            else:
+                reply = poll.ask("orders", order.id)
+                results.note(order, of_order.validate_python(reply.document))
 
 
 def _has_dumps(order: Followed) -> bool:
@@ -228,7 +248,7 @@ async def _carry_out(results: _Results, given: OrderOptions) -> None:
     """
     restores = (one for one in results.orders if isinstance(one, Restore | UndoRestore | Recreate))
     jobs = {backup_job.job_of(order.service).object_id for order in restores}
-    settings, errors = options.settings_of(given.config, given.overrides), list[Exception]()
+    settings = options.settings_of(given.config, given.overrides)
     terminal.show_note("This command carries out the order, and changes no other guest.")
     async with for_commands.read_write(settings, lambda _: None) as parts:
 
@@ -241,7 +261,7 @@ async def _carry_out(results: _Results, given: OrderOptions) -> None:
             )
             return replace(plan, actions=tuple(actions))
 
-        def on_cycle(result: CycleResult, _: float) -> None:
+        def is_over(result: CycleResult) -> bool:
             for order in results.open:
                 found = order_progress.progress(order, result.source, result.status, parts.records)
                 if _has_dumps(order) and result.source is not None:
@@ -252,23 +272,16 @@ async def _carry_out(results: _Results, given: OrderOptions) -> None:
                     remedy = "Other changes must come first: run `qlop apply`."
                     found = replace(found, stage=Stage.UNSURE, remedy=remedy)
                 results.note(order, found)
-            if not (results.open or _is_changed(jobs, result) or _protects(results, result)):
-                rest = (
-                    one for one in unprotected(result, has_daemon=False) if one.subject in jobs
-                )
-                terminal.show_on_stderr(site_restore.unprotected_lines(rest))
-                left = result.plan.left_behind if result.plan is not None and jobs else ()
-                terminal.show_on_stderr(findings_lines(left) if left else [])
-                parts.stop()
-
-        def on_error(error: Exception) -> None:
-            errors.append(error)
-            parts.stop()
+            if results.open or _is_changed(jobs, result) or _protects(results, result):
+                return False
+            rest = (one for one in unprotected(result, has_daemon=False) if one.subject in jobs)
+            terminal.show_on_stderr(site_restore.unprotected_lines(rest))
+            left = result.plan.left_behind if result.plan is not None and jobs else ()
+            terminal.show_on_stderr(findings_lines(left) if left else [])
+            return True
 
         parts.cycle_runner.allow = allow
-        await parts.run(on_cycle=on_cycle, on_error=on_error)
-    if errors:
-        raise errors[0]
+        await own_cycles.run(parts, is_over)
     if results.open:
         raise CommandError("The order was not finished.", "run `qlop apply` to continue it")
 

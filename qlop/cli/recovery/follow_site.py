@@ -1,7 +1,6 @@
 """Give the orders for the restore of a site, and wait for its guests. Without a daemon, do the work."""
 
 import asyncio
-import time
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -9,8 +8,8 @@ from typing import Final
 
 from pydantic import TypeAdapter
 
-from qlop.cli import daemon_client, options, order_options, read_cluster, terminal
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli import daemon_client, options, order_options, own_cycles, read_cluster, terminal
+from qlop.cli.daemon_poll import DaemonPoll, WaitEndedError
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
@@ -29,6 +28,8 @@ from qlop.wiring import for_commands
 
 POLL_S: Final = 1.0
 SILENT_MAX: Final = timedelta(seconds=20)
+_PROGRESS: Final = TypeAdapter(SiteProgress)
+_AGAIN: Final = "Orders that were given stay. To continue, run this command again."
 ORDERED_FOR: Final = timedelta(days=3)
 """A large site needs more than a day. A later run gives the orders that have ended again."""
 
@@ -48,12 +49,15 @@ def signer(given: OrderOptions) -> Callable[[], Head]:
 class _Follower:
     """Gives the orders when the journal allows it, and then shows the progress."""
 
-    def __init__(self, plan: SitePlan, given: OrderOptions, on_given: Callable[[], None]) -> None:
+    def __init__(
+        self, plan: SitePlan, given: OrderOptions, on_given: Callable[[], None], poll: DaemonPoll
+    ) -> None:
+        self._poll = poll
         self.is_given, self._on_given = not site_orders.orders(plan, signer(given)), on_given
         if self.is_given:
             on_given()
         self.last = SiteProgress(at=datetime.now(UTC), guests={})
-        self._plan, self._given, self._began_s = plan, given, time.monotonic()
+        self._plan, self._given, self._began_s = plan, given, poll.now()
         coming = [row.name for row in plan.guests if not row.stays]
         self._end, self._meter = EndWatch(coming), duration.RateMeter(plan.guests)
         self._shown: dict[GuestName, str] = {}
@@ -70,7 +74,7 @@ class _Follower:
             order_options.deliver(orders, self._given)
             self.is_given = True
             self._on_given()
-        elif time.monotonic() - self._began_s > site_progress.PATIENCE.total_seconds():
+        elif self._poll.now() - self._began_s > site_progress.PATIENCE.total_seconds():
             raise CommandError(
                 "The restore has not begun, because qlop has not recorded in time that the guests"
                 " are missing. Nothing was changed.",
@@ -97,7 +101,17 @@ class _Follower:
             total = duration.predicted(self._plan.guests, self._meter.rate)
             line = site_restore.time_line(total, self._meter.rate, is_measured=True)
             terminal.show_on_stderr([line])
-        return self._end.is_over(found)
+        paused = timedelta(seconds=self._poll.paused_s)
+        return self._end.is_over(replace(found, at=found.at - paused))
+
+    def give_up(self) -> None:
+        """Keep the guests that were done. The state of the others is unknown."""
+        unknown = GuestProgress(Stage.UNSURE, "Its state is unknown without the daemon.")
+        guests = dict.fromkeys(self._end.names, unknown)
+        for name, guest in self.last.guests.items():
+            if name not in guests or guest.stage is Stage.DONE:
+                guests[name] = guest
+        self.last = replace(self.last, guests=guests)
 
     def _tell_waiting(self, name: GuestName, guest: GuestProgress | None, now: datetime) -> None:
         """Say once why a guest makes no progress, so that the command never waits silently."""
@@ -110,27 +124,31 @@ class _Follower:
 
 def follow(
     plan: SitePlan, given: OrderOptions, *, wait: bool, on_given: Callable[[], None] = lambda: None
-) -> SiteProgress:
-    """Give the orders of a plan. With ``wait``, return only when no guest makes progress."""
-    follower = _Follower(plan, given, on_given)
-    socket = options.socket_of(given.config, given.overrides)
-    if daemon_client.ask(socket, "time-zone") is None:
+) -> tuple[SiteProgress, bool]:
+    """Give the orders of a plan. With ``wait``, return only when no guest makes progress.
+
+    The second result is False if the daemon was lost, so that the progress may be outdated.
+    """
+    poll = DaemonPoll.of(given.config, given.overrides, afterwards=_AGAIN)
+    follower = _Follower(plan, given, on_given, poll)
+    if not poll.has_daemon():
         asyncio.run(_carry_out(follower, plan, given, wait=wait))
-        return follower.last
+        return follower.last, True
+    settings = options.settings_of(given.config, given.overrides)
     while not follower.is_given:
-        follower.give(_history(given))
-    adapter = TypeAdapter(SiteProgress)
-    while wait:
-        time.sleep(POLL_S)
-        reply = daemon_client.ask(socket, "progress")
-        if isinstance(reply, DaemonReply):
-            found = replace(adapter.validate_python(reply.document), at=datetime.now(UTC))
-        else:  # It may be restarting.
-            silent = GuestProgress(Stage.UNSURE, (reply or daemon_client.NO_DAEMON).message)
-            guests = {row.name: silent for row in plan.guests}
-            found = SiteProgress(at=datetime.now(UTC), guests=guests)
-        wait = not follower.is_over(found)
-    return follower.last
+        poll.pause(POLL_S)
+        poll.ask("status")  # Only a daemon that works records the missing guests.
+        follower.give(read_cluster.read_complete(settings)[0].history)
+    try:
+        while wait:
+            poll.pause(POLL_S)
+            found = _PROGRESS.validate_python(poll.ask("progress").document)
+            wait = not follower.is_over(replace(found, at=datetime.now(UTC)))
+    except WaitEndedError as error:
+        terminal.show_error(str(error), error.remedy)
+        follower.give_up()
+        return follower.last, False
+    return follower.last, True
 
 
 def not_protected(given: OrderOptions) -> list[Unprotected]:
@@ -140,18 +158,11 @@ def not_protected(given: OrderOptions) -> list[Unprotected]:
     return list(unprotected(read_cluster.read(settings)[0], has_daemon=has_daemon))
 
 
-def _history(given: OrderOptions) -> History:
-    """Return the journal after a pause, in which the daemon may have written to it."""
-    time.sleep(POLL_S)
-    seen = read_cluster.read_complete(options.settings_of(given.config, given.overrides))
-    return seen[0].history
-
-
 async def _carry_out(
     follower: _Follower, plan: SitePlan, given: OrderOptions, *, wait: bool
 ) -> None:
     """Run cycles. They change nothing before the orders, and later only what the plan showed."""
-    settings, errors = options.settings_of(given.config, given.overrides), list[Exception]()
+    settings = options.settings_of(given.config, given.overrides)
     shown = ShownWork(plan)
     async with for_commands.read_write(settings, lambda _: None) as parts:
 
@@ -159,23 +170,18 @@ async def _carry_out(
             is_allowed = follower.is_given and wait
             return shown.part_of(found) if is_allowed else replace(found, actions=())
 
-        def on_cycle(result: CycleResult, _: float) -> None:
+        def is_over(result: CycleResult) -> bool:
             if not follower.is_given:
                 if follower.give(parts.cycle_runner.history()):
                     parts.triggers.request_cycle()
-            elif not wait:
-                parts.stop()
-            elif result.source is not None and result.plan is not None:
-                dumps = parts.dumps.statuses() if parts.dumps is not None else ()
-                status = shown.without_rest(result.status, result.plan)
-                if follower.is_over(site_progress.progress(result.source, status, dumps)):
-                    parts.stop()
-
-        def on_error(error: Exception) -> None:
-            errors.append(error)
-            parts.stop()
+                return False
+            if not wait:
+                return True
+            if result.source is None or result.plan is None:
+                return False
+            dumps = parts.dumps.statuses() if parts.dumps is not None else ()
+            status = shown.without_rest(result.status, result.plan)
+            return follower.is_over(site_progress.progress(result.source, status, dumps))
 
         parts.cycle_runner.allow = allow
-        await parts.run(on_cycle=on_cycle, on_error=on_error)
-    if errors:
-        raise errors[0]
+        await own_cycles.run(parts, is_over)

@@ -1,6 +1,5 @@
 """``qlop load-test NAME``: run the load test of a service, and show the figures."""
 
-import time
 from datetime import timedelta
 from pathlib import Path
 from typing import Annotated
@@ -10,6 +9,7 @@ from pydantic import BaseModel
 
 from qlop.cli import arguments, daemon_client, fresh_manifests, options, order_options, terminal
 from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.cli.daemon_poll import DaemonPoll
 from qlop.cli.order_options import EndOptions, OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.model.features.load_tests import LoadTested
@@ -19,7 +19,6 @@ from qlop.model.orders.orders import RunLoadTest
 from qlop.model.verdict import Held, Hold
 
 ORDERED_FOR = timedelta(days=1)
-POLL_S = 0.5
 NOTICED_WITHIN_S = 120
 """How long the daemon may take to plan with a new order."""
 
@@ -53,9 +52,10 @@ def load_test(
         order = RunLoadTest(
             **order_options.head(given, end, default=ORDERED_FOR), service=ServiceName(service)
         )
+        poll = DaemonPoll.of(given.config, given.overrides)
         (recorded,) = order_options.deliver([order], given)
         terminal.show_note(f"The test is ordered. To stop it: `qlop revoke {recorded.id}`.")
-        reply, report = _follow(socket, name, recorded.id)
+        reply, report = _follow(poll, name, recorded.id)
     daemon_client.show(reply, as_json=as_json)
     return 0 if report.after is not None and report.after.result is TestResult.PASSED else 1
 
@@ -69,20 +69,24 @@ def _ask(socket: Path, name: str) -> tuple[DaemonReply, _Report]:
     return reply, _Report.model_validate(reply.document)
 
 
-def _follow(socket: Path, name: str, order: str) -> tuple[DaemonReply, _Report]:
+def _follow(poll: DaemonPoll, name: str, order: str) -> tuple[DaemonReply, _Report]:
     """Show the progress of a test until it has ended.
 
     Raises:
         CommandError: if the test can't continue now.
     """
-    shown, deadline = "", time.monotonic() + NOTICED_WITHIN_S
+    shown = ""
+    deadline = poll.now() + NOTICED_WITHIN_S
     while True:
-        time.sleep(POLL_S)
-        reply, report = _ask(socket, name)
+        poll.pause()
+        reply = poll.ask("load-tests", name)
+        report = _Report.model_validate(reply.document)
         if report.after is not None and report.after.run == order:
             return reply, report
+        if poll.is_settling:
+            continue
         if report.order != order or report.next is None:
-            if shown or time.monotonic() > deadline:
+            if shown or poll.now() > deadline:
                 raise CommandError("The daemon is not running this test. See `qlop status`.")
         elif report.next.reason is not Hold.LOAD_TEST:
             raise CommandError(

@@ -11,7 +11,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import options, terminal
+from qlop.cli import options, own_cycles, terminal
 from qlop.cli.applying import apply_state, plan_file
 from qlop.cli.applying.apply_state import ApplyState
 from qlop.cli.applying.plan_file import PlanFilter, SavedPlan
@@ -155,7 +155,7 @@ async def run_cycles(
         await observe(parts)  # As `qlop plan` did. Otherwise the first plan could differ.
         parts.cycle_runner.allow = plan_filter.allowed
 
-    def after_cycle(found: CycleResult, _: float) -> None:
+    def is_over(found: CycleResult) -> bool:
         result.last = allowed = _allowed(found, plan_filter)
         result.were_absent |= {one.name for one in found.status.subjects if one.power is None}
         on_cycle(allowed)
@@ -166,15 +166,11 @@ async def run_cycles(
             result.state = apply_state.judge(allowed, quiet_for=quiet_for)
             if plan_filter is not None and _is_plan_file_done(found, allowed, quiet_for):
                 result.state = ApplyState.HELD
-        if result.state is not ApplyState.WORKING:
-            parts.stop()
+        return result.state is not ApplyState.WORKING
 
-    def on_error(error: Exception) -> None:
+    for error in await own_cycles.run_until_error(parts, is_over):
         result.errors.append(f"{type(error).__name__}: {error}")
         result.state = ApplyState.FAILED
-        parts.stop()
-
-    await parts.run(on_cycle=after_cycle, on_error=on_error)
     if plan_filter is not None:
         result.left_out = [*plan_filter.left_out.values()]
     return result

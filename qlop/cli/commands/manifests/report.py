@@ -12,6 +12,7 @@ import typer
 from qlop.cli import daemon_client, fresh_manifests, options, terminal
 from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.cli.daemon_plan import FETCH_S
+from qlop.cli.daemon_poll import DaemonPoll
 from qlop.cli.terminal import CommandError
 from qlop.model import units
 from qlop.text.json_value import Document
@@ -59,14 +60,16 @@ def report(
     if re.fullmatch(r"[0-9a-fA-F]+", commit) is None:
         commit = _id_of(commit, socket)
     deadline = time.monotonic() + (wait.total_seconds() if wait is not None else 0)
+    poll = DaemonPoll.of(config, overrides)
     while True:
-        reply = daemon_client.ask(socket, "commits", commit)
+        poll.patience_s = deadline - time.monotonic()
+        reply = poll.answer("commits", commit)
         is_complete = (
             isinstance(reply, DaemonReply) and _document(reply).get("done_at") is not None
         )
         if is_complete or time.monotonic() >= deadline:
             break
-        time.sleep(POLL_S)
+        poll.pause(POLL_S)
     if reply is None:
         raise CommandError("no daemon is running", "start it: systemctl start qlop")
     if isinstance(reply, Refusal):

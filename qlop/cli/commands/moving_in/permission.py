@@ -1,7 +1,5 @@
 """Check that a command may change the site now."""
 
-import signal
-
 from qlop.cli import daemon_client, options, order_options, terminal
 from qlop.cli.commands.features.drain import progress
 from qlop.cli.order_options import OrderOptions
@@ -15,9 +13,10 @@ def check_daemon(given: OrderOptions) -> None:
         CopyError: with the reason.
     """
     check_no_freeze(given)
-    if daemon_client.ask(options.socket_of(given.config, given.overrides), "orders") is None:
+    answer = daemon_client.ask(options.socket_of(given.config, given.overrides), "status")
+    if answer is None:
         raise CopyError("No daemon is running. Start it: `systemctl start qlop`.")
-    status = progress.daemon_status(given)
+    status = progress.status_in(answer)
     if status.stalled or not status.acting:
         raise CopyError(
             f"qlop may not change anything now: {status.stalled or 'the daemon runs with --dry-run'}."
@@ -36,9 +35,6 @@ def confirm(word: str, purpose: str, given: str | None, *, yes: bool) -> None:
     """Raise ``CommandError`` unless the person types ``word``, or has agreed with an option."""
     if yes or given == word:
         return
-    handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # asyncio delays Ctrl-C.
-    try:
+    with terminal.immediate_interrupt():
         if not terminal.is_confirmed(word, f"To {purpose}, type {word}", flag="--yes"):
             raise terminal.CommandError("Nothing was changed.")
-    finally:
-        signal.signal(signal.SIGINT, handler)

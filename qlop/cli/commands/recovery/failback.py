@@ -10,6 +10,7 @@ from qlop.cli import options, order_options, terminal
 from qlop.cli.commands.features.drain.drain import STAY_FOR
 from qlop.cli.commands.features.drain.progress import Consent
 from qlop.cli.commands.recovery import follow_failback
+from qlop.cli.daemon_poll import DaemonPoll
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.recovery import node_reading
 from qlop.cli.recovery.follow_order import INTERRUPTED
@@ -139,6 +140,8 @@ def failback(
         wishes = _confirmed(plan, wishes)
         plan = failback_plan.plan(source, wishes)
 
+    afterwards = f"The orders stay. To continue, run `qlop failback {node}` again."
+    poll = DaemonPoll.of(given.config, given.overrides, afterwards=afterwards)
     orders = failback_plan.orders(
         source, wishes, lambda: order_options.head(given, default=STAY_FOR)
     )
@@ -156,7 +159,7 @@ def failback(
         return options.CONVERGED
 
     try:
-        left = _follow(source, plan, wishes, given, may_ask=not (chosen.yes or as_json))
+        left = _follow(source, plan, wishes, given, poll, may_ask=not (chosen.yes or as_json))
     except KeyboardInterrupt:
         terminal.show_note("Stopped waiting. To continue, run the same command again.")
         return INTERRUPTED
@@ -230,7 +233,13 @@ def _show_block(node: str, block: str, *, waits: bool, as_json: bool) -> None:
 
 
 def _follow(
-    source: PlanInput, plan: Failback, wishes: Wishes, given: OrderOptions, *, may_ask: bool
+    source: PlanInput,
+    plan: Failback,
+    wishes: Wishes,
+    given: OrderOptions,
+    poll: DaemonPoll,
+    *,
+    may_ask: bool,
 ) -> dict[str, str]:
     def look() -> Progress:
         now = _read(wishes, given)
@@ -243,7 +252,8 @@ def _follow(
         if guest.vmid is not None and guest.migration is not None:
             confirmed.add((guest.vmid, guest.migration.value))
     consent = Consent(given=given, may_ask=may_ask, confirmed=frozenset(confirmed))
-    return follow_failback.follow(Progress(agreed=plan, rest=plan, source=source), look, consent)
+    first = Progress(agreed=plan, rest=plan, source=source)
+    return follow_failback.follow(first, look, consent, poll)
 
 
 def _show_result(plan: Failback, wishes: Wishes, left: dict[str, str]) -> None:

@@ -6,9 +6,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from qlop.cli import daemon_client, options, terminal
+from qlop.cli import options, own_cycles, terminal
 from qlop.cli.commands.features.drain import progress as drain_progress
 from qlop.cli.commands.features.drain.progress import Consent
+from qlop.cli.daemon_poll import DaemonPoll
 from qlop.controller.cycle import CycleResult
 from qlop.controller.failback.progress import Progress, shown_part
 from qlop.model.action.action_id import approval_key
@@ -24,18 +25,27 @@ PATIENCE_S: Final = 180.0
 """Without any progress for this long, the block has ended, or a guest does not start."""
 
 
-def follow(first: Progress, look: Callable[[], Progress], consent: Consent) -> dict[str, str]:
+def follow(
+    first: Progress, look: Callable[[], Progress], consent: Consent, poll: DaemonPoll
+) -> dict[str, str]:
     """Wait until nothing makes progress any more. Return why each guest is not as before."""
-    now = _await_root(first, look)
+    is_managed = bool(first.source.desired.guests)  # Beside a watcher, root does everything.
+
+    def look_later() -> Progress:
+        poll.pause(POLL_S)
+        if is_managed and poll.has_daemon():
+            poll.ask("status")
+        return look()
+
+    now = _await_root(first, look_later, poll.now)
     deadline = None
     drain = None
     while not now.is_done:
-        if now.source.desired.guests:  # Beside a watcher, root does everything.
-            drain = _await_moves(now.agreed, consent)
-        deadline = deadline or time.monotonic() + PATIENCE_S
-        time.sleep(POLL_S)
-        now = look()
-        if drain is not None or time.monotonic() > deadline:
+        if is_managed:
+            drain = _await_moves(now.agreed, consent, poll)
+        deadline = deadline or poll.now() + PATIENCE_S
+        now = look_later()
+        if drain is not None or poll.now() > deadline:
             break
 
     left = now.left()
@@ -46,40 +56,39 @@ def follow(first: Progress, look: Callable[[], Progress], consent: Consent) -> d
     return left
 
 
-def _await_root(now: Progress, look: Callable[[], Progress]) -> Progress:
-    deadline = time.monotonic() + BLOCK_LASTS.total_seconds()
-    while (now.awaits_root or now.is_busy) and time.monotonic() < deadline:
-        time.sleep(POLL_S)
+def _await_root(
+    now: Progress, look: Callable[[], Progress], clock: Callable[[], float]
+) -> Progress:
+    deadline = clock() + BLOCK_LASTS.total_seconds()
+    while (now.awaits_root or now.is_busy) and clock() < deadline:
         before = now
         now = look()
         for name in sorted(before.awaits_root.keys() - now.left().keys()):
             terminal.show_note(f"{name}: done.")
         if now.awaits_root != before.awaits_root:
-            deadline = time.monotonic() + PATIENCE_S
+            deadline = clock() + PATIENCE_S
         if now.is_busy:
-            deadline = max(deadline, time.monotonic() + PATIENCE_S)
+            deadline = max(deadline, clock() + PATIENCE_S)
     return now
 
 
-def _await_moves(agreed: Failback, consent: Consent) -> NodeDrain | None:
+def _await_moves(agreed: Failback, consent: Consent, poll: DaemonPoll) -> NodeDrain | None:
     """Return the guests that can't move, None if there are none."""
-    given = consent.given
-    if daemon_client.ask(options.socket_of(given.config, given.overrides), "time-zone") is None:
+    if not poll.has_daemon():
         return asyncio.run(_carry_out(agreed, consent))
-    if not drain_progress.daemon_status(given).drains:
+    if not drain_progress.daemon_status(poll).drains:
         return None
-    return drain_progress.follow(agreed.node, consent, is_quiet=not consent.may_ask)
+    return drain_progress.follow(agreed.node, consent, poll, is_quiet=not consent.may_ask)
 
 
 async def _carry_out(agreed: Failback, consent: Consent) -> NodeDrain | None:
     """Run cycles that change only what the plan has shown."""
     settings = options.settings_of(consent.given.config, consent.given.overrides)
-    errors: list[Exception] = []
     drain = None
     active_at = time.monotonic()
     async with for_commands.read_write(settings, lambda _: None) as parts:
 
-        def on_cycle(result: CycleResult, _: float) -> None:
+        def is_over(result: CycleResult) -> bool:
             nonlocal drain, active_at
             status = result.status
             drain = next((node for node in status.drains if node.node == agreed.node), None)
@@ -88,21 +97,16 @@ async def _carry_out(agreed: Failback, consent: Consent) -> NodeDrain | None:
             asks = [approval_key(planned.action) for planned in status.awaiting_approval]
             if drain is not None and consent.approve(drain, asks):
                 parts.triggers.request_cycle()
-            elif history.inflight or history.objects_in_flight:
+                return False
+            if history.inflight or history.objects_in_flight:
                 active_at = time.monotonic()
-            elif time.monotonic() > active_at + PATIENCE_S or (
-                not has_work and (drain is None or _needs_a_person(drain))
-            ):
-                parts.stop()
-
-        def on_error(error: Exception) -> None:
-            errors.append(error)
-            parts.stop()
+                return False
+            if time.monotonic() > active_at + PATIENCE_S:
+                return True
+            return not has_work and (drain is None or _needs_a_person(drain))
 
         parts.cycle_runner.allow = partial(shown_part, agreed)
-        await parts.run(on_cycle=on_cycle, on_error=on_error)
-    if errors:
-        raise errors[0]
+        await own_cycles.run(parts, is_over)
     return drain
 
 

@@ -270,7 +270,7 @@ def _carry_out(
             dead_node.show_commands(plan, block, wait=wait, as_json=as_json)
 
     try:
-        found = follow_site.follow(plan, given, wait=wait, on_given=show_commands)
+        found, is_current = follow_site.follow(plan, given, wait=wait, on_given=show_commands)
     except KeyboardInterrupt:
         terminal.show_note("Stopped waiting. To continue, run the same command again.")
         return INTERRUPTED
@@ -287,12 +287,16 @@ def _carry_out(
         ]
         terminal.show_json(document)
     elif wait:
-        terminal.show(site_restore.result_lines(ends, plan.source.desired) if plan.guests else [])
+        if plan.guests:
+            terminal.show(
+                site_restore.result_lines(ends, plan.source.desired, is_current=is_current)
+            )
         terminal.show(left)
     else:
         terminal.show(left)
         terminal.say(_ordered_text(plan))
-    terminal.show([] if as_json else site_restore.unprotected_lines(unprotected))
+    if is_current and not as_json:
+        terminal.show(site_restore.unprotected_lines(unprotected))
     stages = {end.stage for end in ends.values()}
     if Stage.FAILED in stages:
         return options.ERROR

@@ -1,6 +1,5 @@
 """Start a dump or a restore in the daemon, and wait for the result."""
 
-import time
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
@@ -8,13 +7,14 @@ from zoneinfo import ZoneInfo
 
 from qlop.cli import daemon_client, terminal
 from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.cli.daemon_poll import DaemonPoll
 from qlop.cli.terminal import CommandError
 from qlop.features.dumps.run import requests
 from qlop.model.features.dumps import DumpRequest
 from qlop.text.json_value import Plain, documents_in, texts_in
 from qlop.text.line import Span, Tone, line
 
-POLL_S: Final = 0.5
+_INTERRUPTED: Final = "A dump or its restore does not continue after a restart of the daemon, and may be incomplete. Run this command again."
 NO_DAEMON: Final = "No daemon is running. Dumps need the daemon."
 NO_DAEMON_REMEDY: Final = "Start it with `systemctl start qlop`. docs/emergencies/only-a-dump.md shows how to restore a dump without qlop"
 
@@ -25,17 +25,18 @@ def do(request: DumpRequest, socket: Path) -> str:
     Raises:
         CommandError: if it failed.
     """
+    poll = DaemonPoll(socket, afterwards=_INTERRUPTED)
     answer = reply(daemon_client.send(socket, requests.document(request), "dumps"))
     number = str(answer.get("task"))
     shown = ""
     while True:
-        task = reply(daemon_client.ask(socket, "dump-tasks", number))
+        task = reply(poll.ask("dump-tasks", number))
         if task.get("has_ended"):
             break
         if task.get("doing") != shown:
             shown = str(task.get("doing"))
             terminal.show_note(f"{shown} …")
-        time.sleep(POLL_S)
+        poll.pause()
     if task.get("problem"):
         raise CommandError(str(task["problem"]))
     return str(task.get("note") or "")

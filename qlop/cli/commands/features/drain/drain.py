@@ -11,6 +11,7 @@ import typer
 
 from qlop.cli import options, order_options, terminal
 from qlop.cli.commands.features.drain.progress import Consent, follow
+from qlop.cli.daemon_poll import DaemonPoll
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
@@ -117,9 +118,10 @@ def drain(
         )
     if no_wait:
         return order_options.give([order], given, as_json=as_json)
+    poll = DaemonPoll.of(given.config, given.overrides)
     order_options.deliver([order], given)
     consent = Consent(given=given, may_ask=not (yes or as_json), order=order)
-    last = follow(order.node, consent, is_quiet=as_json)
+    last = follow(order.node, consent, poll, is_quiet=as_json)
     if last is None or last.state is DrainState.RETURNING:
         raise CommandError(f"somebody has ended the drain of {node}", "`qlop history` shows who.")
     if last.state is DrainState.DRAINED:
@@ -155,10 +157,11 @@ def undrain(
         orders.insert(0, CancelReturn(**order_options.head(given, default=STAY_FOR), node=name))
     if no_wait and orders:
         return order_options.give(orders, given, as_json=as_json)
+    poll = DaemonPoll.of(given.config, given.overrides)
     if orders:
         order_options.deliver(orders, given)
     consent = Consent(given=given, may_ask=not (stay or as_json), confirmed=confirmed)
-    last = follow(name, consent, is_quiet=as_json)
+    last = follow(name, consent, poll, is_quiet=as_json)
     if last is None:
         state = (
             f"The drain of node {node} has ended" if drains else f"Node {node} is in normal use"

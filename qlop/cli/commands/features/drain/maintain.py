@@ -10,7 +10,8 @@ import typer
 
 from qlop.cli import options, order_options, terminal
 from qlop.cli.commands.features.drain import drain
-from qlop.cli.commands.features.drain.progress import daemon_status
+from qlop.cli.commands.features.drain.progress import DaemonStatus, daemon_status
+from qlop.cli.daemon_poll import DaemonPoll, WaitEndedError
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.features.drain.plan.progress import has_ceph_storage
@@ -92,7 +93,8 @@ def maintain(
     names = sorted(
         {drain.checked_node(node, given) for node in nodes or ()} or source.observed.nodes
     )
-    site = _Site(given, _shells(names, source, given) if patch else {})
+    poll = DaemonPoll.of(given.config, given.overrides)
+    site = _Site(given, poll, _shells(names, source, given) if patch else {})
     unmanaged: dict[VmId, str] = {}
     if include_unmanaged:
         for node in names:
@@ -140,7 +142,10 @@ def maintain(
     except (DeviationError, PortError, CommandError, KeyboardInterrupt, typer.Abort) as error:
         last = file.read() or progress
         problem = f"The maintenance has stopped at {last.steps[0].node}. {error}"
-        raise CommandError(problem, last.remedy()) from None
+        remedy = last.remedy()
+        if isinstance(error, WaitEndedError):
+            remedy = f"{error.remedy}\n{remedy}"
+        raise CommandError(problem, remedy) from None
     terminal.say("All nodes are done.")
     return 0
 
@@ -179,11 +184,17 @@ def _shells(
     return shells
 
 
+def _lacks_health(status: DaemonStatus) -> bool:
+    checked = (guest.health for guest in status.guests if guest.power == "running")
+    return any(health and health["condition"] == Condition.UNKNOWN.value for health in checked)
+
+
 @dataclass(frozen=True, slots=True)
 class _Site:
     """The running daemon and the real nodes."""
 
     given: OrderOptions
+    poll: DaemonPoll
     shells: dict[str, NodeShell]
 
     async def read(self, assumed: Sequence[Order]) -> tuple[PlanInput, Plan]:
@@ -196,7 +207,11 @@ class _Site:
         return await drain.ceph_of(node, asked, self.given)
 
     def view(self) -> DaemonView:
-        status = daemon_status(self.given)
+        status = daemon_status(self.poll)
+        # The run must not overlook a working guest only because a new daemon has not checked it.
+        while self.poll.is_settling and _lacks_health(status):
+            self.poll.pause()
+            status = daemon_status(self.poll)
         return DaemonView(
             orders=frozenset(order.id for order in status.orders),
             drains=status.drains,
@@ -211,8 +226,11 @@ class _Site:
         )
 
     def give(self, orders: Sequence[Order]) -> None:
-        if orders:
-            order_options.deliver(orders, self.given)
+        if not orders:
+            return
+        if self.poll.has_daemon():
+            self.poll.ask("status")  # The daemon may restart just now.
+        order_options.deliver(orders, self.given)
 
     async def run_on(self, node: NodeName, command: str) -> str:
         return await self.shells[node].run(

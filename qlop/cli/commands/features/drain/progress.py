@@ -7,8 +7,9 @@ from dataclasses import dataclass, field, replace
 
 from pydantic import BaseModel, ValidationError
 
-from qlop.cli import daemon_client, options, order_options, terminal
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli import order_options, terminal
+from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.cli.daemon_poll import DaemonPoll
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.features.drain.plan.awaited_starts import Starts
@@ -22,7 +23,6 @@ from qlop.model.orders.orders import APPROVED_FOR, Approve, Drain, approval_id
 from qlop.model.verdict import Hold
 from qlop.text.line import Span, Tone, line
 
-POLL_S = 0.5
 REPEAT_S = 60.0
 """How often the progress is printed while nothing changes."""
 BLOCKED_S = 3.0
@@ -133,7 +133,9 @@ def _restarts(guest: GuestMove) -> bool:
     )
 
 
-def follow(node: NodeName, consent: Consent, *, is_quiet: bool = False) -> NodeDrain | None:
+def follow(
+    node: NodeName, consent: Consent, poll: DaemonPoll, *, is_quiet: bool = False
+) -> NodeDrain | None:
     """Print the progress until no guest moves any more, and return the last state.
 
     The result is None if the maintenance is over.
@@ -141,16 +143,14 @@ def follow(node: NodeName, consent: Consent, *, is_quiet: bool = False) -> NodeD
     Raises:
         CommandError: if the daemon does not answer.
     """
-    given, order = consent.given, consent.order.id if consent.order else None
+    order = consent.order.id if consent.order else None
+    first = daemon_status(poll)
+    starts = Starts({guest.name for guest in first.guests if guest.power == "running"})
     shown: tuple[GuestMove, ...] = ()
-    state, shown_at, active_at, has_begun = None, 0.0, time.monotonic(), False
-    first = daemon_status(given)
-    first_cycle, starts = (
-        first.cycle,
-        Starts({one.name for one in first.guests if one.power == "running"}),
-    )
+    state, shown_at, active_at, has_begun = None, 0.0, poll.now(), False
     while True:
-        status, now = daemon_status(given), time.monotonic()
+        status = daemon_status(poll)
+        now = poll.now()
         ids = [one.id for one in status.orders if (one.kind, one.node) == ("drain", node)]
         has_begun = has_begun or (order in ids if order is not None else not ids)
         drain = next((one for one in status.drains if one.node == node), None)
@@ -163,7 +163,7 @@ def follow(node: NodeName, consent: Consent, *, is_quiet: bool = False) -> NodeD
             if not awaits_start:
                 return None
         elif consent.approve(drain, [ask.action for ask in status.asks]):
-            active_at = time.monotonic()
+            active_at = poll.now()
         else:
             is_new = (drain.state, drain.guests) != (state, shown)
             if not is_quiet and (is_new or now - shown_at > REPEAT_S):
@@ -176,20 +176,24 @@ def follow(node: NodeName, consent: Consent, *, is_quiet: bool = False) -> NodeD
                 )
                 shown_at = now
             state, shown = drain.state, drain.guests
-            if is_new or not drain.is_blocked or (order is None and status.cycle == first_cycle):
+            if is_new or not drain.is_blocked or (order is None and status.cycle == first.cycle):
                 active_at = now
             if not awaits_start and (state is DrainState.DRAINED or now - active_at > BLOCKED_S):
                 return drain
-        time.sleep(POLL_S)
+        poll.pause()
 
 
-def daemon_status(given: OrderOptions) -> DaemonStatus:
-    """Return the status of the daemon.
+def daemon_status(poll: DaemonPoll) -> DaemonStatus:
+    """Return the status of the daemon. Wait for a daemon that restarts.
 
     Raises:
         CommandError: if the daemon does not answer.
     """
-    answer = daemon_client.ask(options.socket_of(given.config, given.overrides), "status")
+    return status_in(poll.ask("status") if poll.has_daemon() else None)
+
+
+def status_in(answer: DaemonReply | Refusal | None) -> DaemonStatus:
+    """Return the status in an answer. Raise ``CommandError`` if it has none."""
     if not isinstance(answer, DaemonReply):
         raise CommandError(
             answer.message if answer is not None else "no daemon is running, so no guest moves",

@@ -1,16 +1,16 @@
 """``qlop rebalance``: move VMs from full nodes to emptier ones."""
 
 import asyncio
-import time
 from datetime import timedelta
 from typing import Annotated
 
 import typer
 
-from qlop.cli import daemon_client, options, order_options, terminal
+from qlop.cli import options, order_options, terminal
 from qlop.cli.applying import apply_state
 from qlop.cli.commands.features.drain import progress
 from qlop.cli.commands.features.drain.drain import DryRun, read_with
+from qlop.cli.daemon_poll import DaemonPoll
 from qlop.cli.order_options import EndOptions, OrderOptions
 from qlop.cli.progress import step_bar
 from qlop.cli.recovery import follow_order
@@ -48,13 +48,13 @@ def rebalance(
     """
     order = Rebalance(**order_options.head(given, end, default=ORDERED_FOR))
     if not dry_run:
+        poll = DaemonPoll.of(given.config, given.overrides)
         code = order_options.give([order], given, as_json=as_json)
         if not follow_order.should_wait(wait=wait, as_json=as_json):
             return code
-        socket = options.socket_of(given.config, given.overrides)
-        if wait is None and daemon_client.ask(socket, "time-zone") is None:
+        if wait is None and not poll.has_daemon():
             return code
-        return _follow(order.id, given)
+        return _follow(order.id, poll)
     text = asyncio.run(read_with([order], given))[1].balance
     if as_json:
         terminal.show_json({"balance": text})
@@ -63,24 +63,26 @@ def rebalance(
     return 0
 
 
-def _follow(order: str, given: OrderOptions) -> int:
+def _follow(order: str, poll: DaemonPoll) -> int:
     """Show each move, then how the rebalancing has ended. Return the exit code."""
-    last, changed_at, has_begun = "", time.monotonic(), False
+    last, changed_at, has_begun = "", poll.now(), False
     with step_bar(terminal.error_console()) as show:
         while True:
-            status, now = progress.daemon_status(given), time.monotonic()
+            status = progress.daemon_status(poll)
+            now = poll.now()
             is_in_force = any(one.id == order for one in status.orders)
             text = status.stalled or (status.balance if is_in_force else "")
             has_begun = has_begun or is_in_force
             if text != last or text == BUSY:
                 last, changed_at = text, now
             is_stuck = now - changed_at > apply_state.TIMEOUT.total_seconds()
-            if text == NOTHING_TO_MOVE or is_stuck or (has_begun and not is_in_force):
+            # A new daemon moves no guest whose health it does not know yet.
+            is_done = text == NOTHING_TO_MOVE and not poll.is_settling
+            if is_done or is_stuck or (has_begun and not is_in_force):
                 break
-            if text:
+            if text not in {"", NOTHING_TO_MOVE}:
                 show(text)
-            time.sleep(progress.POLL_S)
-    is_done = text == NOTHING_TO_MOVE
+            poll.pause()
     need = need_of(hold_in(text)) if text and not status.stalled else Need.PERSON
     word = end_word(Stage.DONE if is_done else Stage.HELD, need)
     lines = [line(word, ": ", text or "The order is not in force. See `qlop history`.")]
