@@ -8,6 +8,7 @@ from typing import Final
 from qlop.model.desired.state import Desired
 from qlop.model.hold_table import TEMPORARY_HOLDS
 from qlop.model.ids import GuestName
+from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.plan.site_restore import Comeback, Way
 from qlop.model.status.needs import Need, need_of
 from qlop.model.times.local_time import utc_text
@@ -31,6 +32,14 @@ _ENDS: Final = frozenset({Stage.DONE, Stage.HELD, Stage.FAILED})
 
 def _hold_word(hold: Hold | None) -> str:
     return "needs you" if hold is not None and need_of(hold) is Need.PERSON else "waits"
+
+
+def with_labels(guests: Iterable[Comeback], labels: Labels) -> list[Comeback]:
+    """Return the rows of a plan with the names in PVE. They are only for people to read."""
+    return [
+        replace(row, name=GuestName(labels.of(row.name)), note=labels.text(row.note, [row.name]))
+        for row in guests
+    ]
 
 
 def plan_lines(guests: Sequence[Comeback], now: datetime) -> list[Line]:
@@ -133,11 +142,19 @@ def results(guests: Sequence[Comeback], found: SiteProgress) -> dict[GuestName, 
 
 
 def result_lines(
-    ends: Mapping[GuestName, GuestProgress], desired: Desired, *, is_current: bool = True
+    ends: Mapping[GuestName, GuestProgress],
+    desired: Desired,
+    labels: Labels = NO_LABELS,
+    *,
+    is_current: bool = True,
 ) -> list[Line]:
     """Return a row for each guest. If the rows are current, add how many services work."""
     rows = [
-        (Span(name, Tone.STRONG), end_word(end.stage, end.need), Span(end.message))
+        (
+            Span(labels.of(name), Tone.STRONG),
+            end_word(end.stage, end.need),
+            Span(labels.text(end.message, [name])),
+        )
         for name, end in ends.items()
     ]
     if not is_current:
@@ -148,8 +165,12 @@ def result_lines(
         for name, end in ends.items()
         if end.stage is not Stage.DONE and not end.is_back
     }
-    rest = f" Not back: {', '.join(sorted(bad))}. The orders stay in force." if bad else ""
-    if older := [name for name, end in ends.items() if end.is_back]:
+    rest = (
+        f" Not back: {', '.join(sorted(map(labels.of, bad)))}. The orders stay in force."
+        if bad
+        else ""
+    )
+    if older := [labels.of(name) for name, end in ends.items() if end.is_back]:
         rest += f" Newer rows were left out in: {', '.join(older)}."
     return [
         *table(rows),

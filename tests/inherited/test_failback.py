@@ -2,10 +2,12 @@
 
 import json
 import re
+import sys
 from dataclasses import replace
 
 import pytest
 
+from tests.inherited.daemon_restart import meanwhile
 from tests.inherited.site import adopted, part, watched
 from tests.laws.untidy.drawing import LOCAL_ISO
 from tests.simulated.pasted_block import block_in, paste
@@ -20,7 +22,7 @@ def changed(spec, name, **config):
     """Return a site in which a guest has other options."""
     guests = []
     for guest in spec.guests:
-        more = config if guest.config.get("name") == name else {}
+        more = config if name in map(guest.config.get, ("name", "hostname")) else {}
         guests.append(replace(guest, config={**guest.config, **more}))
     return replace(spec, guests=guests)
 
@@ -398,3 +400,29 @@ def test_the_demanded_backup_works_on_a_storage_that_keeps_only_one(tmp_path, en
 
         stored = [volume.volid for volume in site.cluster.world.volumes.values()]
         assert sum("vzdump-qemu-106-" in name for name in stored) == 2
+
+
+def test_confirmed_restart_is_approved_while_the_command_waits_for_root(tmp_path):
+    spec = changed(part("lis", "print"), "print", rootfs="nas:8")
+    storages = [
+        replace(storage, content=(*storage.content, "rootdir"))
+        if storage.name == "nas"
+        else storage
+        for storage in spec.storages
+    ]
+    spec = replace(spec, storages=storages)
+    with adopted(tmp_path, spec=spec) as site:
+        lose_node(site, wait_s=60)
+        site.do("node pve2 up", wait_s=90)
+        back_up(site)
+        site.forget_messages()
+        pasted_at_s = site.seconds + 100
+
+        def paste_block():
+            assert pasted(site, sys.stdout.getvalue()).status == 0
+
+        with meanwhile(site, (lambda: site.seconds > pasted_at_s, paste_block)):
+            said = site.type(FAILBACK, FREE)
+
+        assert not site.titles("Approval needed"), said
+        assert guests(site) == [("lis", "pve2", True), ("print", "pve2", True)]

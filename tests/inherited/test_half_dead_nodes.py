@@ -103,3 +103,16 @@ def test_finished_restore_is_no_new_order_while_the_cluster_is_unknown(tmp_path)
 
         assert not site.view().status.is_read
         assert not [order for order in site.view().status.orders if isinstance(order, Restore)]
+
+
+@pytest.mark.parametrize("service", ["pve-cluster", "corosync"])
+def test_refused_restore_names_the_stopped_service(tmp_path, service):
+    with adopted(tmp_path, "erp-app") as site, all_endpoints(site):
+        site.do(f"service pve2 {service} down", wait_s=60)
+
+        said = " ".join(site.type("qlop restore --node pve2 --node-is-off", fails=True).split())
+
+        assert f"`systemctl restart {service}` on pve2" in said
+        assert "network" not in said
+        assert "power" not in said
+        assert site.guest("erp-app").node == "pve2"

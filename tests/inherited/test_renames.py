@@ -4,7 +4,9 @@ import re
 
 import pytest
 
-from tests.inherited.site import InheritedSite, adopted, watched
+from tests.inherited.restores import lose_node
+from tests.inherited.site import InheritedSite, adopted, part, watched
+from tests.inherited.test_failback import changed
 from tests.inherited.test_keeping import KEPT_S, configure, said, spec_in_git
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
@@ -113,3 +115,27 @@ def test_unmanaged_guest_keeps_its_accepted_risk_and_its_sent_problems(tmp_path)
         site.type("qlop revoke new-pbx")
         site.wait(200)
         assert site.told("new-pbx")
+
+
+def test_plans_for_a_dead_node_and_its_return_have_the_new_name(tmp_path):
+    spec = changed(part("erp-app", "dc2"), "erp-app", scsi0="nas:16")
+    with adopted(tmp_path, spec=spec) as site:
+        configure(site, "erp-app", name="share")
+        site.wait(70)
+        site.do("node pve2 down", wait_s=90)
+        restore = "qlop restore --node pve2 --dry-run"
+        texts = [site.type(restore), site.type(f"{restore} --skip share")]
+        assert "left out" in texts[-1]
+        assert '"name": "erp-app"' in site.type(f"{restore} --json")
+        lose_node(site, "pve2")
+        site.wait(60)
+        texts.append(site.type("qlop restore --node pve2 --node-is-off"))
+        site.do("node pve2 up", wait_s=90)
+        assert '"name": "erp-app"' in site.type("qlop failback pve2 --dry-run --json")
+        texts.append(site.type("qlop failback pve2 --yes --skip share"))
+        texts.append(site.type("qlop failback pve2 --yes"))
+
+        assert site.guest("share").node == "pve2"
+        assert not stale_lines("".join(texts), "erp-app"), texts
+        assert "share" in texts[0]
+        assert "Done: share" in texts[-1]

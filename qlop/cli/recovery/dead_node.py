@@ -12,11 +12,13 @@ from qlop.cli.terminal import CommandError
 from qlop.controller.site_restore import root_work
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.model.ids import GuestName
+from qlop.model.messages.labels import Labels
 from qlop.model.messages.remedy import command
+from qlop.model.observed.node import LOST_LINK
 from qlop.model.plan.config_move import ConfigMove
 from qlop.model.plan.relocation import BLOCK_LASTS
 from qlop.model.plan.site_restore import Way
-from qlop.render import dead_node, move_block
+from qlop.render import dead_node, move_block, site_restore
 from qlop.settings.settings import Settings
 from qlop.text.json_value import Plain, json_value
 from qlop.text.line import Line, Span, Tone, line
@@ -24,7 +26,9 @@ from qlop.text.line import Line, Span, Tone, line
 FLAG: Final = "--node-is-off"
 
 
-def plan_lines(plan: NodePlan, settings: Settings, reused: Collection[str]) -> list[Line]:
+def plan_lines(
+    plan: NodePlan, settings: Settings, reused: Collection[str], labels: Labels
+) -> list[Line]:
     """Ask the node and its guests, and return the plan.
 
     Raises:
@@ -35,9 +39,12 @@ def plan_lines(plan: NodePlan, settings: Settings, reused: Collection[str]) -> l
         replace(row, name=GuestName(f"{plan.stranded[row.name].title} ({row.vmid})"))
         for row in plan.others
     ]
+    rows = [*site_restore.with_labels(plan.guests, labels), *others]
+    unasked = [*map(labels.of, signs.unasked)]
+    refusing = [*map(labels.of, signs.refusing)]
     lines = [
-        dead_node.silence_line(plan.source, plan.node, signs.unasked, signs.refusing),
-        *dead_node.plan_lines([*plan.guests, *others], plan.source, plan.node),
+        dead_node.silence_line(plan.source, plan.node, unasked, refusing),
+        *dead_node.plan_lines(rows, plan.source, plan.node),
     ]
     if not plan.guests and not others:
         return [*lines, line(f"No guest waits for {plan.node}.")]
@@ -53,17 +60,26 @@ def check_silence(plan: NodePlan, settings: Settings, reused: Collection[str]) -
     moved = [one.guest.vmid for one in plan.stranded.values() if one.guest.node != plan.node]
     signs = node_signs.ask(settings, plan.source, plan.node, moved, reused=reused)
     if signs.answers:
-        remedy = (
-            f"Repair the network of {plan.node}, or start its services pve-cluster and corosync."
-            " That loses no data. Or pull its power, and run"
-            " this command again. If another machine has such an address now, add"
-            " `--reused-address ADDRESS`."
-        )
         raise CommandError(
             f"{plan.node} is not off, so its guests would run twice. Nothing was changed.",
-            "\n".join([*signs.answers, remedy]),
+            "\n".join([*signs.answers, _remedy(plan, settings)]),
         )
     return signs
+
+
+def _remedy(plan: NodePlan, settings: Settings) -> str:
+    service = node_signs.failed_service(settings, plan.source, plan.node)
+    if service and service != LOST_LINK:
+        return (
+            f"The service {service} of node {plan.node} does not work. Run `systemctl restart"
+            f" {service}` on {plan.node}, over SSH or at its console. This stops no guest."
+        )
+    return (
+        f"Repair the network of {plan.node}, or start its services pve-cluster and corosync."
+        " That loses no data. Or pull its power, and run"
+        " this command again. If another machine has such an address now, add"
+        " `--reused-address ADDRESS`."
+    )
 
 
 def confirm(plan: NodePlan) -> None:

@@ -53,6 +53,7 @@ class _Follower:
         self, plan: SitePlan, given: OrderOptions, on_given: Callable[[], None], poll: DaemonPoll
     ) -> None:
         self._poll = poll
+        self._labels = order_options.labels_at(given)
         self.is_given, self._on_given = not site_orders.orders(plan, signer(given)), on_given
         if self.is_given:
             on_given()
@@ -95,7 +96,9 @@ class _Follower:
             )
             if guest is not None and is_news and self._shown.get(name) != guest.message:
                 self._shown[name] = guest.message
-                terminal.show_note(f"{name}: {guest.message}")
+                terminal.show_note(
+                    f"{self._labels.of(name)}: {self._labels.text(guest.message, [name])}"
+                )
             self._tell_waiting(name, guest, found.at)
         if self._meter.rate is not None and self._meter.rate != rate:
             total = duration.predicted(self._plan.guests, self._meter.rate)
@@ -118,7 +121,7 @@ class _Follower:
         if guest is None or guest.stage is not Stage.UNSURE:
             self._unsure_since.pop(name, None)
         elif now - self._unsure_since.setdefault(name, now) > SILENT_MAX:
-            terminal.show_note(f"{name} is waiting. {guest.message}")
+            terminal.show_note(f"{self._labels.of(name)} is waiting. {guest.message}")
             self._unsure_since[name] = NO_END
 
 

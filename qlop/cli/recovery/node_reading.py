@@ -3,10 +3,13 @@
 from collections.abc import Callable
 from dataclasses import replace
 
-from qlop.cli import commit_in_force, read_guests
+from qlop.cli import commit_in_force, order_options, read_guests
+from qlop.cli.order_options import OrderOptions
 from qlop.controller.cycle import CycleResult
 from qlop.controller.watched_hardware import WatchedHardware
+from qlop.model.messages.labels import Labels
 from qlop.model.plan.questions import Questions
+from qlop.model.status.renamed_guests import labels_of
 from qlop.settings.settings import Settings
 from qlop.state.store import StateStore
 
@@ -35,6 +38,11 @@ def read(
         ask=lambda seen: ask(completed(seen)),
     )
     return completed(seen)
+
+
+def labels(seen: CycleResult, given: OrderOptions) -> Labels:
+    """Return the names in PVE. A daemon also remembers those of the guests on an offline node."""
+    return Labels({**labels_of(seen.status).guests, **order_options.labels_at(given).guests})
 
 
 def _has_unmanaged_guests(seen: CycleResult) -> bool:

@@ -2,12 +2,15 @@
 
 import asyncio
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from datetime import timedelta
 from typing import Final
 
 from qlop.controller.site_restore import life_signs, open_ports
 from qlop.controller.site_restore.life_signs import Signs
 from qlop.controller.site_restore.open_ports import Answers, Target
+from qlop.features.oversight.run.node_memory import NodeMemory, SeenNode
+from qlop.features.oversight.run.node_services import ServiceWatch
 from qlop.model.guest.health import Answer, Reply
 from qlop.model.ids import NodeName, VmId
 from qlop.model.plan.plan import PlanInput
@@ -20,7 +23,7 @@ from qlop.settings.values import Address
 from qlop.system import silence
 from qlop.wiring import reading
 
-__all__ = ["Signs", "ask"]
+__all__ = ["Signs", "ask", "failed_service"]
 
 STATUS_S: Final = 3.0
 CONNECT_S: Final = 2.0
@@ -42,6 +45,22 @@ def ask(
     """
     guests = life_signs.guest_targets(source, node, moved, reused)
     return asyncio.run(_ask(settings, node, guests, reused))
+
+
+def failed_service(settings: Settings, source: PlanInput, node: NodeName) -> str:
+    """Return the service that the daemon's alarm would name for an offline node, empty if none."""
+    listed = source.observed.nodes.get(node)
+    if listed is None or listed.online:
+        return ""
+    seen = SeenNode()
+
+    async def judge() -> None:
+        with reading.open_api(settings, None) as api:
+            watch = ServiceWatch(api, NodeMemory(nodes={node: seen}))
+            await watch.read_due(replace(source.observed, nodes={node: listed}), source.now)
+
+    asyncio.run(judge())
+    return seen.silent_service
 
 
 async def _ask(

@@ -21,6 +21,7 @@ from qlop.controller.failback.failback_plan import Wishes
 from qlop.controller.failback.progress import Progress
 from qlop.controller.prediction.preview import problem_of
 from qlop.model.ids import NodeName
+from qlop.model.messages.labels import Labels
 from qlop.model.plan.failback import Failback
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
@@ -128,12 +129,14 @@ def failback(
         frees=chosen.frees or not chosen.yes,
         restarts=chosen.restarts or not chosen.yes,
     )
-    source = _read(wishes, given)
+    seen = _read(wishes, given)
+    source = _source_of(seen)
+    labels = node_reading.labels(seen, given)
     if refusal := failback_plan.refusal(source, wishes):
         raise CommandError(*refusal)
     plan = failback_plan.plan(source, wishes)
     if plan.guests:
-        (terminal.show_on_stderr if as_json else terminal.show)(plan_lines(plan))
+        (terminal.show_on_stderr if as_json else terminal.show)(plan_lines(plan, labels))
     if chosen.dry_run:
         return _end_dry_run(plan, as_json=as_json)
     if plan.ready and not chosen.yes:
@@ -159,7 +162,9 @@ def failback(
         return options.CONVERGED
 
     try:
-        left = _follow(source, plan, wishes, given, poll, may_ask=not (chosen.yes or as_json))
+        left = _follow(
+            source, plan, wishes, given, poll, labels=labels, may_ask=not (chosen.yes or as_json)
+        )
     except KeyboardInterrupt:
         terminal.show_note("Stopped waiting. To continue, run the same command again.")
         return INTERRUPTED
@@ -167,11 +172,16 @@ def failback(
         document["left"] = [{"name": name, "message": why} for name, why in left.items()]
         terminal.show_json(document)
     else:
-        _show_result(plan, wishes, left)
+        _show_result(plan, wishes, left, labels)
     return options.HELD if left else options.CONVERGED
 
 
-def _read(wishes: Wishes, given: OrderOptions) -> PlanInput:
+def _source_of(seen: CycleResult) -> PlanInput:
+    assert seen.source is not None, "the cluster was read"
+    return seen.source
+
+
+def _read(wishes: Wishes, given: OrderOptions) -> CycleResult:
     settings = options.settings_of(given.config, given.overrides)
 
     def check(seen: CycleResult) -> None:
@@ -180,14 +190,10 @@ def _read(wishes: Wishes, given: OrderOptions) -> PlanInput:
         if seen.source is None or not seen.source.observed.complete:
             raise CommandError("The cluster can't be read completely.", "see `qlop status`")
 
-    def source_of(seen: CycleResult) -> PlanInput:
-        assert seen.source is not None, "the cluster was read"
-        return seen.source
-
     def ask(seen: CycleResult) -> Questions:
-        return failback_plan.questions(source_of(seen), wishes)
+        return failback_plan.questions(_source_of(seen), wishes)
 
-    return source_of(node_reading.read(settings, ask, check))
+    return node_reading.read(settings, ask, check)
 
 
 def _document(plan: Failback) -> dict[str, Plain]:
@@ -239,10 +245,11 @@ def _follow(
     given: OrderOptions,
     poll: DaemonPoll,
     *,
+    labels: Labels,
     may_ask: bool,
 ) -> dict[str, str]:
     def look() -> Progress:
-        now = _read(wishes, given)
+        now = _source_of(_read(wishes, given))
         if not now.observed.is_online(plan.node):
             raise CommandError(f"Node {plan.node} is offline again.", "see `qlop status`")
         return Progress(agreed=plan, rest=failback_plan.plan(now, wishes), source=now)
@@ -253,15 +260,17 @@ def _follow(
             confirmed.add((guest.vmid, guest.migration.value))
     consent = Consent(given=given, may_ask=may_ask, confirmed=frozenset(confirmed))
     first = Progress(agreed=plan, rest=plan, source=source)
-    return follow_failback.follow(first, look, consent, poll)
+    return follow_failback.follow(first, look, consent, poll, labels)
 
 
-def _show_result(plan: Failback, wishes: Wishes, left: dict[str, str]) -> None:
-    if done := [guest.name for guest in plan.ready if guest.name not in left]:
+def _show_result(plan: Failback, wishes: Wishes, left: dict[str, str], labels: Labels) -> None:
+    if done := [labels.of(guest.name) for guest in plan.ready if guest.name not in left]:
         terminal.say(Span(f"Done: {', '.join(done)}.", Tone.GOOD))
     if left and plan.ready:
         terminal.say(Span("Left for later:", Tone.WARN))
-        terminal.show(line(f"  {name}: {why}") for name, why in left.items())
+        terminal.show(
+            line(f"  {labels.of(name)}: {labels.text(why, [name])}") for name, why in left.items()
+        )
     if left or wishes.rescue:
         terminal.say(f"To do the rest later, run `qlop failback {plan.node}`.")
     else:

@@ -13,7 +13,9 @@ from qlop.cli.daemon_poll import DaemonPoll
 from qlop.controller.cycle import CycleResult
 from qlop.controller.failback.progress import Progress, shown_part
 from qlop.model.action.action_id import approval_key
-from qlop.model.features.drain import NodeDrain
+from qlop.model.features.drain import DrainState, NodeDrain
+from qlop.model.ids import NodeName
+from qlop.model.messages.labels import Labels
 from qlop.model.plan.failback import Failback
 from qlop.model.plan.relocation import BLOCK_LASTS
 from qlop.model.verdict import Hold
@@ -21,23 +23,30 @@ from qlop.wiring import for_commands
 
 POLL_S: Final = 15.0
 """Each look reads the whole cluster."""
+APPROVE_S: Final = 3.0
+"""A confirmed restart must be approved before the team gets a message about it."""
 PATIENCE_S: Final = 180.0
 """Without any progress for this long, the block has ended, or a guest does not start."""
 
 
 def follow(
-    first: Progress, look: Callable[[], Progress], consent: Consent, poll: DaemonPoll
+    first: Progress,
+    look: Callable[[], Progress],
+    consent: Consent,
+    poll: DaemonPoll,
+    labels: Labels,
 ) -> dict[str, str]:
     """Wait until nothing makes progress any more. Return why each guest is not as before."""
     is_managed = bool(first.source.desired.guests)  # Beside a watcher, root does everything.
 
     def look_later() -> Progress:
-        poll.pause(POLL_S)
-        if is_managed and poll.has_daemon():
-            poll.ask("status")
+        for _ in range(round(POLL_S / APPROVE_S)):
+            poll.pause(APPROVE_S)
+            if is_managed and poll.has_daemon():
+                _approve_confirmed(first.agreed.node, consent, poll)
         return look()
 
-    now = _await_root(first, look_later, poll.now)
+    now = _await_root(first, look_later, poll.now, labels)
     deadline = None
     drain = None
     while not now.is_done:
@@ -56,15 +65,23 @@ def follow(
     return left
 
 
+def _approve_confirmed(node: NodeName, consent: Consent, poll: DaemonPoll) -> None:
+    """Approve the confirmed moves home. Those that need nothing from root begin before its block."""
+    status = drain_progress.daemon_status(poll)
+    for drain in status.drains:
+        if drain.node == node and drain.state is DrainState.RETURNING:
+            consent.approve(drain, [ask.action for ask in status.asks], is_silent=True)
+
+
 def _await_root(
-    now: Progress, look: Callable[[], Progress], clock: Callable[[], float]
+    now: Progress, look: Callable[[], Progress], clock: Callable[[], float], labels: Labels
 ) -> Progress:
     deadline = clock() + BLOCK_LASTS.total_seconds()
     while (now.awaits_root or now.is_busy) and clock() < deadline:
         before = now
         now = look()
         for name in sorted(before.awaits_root.keys() - now.left().keys()):
-            terminal.show_note(f"{name}: done.")
+            terminal.show_note(f"{labels.of(name)}: done.")
         if now.awaits_root != before.awaits_root:
             deadline = clock() + PATIENCE_S
         if now.is_busy:

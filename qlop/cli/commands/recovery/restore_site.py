@@ -19,6 +19,7 @@ from qlop.controller.site_restore.node_plan import NodePlan, plan_for
 from qlop.controller.site_restore.shown_work import ShownWork
 from qlop.controller.site_restore.site_plan import SitePlan, Wishes
 from qlop.model.ids import NodeName
+from qlop.model.messages.labels import Labels
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Way
 from qlop.observer.health.network import NetworkProber
@@ -200,7 +201,7 @@ def restore_site(
         ignores_unreadable=site.ignores_unreadable,
         ignores_disk_size=site.ignores_disk_size,
     )
-    plan = _read_plan(settings, site, given, wishes)
+    plan, labels = _read_plan(settings, site, given, wishes)
     total = duration.predicted(plan.guests)
     document: dict[str, Plain] = {
         "plan": json_value(plan.guests),
@@ -212,11 +213,12 @@ def restore_site(
     }
     if isinstance(plan, NodePlan):
         left = dead_node.others_lines(plan)
-        lines = dead_node.plan_lines(plan, settings, site.reused or ())
+        lines = dead_node.plan_lines(plan, settings, site.reused or (), labels)
         document["other_guests"] = dead_node.others_document(plan)
     else:
         left = _without_manifest(plan)
-        lines = [*site_restore.plan_lines(plan.guests, plan.source.cluster_now), *left]
+        rows = site_restore.with_labels(plan.guests, labels)
+        lines = [*site_restore.plan_lines(rows, plan.source.cluster_now), *left]
     if total:
         lines.append(site_restore.time_line(total, duration.ASSUMED_RATE, is_measured=False))
     lines += map(line, ShownWork(plan).notes())
@@ -235,7 +237,7 @@ def restore_site(
         _confirm(plan, site, settings)
     if isinstance(plan, NodePlan) and not plan.guests:
         return _leave_to_root(plan, given, document, as_json=as_json)
-    return _carry_out(plan, given, document, left, wait=wait, as_json=as_json)
+    return _carry_out(plan, given, document, left, labels, wait=wait, as_json=as_json)
 
 
 def _leave_to_root(
@@ -258,6 +260,7 @@ def _carry_out(
     given: OrderOptions,
     document: dict[str, Plain],
     left: list[Line],
+    labels: Labels,
     *,
     wait: bool,
     as_json: bool,
@@ -289,12 +292,12 @@ def _carry_out(
     elif wait:
         if plan.guests:
             terminal.show(
-                site_restore.result_lines(ends, plan.source.desired, is_current=is_current)
+                site_restore.result_lines(ends, plan.source.desired, labels, is_current=is_current)
             )
         terminal.show(left)
     else:
         terminal.show(left)
-        terminal.say(_ordered_text(plan))
+        terminal.say(_ordered_text(plan, labels))
     if is_current and not as_json:
         terminal.show(site_restore.unprotected_lines(unprotected))
     stages = {end.stage for end in ends.values()}
@@ -303,9 +306,9 @@ def _carry_out(
     return options.HELD if Stage.HELD in stages else options.CONVERGED
 
 
-def _ordered_text(plan: SitePlan) -> str:
+def _ordered_text(plan: SitePlan, labels: Labels) -> str:
     text = "The orders are given. To wait for the result, run this without --no-wait."
-    if held := [row.name for row in plan.guests if row.stays and row.hold]:
+    if held := [labels.of(row.name) for row in plan.guests if row.stays and row.hold]:
         return f"{text} These guests have got none, and need you: {', '.join(held)}."
     return text
 
@@ -327,7 +330,7 @@ def _without_manifest(plan: SitePlan) -> list[Line]:
 
 def _read_plan(
     settings: Settings, site: SiteOptions, given: OrderOptions, wishes: Wishes
-) -> SitePlan:
+) -> tuple[SitePlan, Labels]:
     def check(seen: CycleResult) -> None:
         if problem := problem_of(seen):
             raise CommandError(f"Nothing can be restored now: {problem}", "see `qlop plan`")
@@ -353,16 +356,17 @@ def _read_plan(
         seen = node_reading.read(settings, ask, check)
     plan = plan_for(seen, named(seen))
     refusals.check(plan)
+    labels = node_reading.labels(seen, given)
     if not plan.guests and wishes.node is not None and not isinstance(plan, NodePlan):
         raise CommandError(
             f"The journal knows no missing guest of node {wishes.node}.",
             "check the name. To restore all missing guests: `qlop restore --all`",
         )
     if all(row.way is not Way.RESTORE for row in plan.guests):
-        return plan
+        return plan, labels
     socket = options.socket_of(given.config, given.overrides)
     dumps = verified_dumps.read(settings, socket, plan.source, are_needed=site.dumps)
-    return plan_for(seen, replace(plan.wishes, dumps=dumps))
+    return plan_for(seen, replace(plan.wishes, dumps=dumps)), labels
 
 
 def _check_silence(plan: SitePlan, settings: Settings) -> None:

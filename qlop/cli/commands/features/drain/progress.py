@@ -75,8 +75,13 @@ class Consent:
     """The pending changes that the person has seen. The way back asks again for new ones."""
     _unread: dict[ActionId, float] = field(default_factory=dict)
 
-    def approve(self, drain: NodeDrain, asks: Sequence[ActionId]) -> bool:
-        """Approve what waits. Return whether the daemon has yet to read an approval."""
+    def approve(
+        self, drain: NodeDrain, asks: Sequence[ActionId], *, is_silent: bool = False
+    ) -> bool:
+        """Approve what waits. Return whether the daemon has yet to read an approval.
+
+        With ``is_silent``, a move that the person has not confirmed stays for a later question.
+        """
         waiting = {
             action: guest
             for action in asks
@@ -85,7 +90,8 @@ class Consent:
             if guest.approval == approval_id(action)
         }
         is_new = not all(map(self._covers, waiting.values()))
-        if is_new and self.may_ask and sys.stdin.isatty() and sys.stdout.isatty():
+        may_ask = self.may_ask and not is_silent
+        if is_new and may_ask and sys.stdin.isatty() and sys.stdout.isatty():
             self._ask([one for one in drain.guests if one in waiting.values() or _restarts(one)])
             return True  # The answer can take long, so the status is read again.
         for action, guest in waiting.items():
