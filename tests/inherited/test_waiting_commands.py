@@ -38,7 +38,9 @@ def place(site, name):
 
 
 def test_drain_and_its_end_outlast_a_restart(tmp_path):
-    with adopted(tmp_path, spec=on_nas("erp-app", "print")) as site:
+    with adopted(
+        tmp_path, spec=changed(part("erp-app", "print"), "erp-app", scsi0="nas:16")
+    ) as site:
         with meanwhile(site, *restart(site, has_task(site, "vzmigrate"))) as codes:
             said = site.type("qlop drain pve2", "yes")
         assert codes == [0], said

@@ -108,7 +108,11 @@ def follow(
         with step_bar(terminal.error_console()) as show:
             results = _Results(recorded, show, poll.now)
             if has_daemon:
-                _await_daemon(results, poll)
+                try:
+                    _await_daemon(results, poll)
+                except WaitEndedError as error:
+                    results.give_up(error)
+                    shows_chores = False
             else:
                 asyncio.run(_carry_out(results, given))
     except KeyboardInterrupt:
@@ -116,9 +120,6 @@ def follow(
         revoke = "; ".join(f"qlop revoke {order.id}" for order in recorded)
         terminal.show_note(f"Stopped waiting. The order stays. {by} it. To end it: `{revoke}`.")
         return INTERRUPTED
-    except WaitEndedError as error:
-        results.give_up(error)
-        shows_chores = False
     for number, end in results.ends.items():
         if left_out and end.stage is Stage.DONE:
             more = (text for text in left_out if text not in end.message)
