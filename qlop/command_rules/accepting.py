@@ -23,9 +23,9 @@ def orders(
     risks = [one for one in problems if one.get("risk")]
     kinds = {str(one["risk"]) for one in risks} & {*names[1:]}
     chosen: dict[tuple[str, str, str], Accept] = {}
-    for name in names:
-        if name in kinds:
-            continue
+    # The first name is always a subject. Ceph has a risk with its own name.
+    subjects = [*names[:1], *(name for name in names[1:] if name not in kinds)]
+    for name in subjects:
         for risk in _risks(name, kinds, risks):
             typed = texts_in(risk["other_names"])
             if name == CLUSTER and _subject(risk) != CLUSTER:  # For `qlop revoke cluster`.

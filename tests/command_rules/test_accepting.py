@@ -22,6 +22,7 @@ PROBLEMS = [
     risk("mail", "boot", "waits"),
     risk("db", "backup", vmid="102"),
     risk("db", "boot", vmid="102"),
+    risk("ceph", "ceph", vmid="pve1"),
     {"subjects": ["web"]},
 ]
 
@@ -30,6 +31,7 @@ PROBLEMS = [
     ("typed", "meant"),
     [
         ("mail", [("mail", "backup")]),
+        ("ceph ceph", [("ceph", "ceph")]),
         ("101 mail", [("mail", "backup")]),
         ("mail db boot", [("mail", "boot"), ("db", "boot")]),
         ("db boot backup", [("db", "backup"), ("db", "boot")]),
