@@ -47,6 +47,7 @@ FOREIGN = {
     "observer/plan_questions/answering.py": 1,
     "observer/plan_questions/backup_contents.py": 1,
     "pve/calls/lease_calls.py": 1,
+    "pve/node_health.py": 2,
     "pve/parsers/parse.py": 2,
     "pve/parsers/parse_agent.py": 2,
     "pve/parsers/parse_node.py": 3,

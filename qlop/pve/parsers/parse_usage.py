@@ -66,10 +66,10 @@ def parse_file_systems(payload: Json) -> tuple[FileSystem, ...]:
     """Return the file systems in ``GET …/agent/get-fsinfo``, the fullest ones if there are many.
 
     A device with several mount points is returned once, with the shortest one. The result is
-    empty for an agent that lacks this command, or that tells no sizes.
+    empty for an agent that lacks this command, fails at it, or tells no sizes.
     """
     result = row_of(payload).get("result")
-    if _lacks_command(result):
+    if _has_failed(result):
         return ()
     rows = rows_of(result)
     devices: dict[str, FileSystem] = {}
@@ -84,13 +84,11 @@ def parse_file_systems(payload: Json) -> tuple[FileSystem, ...]:
     return tuple(by_path[path] for path in sorted(fullest))
 
 
-def _lacks_command(result: Json) -> bool:
-    """Return whether an agent refuses a command for good. A frozen one uses the same class."""
+def _has_failed(result: Json) -> bool:
+    """Return whether an agent has answered with an error, and is not just frozen for a backup."""
     if not isinstance(result, dict) or "error" not in result:
         return False
-    error = row_of(result["error"])
-    is_refused = text(error, "class") in {"CommandNotFound", "CommandDisabled"}
-    return is_refused and "frozen" not in text(error, "desc")
+    return "frozen" not in text(row_of(result["error"]), "desc")
 
 
 def _file_system(mountpoint: str, used: int, total: int) -> tuple[FileSystem, ...]:
