@@ -14,7 +14,7 @@ from qlop.model.status.problem import Proof
 from qlop.model.status.topic import Topic
 from qlop.render.problems.crashes import CRASHES_OFTEN
 from qlop.state import table
-from qlop.state.store import NOT_SAVED, StateFile, StateStore
+from qlop.state.store import NOT_SAVED, READ_ONLY, StateFile, StateStore
 
 NOTICES_MAX: Final = 10_000
 """More notices are not kept for a destination that is down. Its next message has their number."""
@@ -29,7 +29,7 @@ _REMEMBERED: Final = {
     table.DAMAGE: rf"risk/\d+/{RiskKind.DAMAGED.value}",
 }
 """The keys of the problems that would seem resolved after the loss of a file."""
-OF_ONE_MACHINE: Final = f"warning/(own-disk-low|{NOT_SAVED})/"
+OF_ONE_MACHINE: Final = f"warning/(own-disk-low|{NOT_SAVED}|{READ_ONLY})/"
 """The keys of the problems whose end the other machine of a pair can't see."""
 
 

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 NOT_SAVED = "watched-not-saved"
+READ_ONLY = "own-disk-read-only"
 FORGOTTEN = b""
 """The content of an outdated file. Without any file, the even older one of a watcher would be read."""
 
@@ -105,6 +106,15 @@ class StateStore:
         """Return the one warning for all files that can't be written."""
         if self._error is None:
             return ()
+        if why := self.why_read_only():
+            warning = titled_warning(
+                READ_ONLY,
+                title="The disk of qlop is read-only",
+                detail=f"qlop still watches, but starts and changes no guest, because {why}.",
+                hint="Look for errors of the disk with `dmesg`. Repair its storage, and reboot"
+                " this machine.",
+            )
+            return (warning,)
         warning = titled_warning(
             NOT_SAVED,
             title="qlop can't save what it has seen and sent",

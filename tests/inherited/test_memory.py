@@ -147,3 +147,17 @@ def test_alarm_of_a_watcher_is_resolved_by_the_managing_daemon(tmp_path, ended_s
         site.wait(300)
 
         assert len(site.told("Resolved: Node pve3 is offline")) == 1, site.messages
+
+
+def test_disk_that_turns_read_only_is_sent_soon_with_its_remedy(tmp_path, monkeypatch):
+    def refusing(*_):
+        raise OSError(errno.EROFS, "Read-only file system")
+
+    with watched(tmp_path, "erp-app") as site:
+        site.wait(120)
+        monkeypatch.setattr(atomic_file, "write", refusing)
+        site.wait(180)
+
+        (message,) = site.told("read-only")
+        assert "dmesg" in message
+        assert "qlop accept" not in message

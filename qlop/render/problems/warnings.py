@@ -124,6 +124,8 @@ def _problem(warning: Finding) -> Problem:
 def _kind(warning: Finding) -> Kind:
     if warning.code in WITH_SUBJECT:
         return WITH_SUBJECT[warning.code]
+    if warning.code == "own-disk-read-only":
+        return Kind(Proof.CLUSTER, Topic.OUTAGES, Delay.SHORT)
     if warning.origin or warning.service:
         return Kind(Proof.MANIFESTS)
     return Kind(Proof.NODES)
