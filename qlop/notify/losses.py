@@ -25,6 +25,9 @@ from qlop.notify import texts
 from qlop.notify.outbox import Disks, Notice
 
 _ROLLBACKS: Final = frozenset({"qmrollback", "vzrollback"})
+_SHUTDOWNS: Final = frozenset({"qmshutdown", "vzshutdown"})
+_KILLED_AFTER: Final = timedelta(seconds=180)
+"""The default timeout for each guest in the shutdown of a node (``stopall``, PVE/API2/Nodes.pm)."""
 _CAUSES_WITHIN: Final = timedelta(minutes=2)
 """A restore may end shortly before qlop sees the outage that it has caused."""
 _LOST: Final = "Data written after that time is lost."
@@ -81,10 +84,20 @@ class LossWatch:
         lines = losses or [_UNKNOWN]
         is_watched = self._watching_since is not None and self._watching_since < notice.since
         if not losses and is_watched:
-            was_shut_down = notice.disks is not None and notice.disks.was_shut_down
-            lines = [_CLEAN_STOP if was_shut_down else _ONLY_UNWRITTEN]
+            is_clean = self._has_stopped_cleanly(notice, guest, status)
+            lines = [_CLEAN_STOP if is_clean else _ONLY_UNWRITTEN]
         outcome = texts.printable((*lines, *_earlier_beginning(notice, guest, status)))
         return replace(notice, outcome=outcome, has_lost_data=bool(losses))
+
+    def _has_stopped_cleanly(self, notice: Notice, guest: GuestRecord, status: Status) -> bool:
+        """Return whether a guest went down with its node, and had not crashed or been killed."""
+        if self._source is None or notice.disks is None or not notice.disks.was_shut_down:
+            return False
+        since = notice.since - _CAUSES_WITHIN
+        for crash in status.seen.crashes:
+            if crash.vmid == guest.vmid and (crash.ended_at or status.at) >= since:
+                return False
+        return not any(map(_is_forced_stop, _finished_tasks(self._source, guest, since)))
 
     def _losses(self, notice: Notice, guest: GuestRecord, status: Status) -> Iterator[str]:
         deeds = [*_deeds_with_loss(status, guest, notice.since)]
@@ -141,6 +154,12 @@ def _finished_tasks(
             continue
         if (task.ended_at or task.started_at) >= since + source.cluster_ahead:
             yield task
+
+
+def _is_forced_stop(task: ObservedTask) -> bool:
+    """Return whether a shutdown has run into the timeout. PVE then kills the guest, and says OK."""
+    took = (task.ended_at or task.started_at) - task.started_at
+    return task.verb in _SHUTDOWNS and took >= _KILLED_AFTER
 
 
 def _loss_by_hand(task: ObservedTask) -> str:

@@ -1,16 +1,21 @@
 """Give a node that was shut down, and its guests, the time of a reboot before anybody is told.
 
-PVE runs the same tasks for Reboot and for Shutdown.
+PVE leaves the same traces for Reboot and for Shutdown.
 """
 
 from collections.abc import Collection
 from datetime import datetime, timedelta
 from typing import Final
 
+from qlop.model.ids import NodeName
+from qlop.model.status.outage import Cause
 from qlop.model.status.problem import Problem
 from qlop.model.status.status import Status
+from qlop.notify.outages import Outages
 
 REBOOT_TIME: Final = timedelta(minutes=15)
+JOIN_TIME: Final = timedelta(minutes=3)
+"""After its first answer, a node joins the cluster and begins to start its guests in this time."""
 
 
 class Reboots:
@@ -18,10 +23,13 @@ class Reboots:
 
     def __init__(self) -> None:
         self._until: dict[str, datetime] = {}
+        self._back_since: dict[NodeName, datetime] = {}
 
     def note(self, status: Status, new: Collection[Problem], unsent: Collection[str]) -> None:
         """Note the ``new`` problems of a cycle. Those of earlier cycles are still ``unsent``."""
         self._until = {key: until for key, until in self._until.items() if key in unsent}
+        answering = [node.name for node in status.nodes if node.online or node.hides_guests]
+        self._back_since = {name: self._back_since.get(name, status.at) for name in answering}
         for node in status.nodes:
             if node.shut_down_at is None:
                 continue
@@ -34,6 +42,16 @@ class Reboots:
         """Return whether a problem has begun with a shutdown."""
         return problem.key in self._until
 
-    def delays(self, problem: Problem, now: datetime) -> bool:
+    def delays(self, problem: Problem, outages: Outages) -> bool:
         """Return whether a problem may still end with the boot of its node."""
-        return now < self._until.get(problem.key, now)
+        now = outages.status.at
+        if now >= self._until.get(problem.key, now):
+            return False
+        back_since = self._back_since.get(problem.node) if problem.node else None
+        if back_since is None or now - back_since < JOIN_TIME:
+            return True
+        if problem.code == Cause.NOT_RUNNING.value:
+            guest = outages.guest_of(problem)
+            return guest is not None and guest.vmid in outages.status.seen.awaiting_turn
+        # An application may need the rest of the time.
+        return problem.code != Cause.NODE_SERVICE.value

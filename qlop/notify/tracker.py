@@ -97,7 +97,7 @@ class Tracker:
         untold = _without_told_news(wanted, status, outbox)
         self._reboots.note(status, untold, self._begun.keys())
         due = [problem for problem in untold if self._is_due(problem, outages, now_s)]
-        untold = [problem for problem in untold if not self._reboots.delays(problem, status.at)]
+        untold = [problem for problem in untold if not self._reboots.delays(problem, outages)]
         settled = [problem for problem in untold if self._has_settled(problem, now_s)]
         due += self._taken_along(settled, due, ends, outages, outbox)
         begun = [_filled(self._begun.pop(problem.key)[0], problem, outages) for problem in due]
@@ -169,7 +169,7 @@ class Tracker:
         if first.disks is not None and self._reboots.explains(problem):
             first = replace(first, disks=replace(first.disks, was_shut_down=True))
         self._begun[problem.key] = first, seen_s
-        if self._reboots.delays(problem, status.at):
+        if self._reboots.delays(problem, outages):
             return False
         return lasted_s >= delay * self._delay_s
 

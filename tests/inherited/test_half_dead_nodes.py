@@ -116,3 +116,45 @@ def test_refused_restore_names_the_stopped_service(tmp_path, service):
         assert "network" not in said
         assert "power" not in said
         assert site.guest("erp-app").node == "pve2"
+
+
+@pytest.mark.parametrize(("enter", "way"), [(watched, "shutdown"), (adopted, "down")])
+def test_guests_stay_down_when_their_node_boots_without_corosync(tmp_path, enter, way):
+    with enter(tmp_path, "erp-app") as site, all_endpoints(site):
+        site.do(f"node pve2 {way}", wait_s=120)
+        site.do("node pve2 up")
+        site.do("service pve2 corosync down", wait_s=330)
+
+        assert not site.guest("erp-app").is_running
+        assert "starts no guest" in " ".join(site.type("qlop status").split())
+        assert site.told("Guest erp-app"), site.messages
+        assert site.told("`systemctl restart corosync` on pve2")
+        assert not site.told("may still run")
+
+
+def test_failed_check_stays_an_outage_when_the_node_leaves_the_cluster(tmp_path):
+    with adopted(tmp_path, "erp-app") as site, all_endpoints(site):
+        site.add("erp-app", "health: [{tcp: {port: 443}}]")
+        site.wait(60)
+        site.do("guest 104 crash-app", wait_s=120)
+        site.do("service pve2 corosync down", wait_s=90)
+
+        assert "erp-app is unhealthy" in site.type("qlop status")
+
+
+def test_guest_that_does_not_return_from_a_reboot_is_sent_soon(tmp_path):
+    with watched(tmp_path, "erp-app") as site:
+        site.do("guest 104 unset onboot", wait_s=30)
+        site.do("node pve2 reboot", wait_s=420)
+
+        assert not site.guest("erp-app").is_running
+        assert site.told("`qm start 104`"), site.messages
+
+
+def test_guest_that_was_killed_in_the_shutdown_of_its_node_may_have_lost_data(tmp_path):
+    with watched(tmp_path, "erp-app", settings="notify: {delay: 6s}") as site:
+        site.do("guest 104 hang", wait_s=1)
+        site.do("node pve2 shutdown", wait_s=1200)
+        site.do("node pve2 up", wait_s=180)
+
+        assert site.told("Data that was not yet written to disk may be lost"), site.messages

@@ -10,8 +10,9 @@ from qlop.model.guest.health import AgentCheck, Condition, check_text
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import NodeName
 from qlop.model.status import trouble_text
+from qlop.model.status.node_outage import NO_STARTS_OUTSIDE
 from qlop.model.status.outage import HA_RECOVERS, Cause, Outage
-from qlop.model.status.status import Status, SubjectStatus
+from qlop.model.status.status import NodeStatus, Status, SubjectStatus
 from qlop.model.verdict import Act, Held, Hold, held_in
 
 _OFF = frozenset({Power.STOPPED, Power.PAUSED, Power.SUSPENDED})
@@ -42,6 +43,8 @@ def outage_of(
     )
     if troubled is not None:
         outage = _with_trouble(outage, troubled, status)
+    if cause is Cause.NOT_RUNNING and _outside_cluster(status, guest.node):
+        return replace(outage, detail=NO_STARTS_OUTSIDE, remedy=f"Repair node {guest.node} first.")
     if cause is Cause.NOT_RUNNING and guest.vmid in status.seen.awaiting_turn:
         return replace(
             outage,
@@ -74,8 +77,13 @@ def _cause(
 ) -> Cause | None:
     guest = declared or troubled
     if guest is not None and guest.node is not None and _is_offline(status, guest.node):
-        answers = any(node.name == guest.node and node.hides_guests for node in status.nodes)
-        return None if answers else Cause.ON_OFFLINE_NODE
+        outside = _outside_cluster(status, guest.node)
+        if outside is None:
+            return Cause.ON_OFFLINE_NODE
+        if outside.was_off:
+            return Cause.NOT_RUNNING
+        if troubled is not None and troubled.trouble is Trouble.AFTER_NODE:
+            troubled = None  # The guest has run until its node left, and may still run.
     if declared is not None and (cause := _unmet_wish(status, declared)):
         return cause
     if troubled is None:
@@ -83,6 +91,14 @@ def _cause(
     if declared and declared.is_interrupted and troubled.trouble is Trouble.UNEXPLAINED:
         return None  # The journal explains the stop.
     return Cause.HUNG if troubled.trouble is Trouble.HUNG else Cause.NOT_RUNNING
+
+
+def _outside_cluster(status: Status, name: NodeName | None) -> NodeStatus | None:
+    """Return a node if it answers, although the cluster calls it offline."""
+    for node in status.nodes:
+        if node.name == name and node.hides_guests and not node.online:
+            return node
+    return None
 
 
 def _is_offline(status: Status, name: NodeName) -> bool:

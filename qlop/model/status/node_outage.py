@@ -14,6 +14,7 @@ from qlop.model.status.status import NodeStatus, Status
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.times.local_time import utc_text
 
+NO_STARTS_OUTSIDE: Final = "PVE starts no guest there until the node is back in the cluster."
 _OTHER_CAUSES: Final = {
     "pvedaemon": "look for a full disk, or a storage that hangs",
     "pveproxy": "check its certificate, and that the other nodes reach its port 8006",
@@ -93,7 +94,9 @@ def service_outage(node: NodeStatus) -> Outage:
         since=node.silent_since,
         node=node.name,
     )
-    if service in OUTSIDE_CLUSTER:
+    if node.was_off:
+        outage = replace(outage, detail=f"The node answers again. {NO_STARTS_OUTSIDE}")
+    elif service in OUTSIDE_CLUSTER:
         outage = replace(
             outage,
             detail="The node answers, although PVE shows it as offline. Its guests may still run."

@@ -162,6 +162,8 @@ class NodeStatus:
     silent_since: datetime | None = None
     hides_guests: bool = False
     """The node runs, and a dead service of PVE keeps qlop from asking its guests."""
+    was_off: bool = False
+    """It has not been in the cluster since it was off. So it has started no guest."""
     is_judged: bool = True
     """False until the daemon has asked it, also after it has left or joined the cluster."""
     silent_service: str = ""

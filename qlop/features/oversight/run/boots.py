@@ -58,6 +58,7 @@ class BootWatch:
                 self.memory.boots.append(boot)
         seen.uptime_s = node.uptime_s
         seen.reported_at = now
+        seen.was_off = False
 
     async def read_due(self, source: PlanInput) -> None:
         """Read what explains the new boots and the new offline nodes."""
@@ -82,6 +83,7 @@ class BootWatch:
         self._explained.add(name)
         if stop.value and (seen.online_at or stop.value) - stop.value <= SHUTDOWN_MAX:
             seen.shut_down_at = stop.value
+            seen.was_off = True
 
     async def _is_clean(self, boot: Boot) -> bool | None:
         """Return whether a shutdown came before a boot, None if the tasks do not show that."""

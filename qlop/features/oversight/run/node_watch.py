@@ -68,7 +68,7 @@ class NodeWatch:
         seen = self.memory.nodes.get(node.name, SeenNode())
         node = replace(node, is_judged=self.services.judged.get(node.name) == node.online)
         if not node.online:
-            node = replace(node, shut_down_at=seen.shut_down_at)
+            node = replace(node, shut_down_at=seen.shut_down_at, was_off=seen.was_off)
             if seen.silent_service not in OUTSIDE_CLUSTER:
                 return node
         return replace(
