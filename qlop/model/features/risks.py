@@ -43,6 +43,8 @@ class GuestAtRisk:
     node: NodeName
     is_managed: bool
     detail: str = ""
+    left_out: tuple[str, ...] = ()
+    """The slots of the disks and folders that are in no backup."""
     is_expected: bool = False
     """The risk should end with the next run of a job, so nobody has to act yet. The guest or a
     disk is new, the guest is new in its job, or the storage is disabled between two runs."""

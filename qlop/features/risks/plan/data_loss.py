@@ -293,7 +293,14 @@ class DataCheck:
         )
 
     def _add_backup_now(
-        self, case: _Case, kind: RiskKind, message: str, *, is_expected: bool, detail: str = ""
+        self,
+        case: _Case,
+        kind: RiskKind,
+        message: str,
+        *,
+        is_expected: bool,
+        detail: str = "",
+        left_out: Sequence[str] = (),
     ) -> None:
         storage = self.storages.target(case.guest, case.places)
         self._found.add(
@@ -305,6 +312,7 @@ class DataCheck:
             else self._without_storage(case, _NO_STORAGE),
             commands=partial(commands.backup_now, storage) if storage else None,
             detail=detail,
+            left_out=left_out,
             is_expected=is_expected,
         )
 
@@ -344,9 +352,9 @@ class DataCheck:
     def _add_disks(self, case: _Case) -> None:
         """Add the disks and folders that the backups lack."""
         guest, disks, kind = case.guest, _disks(case.guest), RiskKind.DISK_LEFT_OUT
-        if slots := ", ".join(one.slot for one in disks if not is_in_backups(guest.kind, one)):
+        if slots := [one.slot for one in disks if not is_in_backups(guest.kind, one)]:
             remedy = self._include_disks(guest)
-            self._found.add(guest, kind, "Disks in no backup", remedy, detail=slots)
+            self._found.add(guest, kind, "Disks in no backup", remedy, left_out=slots)
         if new := [
             one.slot for one in disks if case.kept.lacks(one) and is_in_backups(guest.kind, one)
         ]:
@@ -355,7 +363,7 @@ class DataCheck:
                 kind,
                 "Disks in no backup yet",
                 is_expected=bool(case.duties),
-                detail=", ".join(new),
+                left_out=new,
             )
         what, paths = "Bind mounts", [one.slot for one in disks if one.storage is None]
         if guest.kind is GuestKind.VM:
@@ -366,7 +374,7 @@ class DataCheck:
             )
         if paths:
             remedy = "PVE can't save them. Save them on the node, or move the data to a volume."
-            self._found.add(guest, kind, f"{what} in no backup", remedy, detail=", ".join(paths))
+            self._found.add(guest, kind, f"{what} in no backup", remedy, left_out=paths)
 
     def _add_places(self, case: _Case) -> None:
         """Add a guest whose recent backups would all be lost together with a disk."""

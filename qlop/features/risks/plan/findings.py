@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Self
+from typing import NamedTuple, Self
 
 from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind
 from qlop.model.ids import GuestName, VmId
@@ -13,6 +13,13 @@ Commands = Callable[[Sequence[ObservedGuest]], list[Command]]
 """Returns the commands that end a risk of these guests."""
 
 
+class _Row(NamedTuple):
+    guest: ObservedGuest
+    detail: str
+    left_out: tuple[str, ...]
+    is_expected: bool
+
+
 @dataclass(slots=True)
 class Findings:
     """The risks that were found so far. ``managed`` has the names of the managed guests."""
@@ -20,7 +27,7 @@ class Findings:
     managed: Mapping[VmId, GuestName]
     only_by_manifest: frozenset[VmId] = frozenset()
     """qlop would undo a change that people make to these guests in the GUI."""
-    _guests: dict[Risk, list[tuple[ObservedGuest, str, bool]]] = field(default_factory=dict)
+    _guests: dict[Risk, list[_Row]] = field(default_factory=dict)
     _commands: dict[Risk, Commands] = field(default_factory=dict)
 
     def add(
@@ -32,6 +39,7 @@ class Findings:
         *,
         commands: Commands | None = None,
         detail: str = "",
+        left_out: Sequence[str] = (),
         is_expected: bool = False,
         is_lasting: bool = False,
         storage: str = "",
@@ -40,16 +48,17 @@ class Findings:
         risk = Risk(
             kind=kind, message=message, remedy=remedy, is_lasting=is_lasting, storage=storage
         )
-        self._guests.setdefault(risk, []).append((guest, detail, is_expected))
+        row = _Row(guest, detail or ", ".join(left_out), tuple(left_out), is_expected)
+        self._guests.setdefault(risk, []).append(row)
         if commands is not None:
             self._commands[risk] = commands
 
     def keep(self, before: Self, unjudged: Mapping[VmId, Collection[RiskKind]]) -> None:
         """Add the earlier risks of the kinds that could not be judged now. They have not ended."""
-        now = {(risk.kind, row[0].vmid) for risk, rows in self._guests.items() for row in rows}
+        now = {(risk.kind, row.guest.vmid) for risk, rows in self._guests.items() for row in rows}
         for risk, rows in before._guests.items():
             for row in rows:
-                vmid = row[0].vmid
+                vmid = row.guest.vmid
                 if risk.kind in unjudged.get(vmid, ()) and (risk.kind, vmid) not in now:
                     self._guests.setdefault(risk, []).append(row)
                     if risk in before._commands:
@@ -72,11 +81,12 @@ class Findings:
                 node=guest.node,
                 is_managed=guest.vmid in self.managed,
                 detail=detail,
+                left_out=left_out,
                 is_expected=is_expected,
             )
-            for guest, detail, is_expected in rows
+            for guest, detail, left_out, is_expected in rows
         )
-        made = commands([guest for guest, _, _ in rows]) if commands is not None else ()
+        made = commands([row.guest for row in rows]) if commands is not None else ()
         return replace(
             risk, guests=tuple(guests), commands=tuple(one.text for one in made), steps=tuple(made)
         )

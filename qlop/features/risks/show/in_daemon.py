@@ -144,7 +144,7 @@ def _problem(
         is_unknown=kind in _UNREAD,
         part_of=(f"risk/{guest.vmid}/backup",) if is_unsaved and not is_about_job else (),
         risk=kind.value,
-        parts=frozenset(guest.detail.split(", ") if kind is RiskKind.DISK_LEFT_OUT else ()),
+        parts=frozenset(guest.left_out),
         accepted_as=guest.name_and_vmid,
         other_names=(guest.name, str(guest.vmid)),
     )
