@@ -16,6 +16,7 @@ REALLOCATED = (5, "Reallocated_Sector_Ct")
 LIFE, INDICATOR = (231, "SSD_Life_Left"), (233, "Media_Wearout_Indicator")
 LEVELING, REMAIN = (177, "Wear_Leveling_Count"), (202, "Percent_Lifetime_Remain")
 UPWARDS = (230, "Media_Wearout_Indicator")
+END_TO_END, AIRFLOW = (184, "End-to-End_Error"), (190, "Airflow_Temperature_Cel")
 UNREAD = {"disks/smart": {"health": "UNKNOWN"}}
 
 
@@ -68,6 +69,8 @@ def problem(node, answers):
         (hdd(attribute(OFFLINE, 16)), "Uncorrectable sectors: 16."),
         (ssd(90, attribute((197, "Pending_Sector_Count"), 12)), "Pending sectors: 12."),
         (hdd(attribute(REALLOCATED, 900, 2, "NOW"), health="FAILED!"), "Reallocated_Sector_Ct"),
+        (hdd(attribute(REALLOCATED, 4000)), "Reallocated sectors: 4,000."),
+        (hdd(attribute(END_TO_END, 3, 97, "NOW")), "End-to-End_Error"),
         (nvme(errors="1,204"), "Media errors: 1,204."),
         (nvme(errors="1.204"), "Media errors: 1,204."),
         (nvme(warning=0x02), "temperature"),
@@ -98,6 +101,8 @@ def test_bad_disk_is_told_with_its_reason(answers, text):
     [
         hdd(attribute(PENDING, 0), attribute(REALLOCATED, 40)),
         sectors(2**32 - 2),
+        hdd(attribute(AIRFLOW, 56, 44, "NOW"), attribute((193, "Load_Cycle_Count"), 9, 1, "NOW")),
+        hdd(attribute(END_TO_END, 3, 100, "Past")),
         ssd(99, attribute(PENDING, 1)),
         ssd(99, attribute((197, "Bogus_Current_Pend_Sect"), 3)),
         ssd(99, attribute(OFFLINE, 81234567890123)),
@@ -167,6 +172,10 @@ def test_failed_read_of_the_attributes_changes_no_problem(before, later):
         ([sectors(8), sectors(9)], False),
         ([sectors(9), sectors(11)], False),
         ([sectors(8), sectors(80)], True),
+        (
+            [hdd(attribute(OFFLINE, 200)), hdd(attribute(OFFLINE, 200), attribute(PENDING, 9))],
+            True,
+        ),
         ([sectors(300), sectors(8), sectors(300)], False),
         ([sectors(3000), sectors(3000, health="FAILED!")], True),
         ([nvme(wearout=8), nvme(wearout=8, errors="2")], True),

@@ -6,13 +6,17 @@ from enum import Enum
 
 
 class ErrorCount(Enum):
-    """A counter of damaged places on a disk. The value is its name in messages."""
+    """A counter of damaged places on a disk. The value is its name in messages.
+
+    The names of the members are stored in the signs of a fault.
+    """
 
     PENDING = "Pending sectors"
     UNCORRECTABLE = "Uncorrectable sectors"
     MEDIA = "Media errors"
     UNCORRECTED = "Uncorrected errors"
     DEFECTS = "Grown defects"
+    REALLOCATED = "Reallocated sectors"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

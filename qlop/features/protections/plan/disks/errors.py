@@ -7,6 +7,7 @@ from qlop.model.features.protections.hardware import PhysicalDisk
 from qlop.model.features.protections.smart import Attribute, ErrorCount, SmartValues
 
 _KINDS: Final = {
+    "Reallocated_Sector_Ct": ErrorCount.REALLOCATED,
     "Current_Pending_Sector": ErrorCount.PENDING,
     "Pending_Sector_Count": ErrorCount.PENDING,
     "Total_Pending_Sectors": ErrorCount.PENDING,
@@ -15,12 +16,13 @@ _KINDS: Final = {
     "Uncorrectable_Sector_Ct": ErrorCount.UNCORRECTABLE,
     "Uncor_Read_Error_Ct": ErrorCount.UNCORRECTABLE,
 }
-"""smartctl renames the attributes 197 and 198 if a model uses them for something else."""
+"""smartctl renames the attributes 5, 197 and 198 if a model uses them for something else."""
 _REALLOCATED_NUMBER: Final = 5
 _PLAUSIBLE_MAX: Final = 2**24
 """A larger number is several packed fields, or a counter that went below zero."""
-_MANY_DEFECTS: Final = 100
-"""A SAS disk has replaced these sectors, so a few are normal. PVE shows no pending ones."""
+REPLACED: Final = frozenset({ErrorCount.DEFECTS, ErrorCount.REALLOCATED})
+"""The disk has replaced these sectors, so a few are normal."""
+_MANY_REPLACED: Final = 100
 
 
 def error_counts(disk: PhysicalDisk, smart: SmartValues) -> dict[ErrorCount, int]:
@@ -31,8 +33,9 @@ def error_counts(disk: PhysicalDisk, smart: SmartValues) -> dict[ErrorCount, int
         del counts[ErrorCount.PENDING]  # Some sound SSDs switch between 0 and 1 all day.
     elif disk.is_ssd and ErrorCount.PENDING not in counts and _has_no_bad_block(smart.attributes):
         counts.pop(ErrorCount.UNCORRECTABLE, None)  # An SSD replaces a block that it can't read.
-    if counts.get(ErrorCount.DEFECTS, 0) < _MANY_DEFECTS:
-        counts.pop(ErrorCount.DEFECTS, None)
+    for kind in REPLACED:
+        if counts.get(kind, 0) < _MANY_REPLACED:
+            counts.pop(kind, None)
     return {kind: count for kind, count in counts.items() if 0 < count <= _PLAUSIBLE_MAX}
 
 

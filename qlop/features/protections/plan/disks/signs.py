@@ -4,10 +4,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from qlop.features.protections.plan.disks.errors import error_counts
+from qlop.features.protections.plan.disks.errors import REPLACED, error_counts
 from qlop.features.protections.plan.disks.wear import WORN_PERCENT, life_left_percent
 from qlop.model.features.protections.hardware import PhysicalDisk
-from qlop.model.features.protections.smart import SmartValues, predicts_failure
+from qlop.model.features.protections.smart import Attribute, SmartValues, predicts_failure
 
 FAILING: Final = "failing"
 UNREADABLE: Final = "unreadable"
@@ -27,6 +27,14 @@ _WARNINGS: Final = {
     0x20: "its persistent memory is unreliable",
 }
 TEMPERATURE: Final = f"warning-{_TEMPERATURE_BIT}"
+COUNT: Final = "count-"
+"""The beginning of the name of the sign of each error counter."""
+
+_TEMPERATURE_NUMBERS: Final = frozenset({190, 194})
+_AGE_NUMBERS: Final = frozenset({4, 9, 12, 193, 225, 240})
+"""Hours, starts and parkings of the heads."""
+_LIFE_NUMBERS: Final = frozenset({177, 202, 230, 231, 233})
+"""The wearout of an SSD has its own signs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,9 +51,8 @@ class Sign:
 def signs_of(disk: PhysicalDisk, smart: SmartValues | None) -> list[Sign]:
     """Return the signs, the worst first. Without ``smart``, only the list of disks is known."""
     signs = [*_failure(disk, smart)]
-    if smart is not None and (counts := error_counts(disk, smart)):
-        text = " ".join(f"{kind.value}: {count:,}." for kind, count in counts.items())
-        signs.append(Sign(UNREADABLE, text, max(counts.values()), "has unreadable sectors"))
+    if smart is not None:
+        signs += _damage(disk, smart)
     life = life_left_percent(disk, smart)
     if life is not None and life <= WORN_PERCENT:
         headline = f"has a wearout of {100 - life}%"
@@ -59,14 +66,33 @@ def _failure(disk: PhysicalDisk, smart: SmartValues | None) -> Iterator[Sign]:
     smart = smart or SmartValues(verdict="")
     bad = [verdict for verdict in (smart.verdict, disk.verdict) if predicts_failure(verdict)]
     warnings = [*_warnings(smart)]
-    if not bad and not warnings:
+    failing = [attribute for attribute in smart.attributes if attribute.is_failing]
+    if not bad and not warnings and not any(map(_shows_defect, failing)):
         return
     yield Sign(FAILING, f'SMART says "{bad[0]}".' if bad else "", headline="is failing")
     yield from warnings
-    for attribute in smart.attributes:
-        if attribute.is_failing:
+    for attribute in failing:
+        if bad or _shows_defect(attribute):
             text = f"{attribute.name} has reached its threshold."
             yield Sign(f"attribute-{attribute.number}", text)
+
+
+def _shows_defect(attribute: Attribute) -> bool:
+    """Return whether a failing attribute needs a person, although the verdict is good."""
+    is_harmless = attribute.number in _TEMPERATURE_NUMBERS | _AGE_NUMBERS | _LIFE_NUMBERS
+    return not is_harmless and not attribute.name.startswith("Unknown_")
+
+
+def _damage(disk: PhysicalDisk, smart: SmartValues) -> Iterator[Sign]:
+    """Yield a sign for each counter, so that a high count does not hide another one."""
+    counts = error_counts(disk, smart)
+    if not counts:
+        return
+    is_replaced = counts.keys() <= REPLACED
+    headline = "has replaced many sectors" if is_replaced else "has unreadable sectors"
+    yield Sign(UNREADABLE, headline=headline)
+    for kind, count in counts.items():
+        yield Sign(f"{COUNT}{kind.name.lower()}", f"{kind.value}: {count:,}.", count)
 
 
 def _warnings(smart: SmartValues) -> Iterator[Sign]:

@@ -7,7 +7,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
-from qlop.features.protections.plan.disks.signs import FAILING, KINDS, UNREADABLE, WORN, WORN_OUT
+from qlop.features.protections.plan.disks.signs import (
+    COUNT,
+    FAILING,
+    KINDS,
+    UNREADABLE,
+    WORN,
+    WORN_OUT,
+)
 from qlop.model.features.protections.report import Fault
 
 _LEVELS: Final = {WORN: 0, WORN_OUT: 1, UNREADABLE: 1, FAILING: 2}
@@ -47,7 +54,10 @@ def continued(fault: Fault, earlier: Fault | None) -> Fault:
 
 
 def _first_cause(kind: str, signs: Mapping[str, int]) -> str:
-    return f"{kind}/{signs[kind]}" if kind == UNREADABLE else kind
+    if kind != UNREADABLE:
+        return kind
+    total = sum(amount for name, amount in signs.items() if name.startswith(COUNT))
+    return f"{kind}/{total}"
 
 
 def _is_milder(fault: Fault, earlier: Fault) -> bool:
