@@ -4,7 +4,7 @@ A fault ends when its parts were seen working. While they are hidden, it stays. 
 exist, it is forgotten, because nothing was mended.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
@@ -18,6 +18,7 @@ from qlop.model.features.protections.report import (
     Sight,
     key_of,
 )
+from qlop.model.ids import NodeName
 from qlop.model.status.problem import DOWN
 
 BLIND_AFTER: Final = timedelta(minutes=25)
@@ -25,6 +26,8 @@ BLIND_AFTER: Final = timedelta(minutes=25)
 GATHERS_FOR: Final = timedelta(minutes=30)
 """Parts that fail within this time belong to the first message. Later ones are told."""
 SPREADS_EVERY: Final = timedelta(hours=2)
+_NEVER_GATHERED: Final = frozenset({Protection.CEPH, Protection.ZFS_DATA})
+"""Each further part may be the last copy of some data, so it is told at once."""
 MENDED_KEPT: Final = timedelta(days=3)
 _LONG_PATIENCE: Final = timedelta(hours=2)
 """Such a patience does not begin again after each failed read, or restart of qlop."""
@@ -57,12 +60,16 @@ def updated(before: ProtectionReport, sights: Sequence[Sight], now: datetime) ->
     for key, breakage in breakages.items():
         if breakage.is_confirmed:
             mended.pop(key, None)
-    doubtful = {sight.protection for sight in sights if sight.is_hidden or sight.unread}
+    pool_damage = dict(before.pool_damage)
+    for sight in sights:
+        pool_damage.update(sight.pool_damage)
+    doubtful = {sight.protection for sight in sights if sight.is_hidden or _reasons(sight)}
     doubtful.update(breakage.protection for breakage in breakages.values())
     return replace(
         before,
         breakages=breakages,
         mended=mended,
+        pool_damage={pool: parts for pool, parts in pool_damage.items() if parts},
         memos={sight.protection: sight.memo for sight in sights if sight.memo is not None},
         blind_spots=tuple(_blind_spots(before.blind_spots, sights, now)),
         working=frozenset(sight.protection for sight in sights if sight.working) - doubtful,
@@ -97,10 +104,12 @@ def _continued(known: Breakage | None, sight: Sight, fault: Fault, now: datetime
         )
     # The open problem of a test guest must not hide that an important one has joined it.
     is_untold = known.has_untold_parts
-    if fault.parts - known.all_parts and now - known.since > GATHERS_FOR:
+    is_urgent = sight.protection in _NEVER_GATHERED
+    has_gathered = known.is_confirmed if is_urgent else now - known.since > GATHERS_FOR
+    if fault.parts - known.all_parts and has_gathered:
         is_untold = True
     spreads = known.spreads
-    if is_untold and (not spreads or now - spreads[-1] >= SPREADS_EVERY):
+    if is_untold and (is_urgent or not spreads or now - spreads[-1] >= SPREADS_EVERY):
         spreads = (*spreads, now)
         is_untold = False
     return replace(
@@ -117,17 +126,31 @@ def _continued(known: Breakage | None, sight: Sight, fault: Fault, now: datetime
 def _blind_spots(
     before: Sequence[BlindSpot], sights: Sequence[Sight], now: datetime
 ) -> Iterator[BlindSpot]:
-    by_place = {(spot.protection, spot.node): spot for spot in before}
+    by_place: dict[tuple[Protection, NodeName | None], dict[str, BlindSpot]] = {}
+    for spot in before:
+        by_place.setdefault((spot.protection, spot.node), {})[spot.part] = spot
     for sight in sights:
-        known = by_place.get((sight.protection, sight.node))
-        if sight.unread:
-            since = now if known is None else known.since
+        known = by_place.get((sight.protection, sight.node), {})
+        reasons = _reasons(sight)
+        # The disks of a node are read one after another, and need only one note.
+        begun = max((spot.since for spot in known.values() if not spot.is_lasting), default=now)
+        for part, reason in reasons.items():
+            since = known[part].since if part in known else begun
             yield BlindSpot(
                 protection=sight.protection,
                 node=sight.node,
-                reason=sight.unread,
+                part=part,
+                reason=reason,
                 since=since,
                 is_lasting=now - since >= BLIND_AFTER,
             )
-        elif sight.is_hidden and known is not None and known.is_lasting:
-            yield known  # Otherwise each reboot of the node, or of qlop, would tell it again.
+        if sight.is_hidden:
+            # Otherwise each reboot of the node, or of qlop, would tell them again.
+            yield from (
+                one for one in known.values() if one.is_lasting and one.part not in reasons
+            )
+
+
+def _reasons(sight: Sight) -> Mapping[str, str]:
+    """Return why each part is unread. The whole place has the empty name."""
+    return {"": sight.unread, **sight.unread_parts} if sight.unread else sight.unread_parts

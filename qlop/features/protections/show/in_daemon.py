@@ -83,18 +83,33 @@ def _cause(breakage: Breakage) -> str:
 
 
 def _unseen(protection: Protection, spots: Sequence[BlindSpot]) -> Problem:
-    nodes = [spot.node for spot in spots if spot.node]
+    nodes = [*dict.fromkeys(spot.node for spot in spots if spot.node)]
     where = f" on {names_text(nodes)}" if nodes else ""
     return Problem(
         key=f"{NOTE}protection/{protection.value}",
         code="not-watched",
         cause=protection.value,
+        parts=frozenset(f"{spot.part}@{spot.node or ''}" for spot in spots),
         need=Need.INFO,
         title=f"qlop can't check {NAMES[protection]}{where}.",
-        message=sentence(spots[0].reason),
+        message=_reasons_text(spots),
         remedy="qlop tries again. Until that works, check this in PVE yourself.",
         topic=Topic.DAEMON,
         delay=Delay.SHORT,
         proof=Proof.CLUSTER,
         is_news=True,
+    )
+
+
+def _reasons_text(spots: Sequence[BlindSpot]) -> str:
+    """Return each reason once. The newest is first, because a long message is cut."""
+    nodes_by_reason: dict[str, list[str]] = {}
+    for spot in sorted(spots, key=lambda spot: spot.since, reverse=True):
+        nodes = nodes_by_reason.setdefault(sentence(spot.reason), [])
+        if spot.node and not spot.part:
+            nodes.append(spot.node)
+    has_several = len(nodes_by_reason) > 1
+    return " ".join(
+        f"On {names_text(nodes)}: {reason}" if nodes and has_several else reason
+        for reason, nodes in nodes_by_reason.items()
     )

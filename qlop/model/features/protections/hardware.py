@@ -12,6 +12,8 @@ class PoolErrors:
     """ZFS had no good copy of these blocks."""
     devices: tuple[str, ...]
     """The devices that have failed, or have had errors since the last import or ``zpool clear``."""
+    lost_devices: tuple[str, ...]
+    """The same, and those that are offline. Each has the name that it had while it worked."""
     used_spares: tuple[str, ...]
     """The hot spares that stand in for another device."""
     is_resilvering: bool

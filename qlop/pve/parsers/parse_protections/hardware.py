@@ -22,7 +22,8 @@ def parse_pool_errors(payload: Json) -> PoolErrors:
     return PoolErrors(
         health=name_in(pool, "state"),
         data_errors=_data_errors(text(pool, "errors")),
-        devices=tuple(sorted(_bad_devices(pool))),
+        devices=tuple(sorted({name_in(device, "name") for device in _bad_devices(pool, _DEAD)})),
+        lost_devices=tuple(sorted({*map(_former_name, _bad_devices(pool, _DEAD | {"OFFLINE"}))})),
         used_spares=tuple(sorted(_used_spares(pool))),
         is_resilvering=text(pool, "scan").startswith("resilver in progress"),
     )
@@ -37,16 +38,22 @@ def _data_errors(line: str) -> int:
     return int(count[1])
 
 
-def _bad_devices(device: Row) -> set[str]:
+def _bad_devices(device: Row, bad_states: frozenset[str]) -> list[Row]:
     """Return the lowest devices with errors. In RAID-Z, ZFS may only know the group."""
-    names: set[str] = set()
+    found: list[Row] = []
     for child in rows_of(device.get("children", [])):
-        names |= _bad_devices(child)
+        found += _bad_devices(child, bad_states)
     # The numbers are not shown, because PVE turns "1.2K" into 1.2.
     has_errors = any(integer(device, counter) for counter in ("read", "write", "cksum"))
-    if not names and (has_errors or text(device, "state") in _DEAD):
-        names.add(name_in(device, "name"))
-    return names
+    if not found and (has_errors or text(device, "state") in bad_states):
+        found.append(device)
+    return found
+
+
+def _former_name(device: Row) -> str:
+    """Return the path of a device. ZFS renames one that is missing at a boot, or is replaced."""
+    former = re.match(r"was (\S+)", text(device, "msg"))
+    return (former[1] if former else name_in(device, "name")).removesuffix("/old")
 
 
 def _used_spares(pool: Row) -> set[str]:

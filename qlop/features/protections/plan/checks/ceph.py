@@ -104,6 +104,7 @@ def _fault(lost: Sequence[tuple[str, str]], failed: Sequence[CephCheck]) -> Faul
     fault = Fault(
         subject=SUBJECT,
         cause="+".join(sorted([kind for kind, _ in lost] + [seen.code for seen in failed])),
+        parts=_parts(lost),
         title="Ceph has a warning.",
         message=" ".join(f"{seen.code}: {seen.summary}." for seen in failed),
         remedy=_remedy(lost, concerns),
@@ -120,6 +121,15 @@ def _fault(lost: Sequence[tuple[str, str]], failed: Sequence[CephCheck]) -> Faul
     if lost:
         return replace(fault, title=loss)
     return replace(fault, patience=WARNING_PATIENCE)
+
+
+def _parts(lost: Sequence[tuple[str, str]]) -> frozenset[str]:
+    """Return the lost daemons by their hosts. The cause has their number.
+
+    An OSD loses its host when Ceph marks it as out, and must not become a new part then.
+    """
+    daemons = {f"{kind}@{host}" for kind, host in lost if host or kind != "OSD"}
+    return frozenset({SUBJECT, *daemons} if daemons else ())
 
 
 def _daemons_text(lost: Sequence[tuple[str, str]]) -> str:

@@ -97,7 +97,7 @@ def _sight(look: Look, node: NodeName, disks: Sequence[Asked]) -> Sight:
         working=frozenset(working),
         undecided=frozenset(undecided),
         is_hidden=any(one.disk.verdict and one.answer is None for one in disks),
-        unread=" ".join(notes(node, disks)),
+        unread_parts=notes(node, disks),
     )
 
 

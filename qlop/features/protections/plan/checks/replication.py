@@ -67,7 +67,7 @@ def _sight(look: Look, judged: Sequence[Judged]) -> Sight:
     causes: dict[tuple[State, str], list[Judged]] = {}
     working: set[str] = set()
     undecided: set[str] = set()
-    unread = ""
+    unread: dict[str, str] = {}
     for result in judged:
         if result.state is State.WORKS:
             working.update((result.job.id, str(result.job.vmid)))
@@ -76,7 +76,7 @@ def _sight(look: Look, judged: Sequence[Judged]) -> Sight:
         elif result.state is not State.INTENDED:
             causes.setdefault((result.state, _cause_of(look, result)), []).append(result)
         if result.state is State.UNREAD:
-            unread = f"Node {result.node} does not report the state of its jobs"
+            unread[result.node] = f"Node {result.node} does not report the state of its jobs"
     return Sight(
         protection=Protection.REPLICATION,
         faults=tuple(
@@ -85,7 +85,7 @@ def _sight(look: Look, judged: Sequence[Judged]) -> Sight:
         ),
         working=frozenset(working),
         undecided=frozenset(undecided),
-        unread=unread,
+        unread_parts=unread,
     )
 
 

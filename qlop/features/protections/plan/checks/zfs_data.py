@@ -8,7 +8,7 @@ from typing import Final
 from qlop.features.protections.plan.look import Look, Read, hidden
 from qlop.model.features.oversight import pool_key
 from qlop.model.features.protections.hardware import PoolErrors
-from qlop.model.features.protections.report import Fault, Protection, Sight
+from qlop.model.features.protections.report import DAMAGED_DATA, Fault, Protection, Sight
 from qlop.model.ids import NodeName
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import names_text
@@ -38,7 +38,9 @@ def _sight(look: Look, node: NodeName, healths: Mapping[str, str]) -> Sight:
     faults: list[Fault] = []
     working: set[str] = set()
     undecided: set[str] = set()
-    unread = ""
+    unread: dict[str, str] = {}
+    damage: dict[str, frozenset[str]] = {}
+    awaits_answer = False
     for name, health in healths.items():
         subject = f"{name}@{node}"
         read = Read(call=zfs_pool(node, name), parse=parse_pool_errors, every=EVERY * len(healths))
@@ -46,10 +48,14 @@ def _sight(look: Look, node: NodeName, healths: Mapping[str, str]) -> Sight:
         if not isinstance(answer, Known):
             undecided.add(subject)
             if answer is not None:
-                unread = answer.reason
+                unread[name] = f"Pool {subject}: {answer.reason}"
+            elif health in _READABLE:
+                awaits_answer = True
             continue
         errors = answer.value
         is_degraded = health != "ONLINE"
+        if errors.health == health:
+            damage[subject] = _damage(errors) if is_degraded else frozenset()
         # Until both reads agree, the errors of a dying disk would be told before its pool.
         if errors.health != health or (is_degraded and not errors.data_errors):
             undecided.add(subject)
@@ -67,9 +73,16 @@ def _sight(look: Look, node: NodeName, healths: Mapping[str, str]) -> Sight:
         faults=tuple(faults),
         working=frozenset(working),
         undecided=frozenset(undecided),
-        is_hidden=len(undecided) == len(healths),
-        unread=unread,
+        is_hidden=awaits_answer or len(undecided) == len(healths),
+        unread_parts=unread,
+        pool_damage=damage,
     )
+
+
+def _damage(errors: PoolErrors) -> frozenset[str]:
+    """Return the bad parts of a degraded pool. The problem of that pool tells them."""
+    devices = frozenset(errors.lost_devices)
+    return devices | {DAMAGED_DATA} if errors.data_errors else devices
 
 
 def _has_lost_counters(look: Look, node: NodeName) -> bool:
@@ -119,9 +132,10 @@ def _fault(name: str, node: NodeName, errors: PoolErrors) -> Fault:
     )
     if not errors.data_errors:
         return fault
+    digits = len(str(errors.data_errors))  # Ten times as many are a worse state.
     return replace(
         fault,
-        cause=f"data-{len(str(errors.data_errors))}",  # Ten times as many need a new acceptance.
+        cause=f"data-{digits}",
         title=f"ZFS pool {name} on {node} has damaged data.",
         message=f"Errors that ZFS can't repair: {errors.data_errors}."
         f" Guests and backups fail when they read this data.{devices}",
@@ -135,5 +149,5 @@ def _fault(name: str, node: NodeName, errors: PoolErrors) -> Fault:
             clear,
             ".",
         ),
-        level=1,
+        level=digits,
     )

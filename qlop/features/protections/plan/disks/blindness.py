@@ -1,7 +1,7 @@
 """Find the disks whose health PVE does not show, and say why."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -42,24 +42,38 @@ class Asked:
         return self.answer is not None and self.smart is None
 
 
-def notes(node: NodeName, disks: Sequence[Asked]) -> Iterator[str]:
-    """Yield the reasons why disks of a node are not checked."""
-    if volumes := [one.disk.path for one in disks if one.is_volume]:
-        yield (
-            f"SMART has no measurements for {names_text(volumes)} on {node}, as for a RAID volume."
-            " Its verdict says nothing about the disks behind the controller."
+def notes(node: NodeName, disks: Sequence[Asked]) -> dict[str, str]:
+    """Return why each disk is not checked, by its name. Disks with one reason share a text."""
+    by_reason: dict[tuple[str, str], list[PhysicalDisk]] = {}
+    for one in disks:
+        if reason := _reason(one):
+            by_reason.setdefault(reason, []).append(one.disk)
+    texts: dict[str, str] = {}
+    for (before, after), group in by_reason.items():
+        paths = names_text([disk.path for disk in group])
+        texts |= {disk.name: f"{before} {paths} on {node}{after}" for disk in group}
+    return texts
+
+
+def _reason(asked: Asked) -> tuple[str, str] | None:
+    """Return the words before and after the name of a disk that is not checked."""
+    if asked.is_volume:
+        return (
+            "SMART has no measurements for",
+            (
+                ", as for a RAID volume."
+                " Its verdict says nothing about the disks behind the controller."
+            ),
         )
-    silent = [
-        one.disk.path for one in disks if one.disk.should_have_smart and not one.disk.verdict
-    ]
-    if silent:
-        yield (
-            f"PVE gets no SMART verdict for {names_text(silent)} on {node}."
-            " Many USB adapters don't pass SMART on."
-            " Behind a RAID controller, only the tool of that controller shows the disks."
+    if asked.disk.should_have_smart and not asked.disk.verdict:
+        return (
+            "PVE gets no SMART verdict for",
+            (
+                ". Many USB adapters don't pass SMART on."
+                " Behind a RAID controller, only the tool of that controller shows the disks."
+            ),
         )
-    if failed := [one for one in disks if one.has_failed and not one.is_volume]:
-        paths = names_text([one.disk.path for one in failed])
-        answer = failed[0].answer
-        reason = answer.reason if isinstance(answer, Unknown) else "smartctl has failed"
-        yield f"PVE gets no SMART attributes of {paths} on {node}: {reason}"
+    if asked.has_failed:
+        error = asked.answer.reason if isinstance(asked.answer, Unknown) else "smartctl has failed"
+        return "PVE gets no SMART attributes of", f": {error}"
+    return None
