@@ -54,6 +54,7 @@ def pool_problem(node, answers, health="DEGRADED", **options):
         (degraded(sdb=FAULTED), degraded(sdb=FAULTED, sdc=FAULTED), "/dev/sdc"),
         (degraded(sdb=FAULTED), degraded(sdb=FAULTED, sdc={"cksum": 900}), "/dev/sdc"),
         (degraded(sdb=FAULTED), degraded(sdc=FAULTED), "/dev/sdc"),
+        (degraded(sdb=FAULTED, sdc={"cksum": 9}), degraded(sdb=FAULTED, sdc=FAULTED), "/dev/sdc"),
         (degraded(sdb=FAULTED), degraded(sdb=FAULTED, sdc={"state": "OFFLINE"}), "/dev/sdc"),
         (degraded(sdb=FAULTED), degraded(DAMAGE, sdb=FAULTED), "damaged data"),
     ],

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from qlop.model.features.oversight import MISSING_POOL, DamagedPool, Unseen, pool_key
-from qlop.model.features.protections.report import DAMAGED_DATA
+from qlop.model.features.protections.hardware import PoolDamage
 from qlop.model.messages.text import names_text
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import NOTE, Delay, Problem, Problems, Proof
@@ -37,7 +37,7 @@ def problems(status: Status) -> Problems:
     if report is None:
         return
     for pool in report.pools:
-        yield _damaged(pool, status.protections.pool_damage.get(pool.subject, frozenset()))
+        yield _damaged(pool, status.protections.pool_damage.get(pool.subject, PoolDamage()))
     for one in _unseen(status):
         what, why = _UNSEEN[one]
         yield Problem(
@@ -93,21 +93,23 @@ def _unseen(status: Status) -> Iterator[Unseen]:
     return (one for one in found if status.only_watches or one is Unseen.POOLS)
 
 
-def _damaged(pool: DamagedPool, parts: frozenset[str]) -> Problem:
+def _damaged(pool: DamagedPool, damage: PoolDamage) -> Problem:
     """Return the problem of a pool. An accepted state does not silence a worse one."""
     remedy = f"In PVE, {pool.node} > Disks > ZFS > Detail shows the disk to replace."
     if pool.health == MISSING_POOL:
         remedy = f"The pool was damaged before. `zpool import` on {pool.node} shows its disks."
     message = f"The ZFS pool is {pool.health}."
-    if devices := sorted(parts - {DAMAGED_DATA}):
-        message += f" Devices that are missing or have errors: {', '.join(devices)}."
-    if DAMAGED_DATA in parts:
+    if damage.lost:
+        message += f" Devices that are dead or offline: {', '.join(damage.lost)}."
+    if damage.with_errors:
+        message += f" Devices with errors: {', '.join(damage.with_errors)}."
+    if damage.has_damaged_data:
         message += f" The pool has damaged data, which `zpool status -v {pool.name}` lists."
     return Problem(
         key=pool_key(pool.node, pool.name),
         code="zfs-pool",
         subjects=(pool.subject,),
-        parts=parts,
+        parts=damage.parts,
         node=pool.node,
         title=f"ZFS pool {pool.name} on {pool.node} is {pool.health}.",
         message=message,
@@ -116,7 +118,7 @@ def _damaged(pool: DamagedPool, parts: frozenset[str]) -> Problem:
         delay=Delay.SHORT,
         proof=Proof.POOL,
         # A message that was sent before the devices were read covers only one of them.
-        level=int(pool.health != "DEGRADED") + int(len(parts) > 1),
+        level=int(pool.health != "DEGRADED") + int(damage.count > 1),
         risk=f"zfs-{pool.health.lower()}",
         other_names=(pool.name,),
     )

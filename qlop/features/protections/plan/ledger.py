@@ -69,7 +69,7 @@ def updated(before: ProtectionReport, sights: Sequence[Sight], now: datetime) ->
         before,
         breakages=breakages,
         mended=mended,
-        pool_damage={pool: parts for pool, parts in pool_damage.items() if parts},
+        pool_damage={pool: damage for pool, damage in pool_damage.items() if damage.count},
         memos={sight.protection: sight.memo for sight in sights if sight.memo is not None},
         blind_spots=tuple(_blind_spots(before.blind_spots, sights, now)),
         working=frozenset(sight.protection for sight in sights if sight.working) - doubtful,

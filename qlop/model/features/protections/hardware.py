@@ -4,6 +4,28 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class PoolDamage:
+    """The bad parts of a ZFS pool. Each device has the name that it had while it worked."""
+
+    lost: tuple[str, ...] = ()
+    """The devices that are dead or offline."""
+    with_errors: tuple[str, ...] = ()
+    """The devices that have errors, and still work."""
+    has_damaged_data: bool = False
+
+    @property
+    def count(self) -> int:
+        """Return the number of bad devices. Damaged data adds one."""
+        return len(self.lost) + len(self.with_errors) + self.has_damaged_data
+
+    @property
+    def parts(self) -> frozenset[str]:
+        """Return the parts of the pool's problem. The loss of a device with errors is a new one."""
+        parts = {*self.with_errors, *self.lost, *(f"lost {name}" for name in self.lost)}
+        return frozenset(parts | {"data"} if self.has_damaged_data else parts)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PoolErrors:
     """The errors of a ZFS pool. Its health stays ``ONLINE`` in spite of them."""
 
@@ -12,8 +34,7 @@ class PoolErrors:
     """ZFS had no good copy of these blocks."""
     devices: tuple[str, ...]
     """The devices that have failed, or have had errors since the last import or ``zpool clear``."""
-    lost_devices: tuple[str, ...]
-    """The same, and those that are offline. Each has the name that it had while it worked."""
+    damage: PoolDamage
     used_spares: tuple[str, ...]
     """The hot spares that stand in for another device."""
     is_resilvering: bool

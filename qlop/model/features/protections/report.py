@@ -4,13 +4,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import Enum
-from typing import Final
 
+from qlop.model.features.protections.hardware import PoolDamage
 from qlop.model.features.protections.replicas import ReplicaStart, Replicated
 from qlop.model.ids import NodeName, VmId
-
-DAMAGED_DATA: Final = "damaged data"
-"""The part of a ZFS pool that is no device."""
 
 
 class Protection(Enum):
@@ -81,8 +78,8 @@ class Sight:
     """Why a read has failed. Empty if another problem explains that."""
     unread_parts: Mapping[str, str] = field(default_factory=dict, hash=False)
     """The same for single parts, such as disks. Each reason names its part."""
-    pool_damage: Mapping[str, frozenset[str]] = field(default_factory=dict, hash=False)
-    """As in the report. The set of a pool that is ``ONLINE`` is empty."""
+    pool_damage: Mapping[str, PoolDamage] = field(default_factory=dict, hash=False)
+    """As in the report. A pool that is ``ONLINE`` has an empty entry."""
     memo: int | None = None
     """What the check must still know after a restart of qlop."""
 
@@ -130,8 +127,8 @@ class ProtectionReport:
     replicated: Mapping[VmId, Replicated] = field(default_factory=dict)
     replica_starts: Mapping[VmId, ReplicaStart] = field(default_factory=dict)
     """Each stays for a day, and for as long as its old disks."""
-    pool_damage: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    """The last known bad devices of each degraded ZFS pool, and ``DAMAGED_DATA``."""
+    pool_damage: Mapping[str, PoolDamage] = field(default_factory=dict)
+    """The last known damage of each degraded ZFS pool, by its subject."""
     memos: Mapping[Protection, int] = field(default_factory=dict)
     is_reading: bool = False
     """A first answer is missing, so more faults may appear in a moment."""

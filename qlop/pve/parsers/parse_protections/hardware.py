@@ -2,7 +2,12 @@
 
 import re
 
-from qlop.model.features.protections.hardware import MemorySample, PhysicalDisk, PoolErrors
+from qlop.model.features.protections.hardware import (
+    MemorySample,
+    PhysicalDisk,
+    PoolDamage,
+    PoolErrors,
+)
 from qlop.model.messages.text import short
 from qlop.ports import Json
 from qlop.pve.parsers.parse_protections.smart import verdict_in
@@ -10,6 +15,7 @@ from qlop.pve.parsers.payload import Row, integer, name_in, reading_of, row_of, 
 
 _DEAD = frozenset({"FAULTED", "UNAVAIL", "REMOVED"})
 """A pool stays ``ONLINE`` if a spare or a cache device has such a state."""
+_LOST = _DEAD | {"OFFLINE"}
 
 
 @reading_of("ZFS pool")
@@ -23,7 +29,7 @@ def parse_pool_errors(payload: Json) -> PoolErrors:
         health=name_in(pool, "state"),
         data_errors=_data_errors(text(pool, "errors")),
         devices=tuple(sorted({name_in(device, "name") for device in _bad_devices(pool, _DEAD)})),
-        lost_devices=tuple(sorted({*map(_former_name, _bad_devices(pool, _DEAD | {"OFFLINE"}))})),
+        damage=_damage(pool),
         used_spares=tuple(sorted(_used_spares(pool))),
         is_resilvering=text(pool, "scan").startswith("resilver in progress"),
     )
@@ -48,6 +54,16 @@ def _bad_devices(device: Row, bad_states: frozenset[str]) -> list[Row]:
     if not found and (has_errors or text(device, "state") in bad_states):
         found.append(device)
     return found
+
+
+def _damage(pool: Row) -> PoolDamage:
+    bad = _bad_devices(pool, _LOST)
+    lost = {_former_name(device) for device in bad if text(device, "state") in _LOST}
+    return PoolDamage(
+        lost=tuple(sorted(lost)),
+        with_errors=tuple(sorted({*map(_former_name, bad)} - lost)),
+        has_damaged_data=_data_errors(text(pool, "errors")) > 0,
+    )
 
 
 def _former_name(device: Row) -> str:

@@ -7,8 +7,8 @@ from typing import Final
 
 from qlop.features.protections.plan.look import Look, Read, hidden
 from qlop.model.features.oversight import pool_key
-from qlop.model.features.protections.hardware import PoolErrors
-from qlop.model.features.protections.report import DAMAGED_DATA, Fault, Protection, Sight
+from qlop.model.features.protections.hardware import PoolDamage, PoolErrors
+from qlop.model.features.protections.report import Fault, Protection, Sight
 from qlop.model.ids import NodeName
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import names_text
@@ -39,7 +39,7 @@ def _sight(look: Look, node: NodeName, healths: Mapping[str, str]) -> Sight:
     working: set[str] = set()
     undecided: set[str] = set()
     unread: dict[str, str] = {}
-    damage: dict[str, frozenset[str]] = {}
+    damage: dict[str, PoolDamage] = {}
     awaits_answer = False
     for name, health in healths.items():
         subject = f"{name}@{node}"
@@ -55,7 +55,7 @@ def _sight(look: Look, node: NodeName, healths: Mapping[str, str]) -> Sight:
         errors = answer.value
         is_degraded = health != "ONLINE"
         if errors.health == health:
-            damage[subject] = _damage(errors) if is_degraded else frozenset()
+            damage[subject] = errors.damage if is_degraded else PoolDamage()
         # Until both reads agree, the errors of a dying disk would be told before its pool.
         if errors.health != health or (is_degraded and not errors.data_errors):
             undecided.add(subject)
@@ -77,12 +77,6 @@ def _sight(look: Look, node: NodeName, healths: Mapping[str, str]) -> Sight:
         unread_parts=unread,
         pool_damage=damage,
     )
-
-
-def _damage(errors: PoolErrors) -> frozenset[str]:
-    """Return the bad parts of a degraded pool. The problem of that pool tells them."""
-    devices = frozenset(errors.lost_devices)
-    return devices | {DAMAGED_DATA} if errors.data_errors else devices
 
 
 def _has_lost_counters(look: Look, node: NodeName) -> bool:
