@@ -1,6 +1,7 @@
 """The demo ends well at any time."""
 
 import json
+import re
 import subprocess
 import sys
 
@@ -32,7 +33,8 @@ def test_demo_ends_calmly(tmp_path, name):
     )
 
     assert done.returncode == 0, done.stdout + done.stderr
-    assert f"version 1 of {MOMENTS[name]:%Y-%m}" in done.stdout
+    # This shows the date of the daemon. The template may have been renewed meanwhile.
+    assert re.search(rf"version \d of {MOMENTS[name]:%Y-%m}", done.stdout), done.stdout
     assert "13/13 guests have a good backup" in done.stdout
     end = done.stdout.rpartition("\n\n")[2].splitlines()
     tested = [line for line in end if line.endswith("and the copy works.")]
