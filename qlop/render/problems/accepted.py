@@ -49,8 +49,12 @@ def marked(
         names = [present.get(name, name) for name in _subjects(problem)]
         own = [order for name in names for order in given.get((name, problem.risk), ())]
         is_mount = problem.parts and problem.proof is Proof.SPACE
-        if is_mount and with_parts[problem.subject, problem.code] > problem.needs_person:
-            # Release 1.4 showed one of these problems, and did not store which.
+        has_more_mounts = (
+            is_mount and with_parts[problem.subject, problem.code] > problem.needs_person
+        )
+        has_more_devices = problem.risk == "zfs-degraded" and problem.level > 0
+        if has_more_mounts or has_more_devices:
+            # Release 1.4 did not store which part a person had seen.
             own = [order for order in own if order.cause]
         for order in sorted(own, key=lambda order: not order.cause):
             if _covers(order, problem):
