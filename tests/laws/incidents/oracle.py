@@ -218,6 +218,9 @@ class Oracle:
         if due is None:
             self.counts["invisible outages"] += span.fault is Fault.OUTAGE
             return
+        is_of_shutdown = span.cause is not None and span.cause.name == Fault.SHUT_DOWN.value
+        if is_of_shutdown and span.seconds() < REBOOT_S:
+            return  # It has ended in the time of a reboot. Its downtime must still be counted.
         self.counts[kind] += 1
         told_at = self._told_at(span)
         if told_at is None:
