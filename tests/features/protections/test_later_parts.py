@@ -164,3 +164,25 @@ def test_disks_that_are_read_one_after_another_share_a_note():
         report = ledger.updated(report, [sight], b.NOW + timedelta(minutes=minute))
 
     assert len(shown(report).parts) == 2
+
+
+def test_short_restart_of_another_osd_keeps_the_acceptance():
+    site = ClusterLook(ceph.check)
+    first = ceph_problem(site, "pve1")
+
+    site.faults(cluster(ceph_health=Known(CephHealth(down_osds=("pve1", "pve3")))), after=MINUTE)
+    assert is_covered(shown(site.report), first)
+    later = ceph_problem(site, "pve1")
+
+    assert is_covered(later, first)
+    assert later.level == first.level
+
+
+def test_acceptance_without_parts_covers_only_one_dead_device():
+    node = NodeLook(zfs_data.check)
+    order = accept("tank@pve1", "zfs-degraded", "")
+
+    one = pool_problem(node, degraded(sdb=FAULTED))
+    two = pool_problem(node, degraded(sdb=FAULTED, sdc=FAULTED))
+
+    assert [problem.accepted for problem in marked([one, two], [order])] == [order, None]

@@ -102,9 +102,14 @@ def _continued(known: Breakage | None, sight: Sight, fault: Fault, now: datetime
             is_confirmed=not fault.patience,
             all_parts=fault.parts,
         )
+    is_urgent = sight.protection in _NEVER_GATHERED
+    if is_urgent and known.is_confirmed:
+        # An update restarts each daemon of Ceph for a moment.
+        young = {part: known.young_parts.get(part, now) for part in fault.parts - known.all_parts}
+        if young and now - min(young.values()) < fault.patience:
+            return replace(known, young_parts=young)
     # The open problem of a test guest must not hide that an important one has joined it.
     is_untold = known.has_untold_parts
-    is_urgent = sight.protection in _NEVER_GATHERED
     has_gathered = known.is_confirmed if is_urgent else now - known.since > GATHERS_FOR
     if fault.parts - known.all_parts and has_gathered:
         is_untold = True
@@ -120,6 +125,7 @@ def _continued(known: Breakage | None, sight: Sight, fault: Fault, now: datetime
         all_parts=known.all_parts | fault.parts,
         spreads=spreads,
         has_untold_parts=is_untold,
+        young_parts={},
     )
 
 

@@ -99,6 +99,8 @@ class Breakage:
     spreads: tuple[datetime, ...] = ()
     """When it was told again, because it has reached other parts."""
     has_untold_parts: bool = False
+    young_parts: Mapping[str, datetime] = field(default_factory=dict, hash=False)
+    """Since when further parts are broken that have not outlasted the patience yet."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
