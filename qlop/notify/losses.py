@@ -12,7 +12,7 @@ from qlop.features.protections.show import replica_starts
 from qlop.model.history.deed import Deed
 from qlop.model.ids import StorageId
 from qlop.model.messages.text import sentence
-from qlop.model.observed.state import ObservedTask
+from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.observed.task_words import RESTORES
 from qlop.model.observed.users import is_qlop
 from qlop.model.plan.plan import PlanInput
@@ -23,11 +23,14 @@ from qlop.model.status.status import Status
 from qlop.model.times.local_time import utc_text
 from qlop.notify import texts
 from qlop.notify.outbox import Disks, Notice
+from qlop.rules.changes.power import is_ha_managed
+from qlop.rules.gates.start_order import startup_value
 
 _ROLLBACKS: Final = frozenset({"qmrollback", "vzrollback"})
 _SHUTDOWNS: Final = frozenset({"qmshutdown", "vzshutdown"})
-_KILLED_AFTER: Final = timedelta(seconds=180)
+_SHUTDOWN_S: Final = 180
 """The default timeout for each guest in the shutdown of a node (``stopall``, PVE/API2/Nodes.pm)."""
+_HA_SHUTDOWN_S: Final = 60
 _CAUSES_WITHIN: Final = timedelta(minutes=2)
 """A restore may end shortly before qlop sees the outage that it has caused."""
 _LOST: Final = "Data written after that time is lost."
@@ -97,7 +100,8 @@ class LossWatch:
         for crash in status.seen.crashes:
             if crash.vmid == guest.vmid and (crash.ended_at or status.at) >= since:
                 return False
-        return not any(map(_is_forced_stop, _finished_tasks(self._source, guest, since)))
+        tasks = _finished_tasks(self._source, guest, since)
+        return not any(_is_forced_stop(task, guest.in_pve) for task in tasks)
 
     def _losses(self, notice: Notice, guest: GuestRecord, status: Status) -> Iterator[str]:
         deeds = [*_deeds_with_loss(status, guest, notice.since)]
@@ -156,10 +160,18 @@ def _finished_tasks(
             yield task
 
 
-def _is_forced_stop(task: ObservedTask) -> bool:
+def _is_forced_stop(task: ObservedTask, guest: ObservedGuest | None) -> bool:
     """Return whether a shutdown has run into the timeout. PVE then kills the guest, and says OK."""
     took = (task.ended_at or task.started_at) - task.started_at
-    return task.verb in _SHUTDOWNS and took >= _KILLED_AFTER
+    return task.verb in _SHUTDOWNS and took.total_seconds() >= _shutdown_timeout_s(guest)
+
+
+def _shutdown_timeout_s(guest: ObservedGuest | None) -> float:
+    if guest is None or not isinstance(guest.config, Known):
+        return _HA_SHUTDOWN_S  # In doubt, the shorter one keeps the warning.
+    if is_ha_managed(guest):
+        return _HA_SHUTDOWN_S
+    return startup_value(guest, "down", _SHUTDOWN_S)
 
 
 def _loss_by_hand(task: ObservedTask) -> str:

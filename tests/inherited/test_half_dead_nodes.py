@@ -35,6 +35,11 @@ def test_node_without_its_link_is_called_off_only_when_it_stops_answering(tmp_pa
         assert site.told("pve2 has lost its link"), site.messages
         assert not site.told("is offline")
 
+        site.do("service pve2 pveproxy down", wait_s=30)
+        site.do("service pve2 pveproxy up", wait_s=90)
+        assert "Its guests may still run" in " ".join(site.type("qlop status").split())
+        assert not site.told("is not running")
+
         site.do("node pve2 down", wait_s=180)
 
         assert site.told("erp-app (104) is on node pve2, which is offline"), site.messages
@@ -121,9 +126,14 @@ def test_refused_restore_names_the_stopped_service(tmp_path, service):
 @pytest.mark.parametrize(("enter", "way"), [(watched, "shutdown"), (adopted, "down")])
 def test_guests_stay_down_when_their_node_boots_without_corosync(tmp_path, enter, way):
     with enter(tmp_path, "erp-app") as site, all_endpoints(site):
+        if way == "down":
+            site.stop_daemon()  # Then only the uptime of the node shows its boot.
         site.do(f"node pve2 {way}", wait_s=120)
         site.do("node pve2 up")
-        site.do("service pve2 corosync down", wait_s=330)
+        site.do("service pve2 corosync down", wait_s=30)
+        if way == "down":
+            site.start_daemon()
+        site.wait(300)
 
         assert not site.guest("erp-app").is_running
         assert "starts no guest" in " ".join(site.type("qlop status").split())
@@ -153,8 +163,9 @@ def test_guest_that_does_not_return_from_a_reboot_is_sent_soon(tmp_path):
 
 def test_guest_that_was_killed_in_the_shutdown_of_its_node_may_have_lost_data(tmp_path):
     with watched(tmp_path, "erp-app", settings="notify: {delay: 6s}") as site:
+        site.do("guest 104 set startup=down=60", wait_s=30)
         site.do("guest 104 hang", wait_s=1)
-        site.do("node pve2 shutdown", wait_s=1200)
+        site.do("node pve2 shutdown", wait_s=1050)
         site.do("node pve2 up", wait_s=180)
 
         assert site.told("Data that was not yet written to disk may be lost"), site.messages

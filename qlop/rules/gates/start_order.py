@@ -42,7 +42,7 @@ def hold_later(builder: PlanBuilder) -> None:
         return
     owned = builder.ownership.owned
     guests = [(want, owned[key]) for key, want in builder.wanted.items() if key in owned]
-    orders = {want.name: _startup(guest, "order", math.inf) for want, guest in guests}
+    orders = {want.name: startup_value(guest, "order", math.inf) for want, guest in guests}
     lowest = min(
         (orders[want.name] for want, guest in guests if guest.power is not Power.STOPPED),
         default=math.inf,
@@ -94,7 +94,8 @@ def _may_be_one_of_many(builder: PlanBuilder, guest: ObservedGuest) -> bool:
     return is_early and _lasts(builder, seen_at + _LIST_AGE)
 
 
-def _startup(guest: ObservedGuest, key: str, default: float) -> float:
+def startup_value(guest: ObservedGuest, key: str, default: float) -> float:
+    """Return a number of the option ``startup``: ``order``, ``up`` or ``down``."""
     startup = config_of(guest).options.get("startup", "")
     value = "" if isinstance(startup, str) else startup.get(key, "")
     return float(value) if value.isdecimal() else default
@@ -109,7 +110,9 @@ def _is_starting(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest)
         return running.intended.verb in _QUICK and _lasts(builder, running.intended.at + _PATIENCE)
     if want.name in builder.plain_starts:
         return _is_next(builder, want.name)
-    delay = timedelta(seconds=min(_startup(guest, "up", 0), timedelta(days=1).total_seconds()))
+    delay = timedelta(
+        seconds=min(startup_value(guest, "up", 0), timedelta(days=1).total_seconds())
+    )
     return done is not None and done.count < FREE_REPEATS and _lasts(builder, done.at + delay)
 
 

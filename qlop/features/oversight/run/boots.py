@@ -12,7 +12,7 @@ from qlop.features.oversight.run.node_memory import Boot, NodeMemory, SeenNode
 from qlop.features.oversight.run.stop_reads import TIMEOUT_S
 from qlop.model.history.incident import Incident, IncidentKind
 from qlop.model.ids import NodeName
-from qlop.model.observed.node import ObservedNode
+from qlop.model.observed.node import OUTSIDE_CLUSTER, ObservedNode
 from qlop.model.observed.state import ObservedTask
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
@@ -65,6 +65,8 @@ class BootWatch:
         for name, node in source.observed.nodes.items():
             if not node.online and name not in self._explained:
                 await self._read_shutdown(name)
+            if not node.online:
+                await self._read_uptime(name, source.cluster_now)
         for boot in [*self.memory.boots]:
             is_clean = await self._is_clean(boot)
             if is_clean is None and source.cluster_now - boot.noticed_at < ASKED_FOR:
@@ -84,6 +86,17 @@ class BootWatch:
         if stop.value and (seen.online_at or stop.value) - stop.value <= SHUTDOWN_MAX:
             seen.shut_down_at = stop.value
             seen.was_off = True
+
+    async def _read_uptime(self, name: NodeName, now: datetime) -> None:
+        """Ask a node outside the cluster whether it has booted. Its silence would not prove that."""
+        seen = self.memory.nodes.get(name)
+        if seen is None or seen.was_off or seen.silent_service not in OUTSIDE_CLUSTER:
+            return
+        parse_status = partial(parse_node.parse_status, name)
+        node = await ask(self.api, read_calls.node_status(name), parse_status, TIMEOUT_S)
+        if isinstance(node, Known) and node.value.uptime_s and seen.reported_at is not None:
+            booted_at = now - timedelta(seconds=node.value.uptime_s)
+            seen.was_off = booted_at > seen.reported_at
 
     async def _is_clean(self, boot: Boot) -> bool | None:
         """Return whether a shutdown came before a boot, None if the tasks do not show that."""

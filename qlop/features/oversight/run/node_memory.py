@@ -17,7 +17,7 @@ class SeenNode:
     """When it had that uptime."""
     shut_down_at: datetime | None = None
     was_off: bool = False
-    """It was shut down or did not answer, and has not reported to the cluster since."""
+    """It was shut down or has booted, and has not reported to the cluster since."""
     silent_service: str = ""
     silent_since: datetime | None = None
     """By the clock of qlop."""

@@ -79,7 +79,6 @@ class ServiceWatch:
             seen.silent_since = None
         seen.silent_service = part
         if not part:
-            seen.was_off = seen.was_off or not node.online
             return
         first = now
         if part == "pvestatd":  # Its report has stood still before this turn.
