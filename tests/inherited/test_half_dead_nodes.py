@@ -57,9 +57,10 @@ def test_only_endpoint_without_pve_cluster_is_named(tmp_path):
 def test_report_that_stands_still_hides_no_crash(tmp_path):
     with watched(tmp_path, "erp-app") as site:
         site.do("service pve2 pvestatd down", wait_s=60)
-        site.do("guest 104 crash", wait_s=180)
-
+        site.do("guest 104 crash", wait_s=120)
         assert site.told("The service pvestatd of node pve2"), site.messages
+        site.wait(60)
+
         assert site.told("erp-app (104) is not running"), site.messages
 
 

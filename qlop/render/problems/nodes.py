@@ -29,6 +29,8 @@ def down(status: Status) -> Problems:
     for node in status.nodes:
         if node.hides_guests:
             problem = problem_of(service_outage(node), _service_key(node), Proof.NODE)
+            if node.online:  # The service has been silent for two minutes already.
+                problem = replace(problem, delay=Delay.NONE)
             yield replace(problem, cause=node.silent_service)
 
 
