@@ -8,6 +8,7 @@ import pytest
 
 from qlop.cli import options
 from qlop.ports import Method, PortError, PveCall
+from qlop.state.store import StateStore
 from qlop.telemetry.clock import SystemClock
 from qlop.telemetry.metrics import Metrics
 from qlop.wiring import watcher
@@ -104,7 +105,7 @@ def test_client_of_a_watcher_refuses_other_methods(
         Metrics(version="1", endpoints=[], gauges=()),
     )
     with (
-        watcher.components(settings, metrics, print, SystemClock()) as parts,
+        watcher.components(settings, metrics, print, SystemClock(), StateStore(tmp_path)) as parts,
         pytest.raises(PortError, match="only watches"),
     ):
         asyncio.run(parts.api.call(PveCall(method=method, route="/pools", only_reads=True)))
