@@ -271,11 +271,14 @@ def test_invalid_journal_is_refused_and_not_changed(site: Site, content: bytes, 
     site.journal.parent.mkdir()
     site.journal.write_bytes(content)
 
+    done = site.qlop("apply")
     with run_daemon(site) as daemon:
-        assert daemon.process.wait(TIMEOUT_S) == 1
-    log = daemon.log()
-    assert word in log
-    assert "It was not changed" in log
+        wait_until(lambda: word in daemon.log(), why=daemon.log)
+        assert daemon.get("/readyz")[0] == 503
+
+    assert done.returncode == 1
+    assert word in done.stderr
+    assert "It was not changed" in done.stderr
     assert site.journal.read_bytes() == content
     assert site.cluster.changes == []
 
