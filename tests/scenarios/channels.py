@@ -111,9 +111,9 @@ class Channels:
             self._checked.add(shape)
             yield from disagreements(status)
             # The news of lost data stays for a day, also if all is well again.
-            noise = [
-                told for told in sent(status) if not told.key.startswith("disks-rolled-back/")
-            ]
+            # A person chooses when the snapshot of a change may pause a VM without a window.
+            expected = ("disks-rolled-back/", "snapshot/change-")
+            noise = [told for told in sent(status) if not told.key.startswith(expected)]
             if is_calm(status) and noise:
                 yield f"a calm site sends {noise}"
         self._ran_at |= {
