@@ -1,5 +1,6 @@
 """qlop names what fails on a node, and goes on with the rest of the cluster."""
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -96,8 +97,7 @@ def test_forgotten_disarming_of_ha_is_told(tmp_path):
         site.wait(420)
 
         (message,) = site.told("still disarmed")
-        assert "crm-command arm-ha" in message
-        site.as_root("pvesh create /cluster/ha/status/arm-ha", wait_s=420)
+        site.as_root(re.search(r"`(ha-manager .*?)`", message)[1], wait_s=420)
         assert site.told("Resolved: PVE HA is still disarmed")
 
 

@@ -449,6 +449,7 @@ ON_THE_INHERITED_SITE = (
     "drain/ha_mode: commands",
     "gates/forced_stop: qm started",
     "gates/forced_stop: qm stopped",
+    "protections/checks/services: ha-manager crm-command",
     "rollback/late_rollback: commands",
     "rollback/lost_volumes: commands",
     "rollback/obstacles: commands",

@@ -77,6 +77,8 @@ def _guest_command(cluster: Cluster, node: str, words: list[str]) -> None:
         case ["ha-manager", "crm-command", "node-maintenance", mode, name]:
             state = {"enable": "on", "disable": "off"}[mode]
             commands.do(cluster, f"node {name} maintenance {state}", cluster.now)
+        case ["ha-manager", "crm-command", "arm-ha"]:
+            _call(cluster, "POST", "/cluster/ha/status/arm-ha", {})
         case ["ha-manager", "migrate", sid, target]:
             _call(cluster, "POST", f"/cluster/ha/resources/{sid}/migrate", {"node": target})
         case _:
