@@ -6,7 +6,6 @@ one at each restart by systemd.
 
 import asyncio
 import errno
-import os
 import socket
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -70,7 +69,7 @@ class OwnFiles:
                 awaited=f"free space in {directory}, because its disk is full",
                 advice=f"There is no space for the journal in {directory}. {own_disk.REMEDY}",
             )
-        if error is not None and (error.errno == errno.EROFS or os.path.lexists(directory)):
+        if error is not None and (error.errno == errno.EROFS or directory.is_dir()):
             return FileFault(
                 cause="it can't write to its disk",
                 awaited=f"the right to write in {directory}: {error.strerror}",
