@@ -16,7 +16,6 @@ from pvesim.http import tls
 from pvesim.http.server import SimServer
 from tests.e2e.served import (
     PREAMBLE,
-    TIMEOUT_S,
     Daemon,
     Site,
     managed_vm,

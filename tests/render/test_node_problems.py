@@ -7,7 +7,7 @@ import pytest
 from qlop.model.orders.orders import NO_END, Accept
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import Cause, Outage
-from qlop.model.status.problem import Problem, Proof, problem_of
+from qlop.model.status.problem import Delay, Problem, Proof, problem_of
 from qlop.model.verdict import Hold
 from qlop.render.problems import nodes
 from tests.render.worlds import STATUS
@@ -131,3 +131,10 @@ def test_problem_is_resolved_only_if_its_node_works(fault):
     assert nodes.has_recovered(with_pve1(online=False), sent.key, sent.subject) is None
     assert nodes.has_recovered(with_pve1(), sent.key, sent.subject) is True
     assert nodes.has_recovered(without_node, sent.key, sent.subject) is False
+
+
+@pytest.mark.parametrize(("service", "delay"), [("pvestatd", Delay.NONE), ("link", Delay.SHORT)])
+def test_node_that_has_just_rejoined_is_not_sent_at_once(service, delay):
+    (dead,) = nodes.down(with_pve1(silent_service=service, hides_guests=True))
+
+    assert dead.delay is delay

@@ -5,6 +5,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from qlop.model.features.oversight import STAYS_OFF
+from qlop.model.observed.node import OUTSIDE_CLUSTER
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.node_outage import (
     node_subject,
@@ -29,7 +30,7 @@ def down(status: Status) -> Problems:
     for node in status.nodes:
         if node.hides_guests:
             problem = problem_of(service_outage(node), _service_key(node), Proof.NODE)
-            if node.online:  # The service has been silent for two minutes already.
+            if node.silent_service not in OUTSIDE_CLUSTER:  # It has had two minutes already.
                 problem = replace(problem, delay=Delay.NONE)
             yield replace(problem, cause=node.silent_service)
 
