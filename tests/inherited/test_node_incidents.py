@@ -79,7 +79,7 @@ def test_restarts_of_a_service_and_of_qlop_send_nothing(site):
 
 def test_node_that_was_shut_down_is_accepted_until_it_is_back(site):
     site.do("node pve3 shutdown")
-    site.sleep_through(240)
+    site.sleep_through(1020)
     assert site.told("It was shut down at")
 
     site.forget_messages()
