@@ -17,7 +17,7 @@ ROWS = (
     r"/agent/info",
     r"/agent/get-fsinfo",
     r"/(qemu|lxc)/\{vmid\}",
-    r"/replication|/cluster/ha",
+    r"/hosts|/replication|/cluster/ha",
     r"",
 )
 """The routes of each row of the table. A call belongs to the first row that fits."""
