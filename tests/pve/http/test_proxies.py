@@ -14,6 +14,8 @@ from tests.pve.http.test_client import BOTH, MUTATION, READ, REFUSED, always, cl
 pytestmark = pytest.mark.real
 
 SIGNED = (("Server", "pve-api-daemon/3.0"),)
+STATUS = "/cluster/status"
+QUORATE = Answer(body=b'{"data":[{"type":"cluster","name":"lab","quorate":1}]}')
 SIZE = images.head("pve1", "https://images.example/a.iso")
 UPLOAD = images.upload("pve1", "local:iso/a.iso", Upload(size=1, parts=lambda: [b"a"]))
 
@@ -50,9 +52,12 @@ def certificate(tmp_path_factory):
 @pytest.fixture
 def behind(certificate):
     @contextmanager
-    def endpoints(answer, order=("proxy", "good")):
+    def endpoints(answer, order=("proxy", "good"), *, has_quorum=False):
+        def of_proxy(request):
+            return QUORATE if has_quorum and request.path.endswith(STATUS) else answer
+
         with (
-            serving(certificate, always(answer)) as proxy,
+            serving(certificate, of_proxy) as proxy,
             serving(certificate, always(Answer(body=b'{"data":1}'))) as good,
         ):
             names = {"proxy": proxy.authority, "good": good.authority, "dead": REFUSED}
@@ -111,7 +116,7 @@ def test_status_of_a_proxy_proves_no_missing_guest_privilege_or_feature(behind, 
     ],
 )
 def test_error_of_pve_stays_an_answer(behind, answer, text, call):
-    with behind(answer) as (api, _, good):
+    with behind(answer, has_quorum=True) as (api, _, good):
         found = failure(api, call)
 
     assert (found.status, good.requests) == (answer.status, [])
@@ -138,8 +143,9 @@ def test_too_large_upload_fails_with_the_setting_of_the_proxy(behind):
     "answer", [Answer(close=True), error(504), error(596, reason="Connection timed out")]
 )
 def test_size_of_a_file_is_asked_once_and_blames_no_endpoint(behind, answer):
-    with behind(answer, ["dead", "proxy", "good"]) as (api, proxy, good):
+    with behind(answer, ["dead", "proxy", "good"], has_quorum=True) as (api, proxy, good):
         failure(api, SIZE)
 
-    assert (len(proxy.requests), good.requests) == (1, [])
+    asked = [request for request in proxy.requests if not request.path.endswith(STATUS)]
+    assert (len(asked), good.requests) == (1, [])
     assert [*api.endpoints.answering().values()] == [False, True, True]
