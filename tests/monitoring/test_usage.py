@@ -107,7 +107,7 @@ def test_guest_cannot_report_any_number_of_file_systems() -> None:
 
 
 def test_invalid_answers_are_unknown() -> None:
-    assert isinstance(parse_file_systems({"result": {"error": {"desc": "disabled"}}}), Unknown)
+    assert isinstance(parse_file_systems({"result": {"error": {"desc": "is frozen"}}}), Unknown)
     assert parse_load({"cpu": [], "mem": 1, "maxmem": 2}) is None
     assert parse_load({"cpu": 0, "mem": "much", "maxmem": 2}) is None
 
