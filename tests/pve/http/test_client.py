@@ -44,6 +44,8 @@ MUTATION = PveCall(
 COMMAND = PveCall(method=Method.POST, route="/exec", only_reads=True)
 BOTH = pytest.mark.parametrize("call", [READ, MUTATION], ids=["reader", "session"])
 SECRET = "1fd32f9b-0000-4000-8000-5ec2e7000000"
+STATUS = "/cluster/status"
+QUORATE = Answer(body=b'{"data":[{"type":"cluster","name":"lab","quorate":1}]}')
 REFUSED = "127.0.0.1:1"
 """No server has this address."""
 HANG_S = 60
@@ -268,8 +270,12 @@ def test_next_endpoint_is_used_if_the_first_does_not_answer(
     certificate: Certificate,
 ) -> None:
     calls: list[tuple[str, Method, int]] = []
+
+    def working(request):
+        return QUORATE if request.path.endswith(STATUS) else Answer(body=b'{"data":1}')
+
     with (
-        serving(certificate, always(Answer(body=b'{"data":1}'))) as server,
+        serving(certificate, working) as server,
         client(
             settings(REFUSED, server.authority, ca_file=certificate.ca_file),
             on_call=lambda route, method, status, _: calls.append((route, method, status)),

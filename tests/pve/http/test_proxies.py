@@ -9,13 +9,21 @@ import pytest
 from qlop.ports import ErrorKind, PortError, Upload
 from qlop.pve.calls import images
 from tests.pve.http.https_server import Answer, make_certificate, serving
-from tests.pve.http.test_client import BOTH, MUTATION, READ, REFUSED, always, client, settings
+from tests.pve.http.test_client import (
+    BOTH,
+    MUTATION,
+    QUORATE,
+    READ,
+    REFUSED,
+    STATUS,
+    always,
+    client,
+    settings,
+)
 
 pytestmark = pytest.mark.real
 
 SIGNED = (("Server", "pve-api-daemon/3.0"),)
-STATUS = "/cluster/status"
-QUORATE = Answer(body=b'{"data":[{"type":"cluster","name":"lab","quorate":1}]}')
 SIZE = images.head("pve1", "https://images.example/a.iso")
 UPLOAD = images.upload("pve1", "local:iso/a.iso", Upload(size=1, parts=lambda: [b"a"]))
 
