@@ -5,7 +5,17 @@ from collections import Counter, deque
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
-BOUNDED = {}
+_TASKS = "the list of PVE, which has the newest tasks of each node"
+BOUNDED = {
+    "TaskMemory.known": _TASKS,
+    "TaskMemory.tasks": _TASKS,
+    "IncidentLog._tasks": _TASKS,
+    "SiteWatch._tasks": _TASKS,
+    "Memory.lost_agents": "identities.RESTORED_WITHIN",
+    "ServiceUptime.days": "service_uptime.DAYS_KEPT",
+    "WatchedDay.not_up": "service_uptime.DAYS_KEPT",
+    "Parts.entries": "not in the daemon: the test keeps each message that it has received",
+}
 """These record the past, up to the given limit."""
 DAYS_MIN = 4
 """A shorter series may grow by chance."""
