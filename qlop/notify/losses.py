@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.features.protections.show import replica_starts
+from qlop.model.guest.startup import startup_value
 from qlop.model.history.deed import Deed
 from qlop.model.ids import StorageId
 from qlop.model.messages.text import sentence
@@ -23,8 +24,6 @@ from qlop.model.status.status import Status
 from qlop.model.times.local_time import utc_text
 from qlop.notify import texts
 from qlop.notify.outbox import Disks, Notice
-from qlop.rules.changes.power import is_ha_managed
-from qlop.rules.gates.start_order import startup_value
 
 _ROLLBACKS: Final = frozenset({"qmrollback", "vzrollback"})
 _SHUTDOWNS: Final = frozenset({"qmshutdown", "vzshutdown"})
@@ -169,9 +168,9 @@ def _is_forced_stop(task: ObservedTask, guest: ObservedGuest | None) -> bool:
 def _shutdown_timeout_s(guest: ObservedGuest | None) -> float:
     if guest is None or not isinstance(guest.config, Known):
         return _HA_SHUTDOWN_S  # In doubt, the shorter one keeps the warning.
-    if is_ha_managed(guest):
+    if guest.ha_state not in {"", "ignored"}:
         return _HA_SHUTDOWN_S
-    return startup_value(guest, "down", _SHUTDOWN_S)
+    return startup_value(guest.config.value, "down", _SHUTDOWN_S)
 
 
 def _loss_by_hand(task: ObservedTask) -> str:

@@ -13,6 +13,7 @@ from qlop.model.action.verb import Verb, verb_of
 from qlop.model.desired.change_policy import POWER
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
+from qlop.model.guest.startup import startup_value
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.verdict import Held, Hold, held_in
@@ -42,7 +43,9 @@ def hold_later(builder: PlanBuilder) -> None:
         return
     owned = builder.ownership.owned
     guests = [(want, owned[key]) for key, want in builder.wanted.items() if key in owned]
-    orders = {want.name: startup_value(guest, "order", math.inf) for want, guest in guests}
+    orders = {
+        want.name: startup_value(config_of(guest), "order", math.inf) for want, guest in guests
+    }
     lowest = min(
         (orders[want.name] for want, guest in guests if guest.power is not Power.STOPPED),
         default=math.inf,
@@ -94,13 +97,6 @@ def _may_be_one_of_many(builder: PlanBuilder, guest: ObservedGuest) -> bool:
     return is_early and _lasts(builder, seen_at + _LIST_AGE)
 
 
-def startup_value(guest: ObservedGuest, key: str, default: float) -> float:
-    """Return a number of the option ``startup``: ``order``, ``up`` or ``down``."""
-    startup = config_of(guest).options.get("startup", "")
-    value = "" if isinstance(startup, str) else startup.get(key, "")
-    return float(value) if value.isdecimal() else default
-
-
 def _is_starting(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
     history, key = builder.source.history, action_id(StartGuest(**on_guest(want.name, guest)))
     done, running = history.repetitions.get(key), builder.working.get(want.replica)
@@ -111,7 +107,7 @@ def _is_starting(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest)
     if want.name in builder.plain_starts:
         return _is_next(builder, want.name)
     delay = timedelta(
-        seconds=min(startup_value(guest, "up", 0), timedelta(days=1).total_seconds())
+        seconds=min(startup_value(config_of(guest), "up", 0), timedelta(days=1).total_seconds())
     )
     return done is not None and done.count < FREE_REPEATS and _lasts(builder, done.at + delay)
 
