@@ -9,10 +9,10 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.features.protections.show import replica_starts
-from qlop.model.guest.startup import startup_value
 from qlop.model.history.deed import Deed
 from qlop.model.ids import StorageId
 from qlop.model.messages.text import sentence
+from qlop.model.observed.startup import startup_value
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.observed.task_words import RESTORES
 from qlop.model.observed.users import is_qlop

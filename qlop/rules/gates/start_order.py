@@ -13,8 +13,8 @@ from qlop.model.action.verb import Verb, verb_of
 from qlop.model.desired.change_policy import POWER
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
-from qlop.model.guest.startup import startup_value
 from qlop.model.ids import GuestName
+from qlop.model.observed.startup import startup_value
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder.backoff import FREE_REPEATS
