@@ -170,3 +170,14 @@ def test_guest_that_was_killed_in_the_shutdown_of_its_node_may_have_lost_data(tm
         site.do("node pve2 up", wait_s=180)
 
         assert site.told("Data that was not yet written to disk may be lost"), site.messages
+
+
+def test_node_that_is_back_has_not_lost_its_link(tmp_path):
+    with watched(tmp_path, "erp-app") as site, all_endpoints(site):
+        site.do("node pve2 isolate", wait_s=60)
+        site.do("node pve2 rejoin")
+        site.ask_for_cycle()
+        site.wait(1)
+
+        (node,) = [node for node in site.view().status.nodes if node.name == "pve2"]
+        assert (node.online, node.silent_service) == (True, "")

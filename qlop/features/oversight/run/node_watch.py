@@ -66,7 +66,11 @@ class NodeWatch:
 
     def _described(self, node: NodeStatus) -> NodeStatus:
         seen = self.memory.nodes.get(node.name, SeenNode())
-        node = replace(node, is_judged=self.services.judged.get(node.name) == node.online)
+        was_online = self.services.judged.get(node.name)
+        node = replace(node, is_judged=was_online == node.online)
+        if node.online and was_online is False:
+            # The judgement is older than its return. A node answers before the cluster lists it.
+            return replace(node, clock_ahead_s=seen.clock_ahead_s)
         if not node.online:
             node = replace(node, shut_down_at=seen.shut_down_at, was_off=seen.was_off)
             if seen.silent_service not in OUTSIDE_CLUSTER:
