@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Protocol
 
+from qlop.controller.checks_file import ChecksFileWatch
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.cycle_reads import unhealthy_guests, wanted_reads, with_own_snapshots
 from qlop.controller.cycle_records import (
@@ -34,6 +35,7 @@ from qlop.model.ids import ActionId, CycleId, GuestName, NodeName, VmId
 from qlop.model.messages.finding import Finding
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.observed.state import Observed, ObservedTask
+from qlop.model.orders.renames import Renamings
 from qlop.model.plan import relocation
 from qlop.model.plan.keeping import Writing
 from qlop.model.plan.plan import Plan, PlanInput, VerifiedDumps
@@ -129,6 +131,7 @@ class CycleRunner:
     has_node_ssh: bool = False
     health_monitor: HealthMonitor | None = None
     """Without it, the health of all guests is unknown."""
+    checks_file: ChecksFileWatch = field(default_factory=ChecksFileWatch)
     cluster_clock: ClusterClock | None = None
     """Without it, the clocks count as equal."""
     placements: Mapping[GuestName, NodeName] = field(default_factory=dict)
@@ -267,7 +270,9 @@ class CycleRunner:
         """Run the cycle of a qlop that only watches: it reads the cluster, and makes no plan."""
         observed = await self.observer.observe(self._reads_of_watcher(statuses.questions))
         source = site_without_manifests(observed, now, self._cluster_ahead())
-        source = replace(source, orders=self.order_watch.read(), caller=self.caller)
+        observed = self._with_health(observed, source.desired)
+        orders = self.order_watch.read()
+        source = replace(source, observed=observed, orders=orders, caller=self.caller)
         if self.watched_hardware is not None:
             source = self.watched_hardware.follow(replace(source, machine=self.machine))
         # What is left to do after a dead node, and what the next cycle must read for that.
@@ -282,8 +287,9 @@ class CycleRunner:
                 *cycle_warnings.of_pve_and_journal(self.observer.remark, source.history),
                 *self._clock_findings(),
                 *failback_findings,
+                *self.checks_file.findings(source.desired, observed),
             ),
-            facts=status.facts(source, None, self.interval),
+            facts=status.facts(source, self.health_monitor, self.interval),
         )
         # `proven` shows "unknown" in place of each good state that lacks fresh facts.
         report = self.features.with_risks(proven(report, now), source)
@@ -440,9 +446,7 @@ class CycleRunner:
         orders = self.order_watch.read()  # First, because a rename changes the history.
         # PVE does not show that a VM still runs with its old address.
         observed = self._kept_addresses.added_to(observed, desired, self.history())
-        if self.health_monitor is not None:
-            health = self.health_monitor.health(desired, observed, orders.renames)
-            observed = replace(observed, health=health)
+        observed = self._with_health(observed, desired, orders.renames)
         history = self.history()
         if not is_acting:
             # No executor has recorded the end of actions on dead nodes. They would seem to run.
@@ -469,6 +473,13 @@ class CycleRunner:
             cluster_ahead=ahead,
             unusable_secrets=self.use_secrets(desired),
         )
+
+    def _with_health(
+        self, observed: Observed, desired: Desired, renames: Renamings = ()
+    ) -> Observed:
+        if self.health_monitor is None:
+            return observed
+        return self.health_monitor.added_to(observed, desired, renames, self.checks_file.entries())
 
     def _is_absence_unchecked(self) -> bool:
         """Return whether qlop has yet to check, after its start, that its journal is no old copy."""
@@ -541,6 +552,7 @@ class CycleRunner:
                 *cycle_warnings.unusable_secrets(source),
                 *self.features.interrupted_work(source),
                 *self._clock_findings(),
+                *self.checks_file.findings(source.desired, source.observed),
                 *report.findings,
             ),
             facts=status.facts(source, self.health_monitor, self.interval),

@@ -198,7 +198,13 @@ def _is_due(new: ClusterReport, sent: ClusterReport | None) -> bool:
 
 PASSED_KEPT = 50
 _OF_GUESTS = frozenset(
-    {Cause.NOT_RUNNING, Cause.UNHEALTHY, Cause.NO_GUEST_ANSWERS, Cause.ROUTE_DOWN}
+    {
+        Cause.NOT_RUNNING,
+        Cause.UNHEALTHY,
+        Cause.NO_GUEST_ANSWERS,
+        Cause.NETWORK_LOST,
+        Cause.ROUTE_DOWN,
+    }
 )
 """A commit may have caused these outages."""
 

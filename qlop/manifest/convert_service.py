@@ -128,6 +128,7 @@ def _service(
         update=health_and_updates.update(spec),
         access=declared_access(spec),
         checks=health_and_updates.checks(spec),
+        reported_checks=health_and_updates.reported_checks(spec),
         healing=health_and_updates.healing(spec, *_cluster_windows(cluster)),
         load_test=load_test(spec),
         rollback=health_and_updates.rollback(spec),

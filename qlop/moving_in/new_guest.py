@@ -11,7 +11,7 @@ from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.same_source import respelled
 from qlop.model.desired.source_name import source_name, without_version
 from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource, WhenMissing
-from qlop.model.guest.health import Answer, Check, HttpCheck, Reply, TcpCheck, check_text
+from qlop.model.guest.health import Answer, Check, NetworkCheck, Reply, check_text
 from qlop.model.ids import ServiceName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
@@ -24,6 +24,7 @@ from qlop.observer.health.network import NetworkProber
 from qlop.observer.health.programs import Programs
 from qlop.ports import Clock
 from qlop.pve.http.client import ProxmoxerApi
+from qlop.pve.reads.node_addresses import NodeAddresses
 from qlop.rules.ownership.marks import config_of
 from qlop.secrets.store import SecretStore
 from qlop.settings.settings import Settings
@@ -58,7 +59,13 @@ class NewGuest:
         checks = without_logins(self.source.desired.services[self.want.service].checks, guest.kind)
         with contextlib.closing(ProxmoxerApi(settings.api)) as api:
             runner = CheckRunner(
-                api, prober, probes=1, agents=1, secrets=secrets, copy_prober=lambda _: prober
+                api,
+                prober,
+                NodeAddresses(api, SystemClock()),
+                probes=1,
+                agents=1,
+                secrets=secrets,
+                copy_prober=lambda _: prober,
             )
             runner.programs = Programs(SystemClock())
 
@@ -102,7 +109,7 @@ def find(source: PlanInput, name: ServiceName) -> NewGuest:
             not is_built or isinstance(want.source, ExistingSource | BackupSource),
         f"{want.origin}: {name} needs a fixed address in `networks`.": not static_address(want),
         f"{want.origin}: {name} needs an http or tcp check in `health`.":
-            not any(isinstance(check, HttpCheck | TcpCheck) for check in service.checks),
+            not any(isinstance(check, NetworkCheck) for check in service.checks),
         f"{want.origin}: {name} will hold data. Remove `whenMissing: recreate`.": want.when_missing is WhenMissing.RECREATE,
         f"The last change of {want.name} may still be rolled back. See `qlop explain {want.name}`.":
             (name, want.index) in source.history.trials,

@@ -62,7 +62,7 @@ class Outages:
         if Cause.UNHEALTHY.value not in (notice.remedies or ()):
             return False
         guest = self.guest_of(notice.problem)
-        return bool(guest and guest.declared and not guest.declared.has_checks)
+        return bool(guest and not guest.has_checks)
 
     def may_still_hang(self, notice: Notice) -> bool:
         """Return whether a hang has only left qlop's memory, without an answer of the agent."""

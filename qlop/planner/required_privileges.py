@@ -146,7 +146,7 @@ def _features_of_vm(guest: DesiredGuest, service: DesiredService) -> Iterator[Fe
         yield Feature.FILE_SYSTEMS
     if any(isinstance(check, AgentCheck) for check in service.checks):
         yield Feature.AGENT
-    needs_address = any(isinstance(check, NetworkCheck | QueryCheck) for check in service.checks)
+    needs_address = any(isinstance(one, NetworkCheck | QueryCheck) for one in service.all_checks)
     if needs_address and not static_address(guest):
         yield Feature.AGENT  # Only the agent can tell the address.
     if _runs_commands(guest, service):

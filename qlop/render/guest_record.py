@@ -19,10 +19,7 @@ def state_note(guest: GuestRecord) -> str:
     """Return why a guest neither works nor is down. Empty if its power or its checks say that."""
     if guest.state is State.INTERRUPTED:
         return INTERRUPTED
-    has_checks = guest.declared is not None and (
-        guest.declared.has_checks or guest.declared.health
-    )
-    if guest.state is State.UNKNOWN and guest.power is Power.RUNNING and not has_checks:
+    if guest.state is State.UNKNOWN and guest.power is Power.RUNNING and not guest.has_checks:
         return SILENT
     return ""
 
@@ -48,7 +45,7 @@ def outage_lines(guest: GuestRecord) -> list[Line]:
 
 
 def _remedy(guest: GuestRecord, outage: Outage, held: Held | None) -> str:
-    if held is None and outage.cause is Cause.UNHEALTHY:
+    if held is None and outage.follows_plan and outage.cause is Cause.UNHEALTHY:
         return f"Restart it with `qlop restart {guest.name}`."
     return "" if outage.follows_plan else outage.remedy
 
@@ -101,6 +98,7 @@ def record_document(guest: GuestRecord) -> Document:
         "node": guest.node,
         "service": guest.declared.service if guest.declared else None,
         "state": guest.state.value,
+        "health": json_value(guest.health),
         "outage": json_value(guest.outage),
         "backup": json_value(guest.backup),
         "file_systems": json_value(guest.file_systems or None),

@@ -11,6 +11,7 @@ from pydantic import (
 )
 
 from qlop.model.cluster.privileges import LEASE_MAPPING
+from qlop.model.guest.checks_file import CHECKS_FILE
 from qlop.settings.connections import (
     ApiSettings,
     DumpSettings,
@@ -131,6 +132,11 @@ class Settings(Section):
     def maintenance_file(self) -> Path:
         """Return the file with the progress of ``qlop maintain``."""
         return paths.maintenance_of(self.journal)
+
+    @property
+    def checks_file(self) -> Path:
+        """Return the file with the health checks of unmanaged guests."""
+        return self.journal.with_name(CHECKS_FILE)
 
     @property
     def git_directory(self) -> Path:

@@ -10,6 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from qlop.controller.background import Silent, Tasks, Work
+from qlop.controller.checks_file import ChecksFileWatch
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.cycle import CycleRunner
 from qlop.controller.features import CycleFeatures
@@ -137,6 +138,7 @@ def assemble(
         has_node_ssh=settings.node_ssh is not None,
         machine=own_machine(settings.own_guest),
         health_monitor=health_monitor,
+        checks_file=ChecksFileWatch(settings.checks_file),
         interval=settings.interval,
     )
     on_orders = partial(triggers.request_cycle, "orders changed")

@@ -11,7 +11,7 @@ from pvesim.firewall import incoming
 from pvesim.guests.applications import guest_at, is_unplugged, serves
 from pvesim.serve.guest_network import node_accepts
 from qlop.features.firewall.run.path_prober import SiteProber
-from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply
+from qlop.model.guest.health import GOOD, Answer, NetworkCheck, ProtocolCheck, Reply, TcpCheck
 from qlop.ports import Clock, Prober, PveCall
 from tests.simulated.mirrors import SimMirrors
 
@@ -52,8 +52,13 @@ class SimProber(Prober):
             guest and not incoming.connect(world, guest, OWN_ADDRESS, address, check.port)
         ):
             await asyncio.get_running_loop().create_future()
-        if not isinstance(check, HttpCheck):
+        if isinstance(check, TcpCheck):
             return GOOD
+        if isinstance(check, ProtocolCheck):
+            if served.status is not None and not served.delay_s:
+                return GOOD if served.status == 200 else Answer(reply=Reply.WRONG, text="error")
+            await self._clock.sleep(0.9 * check.timeout)
+            return Answer(reply=Reply.SILENT, text="no answer", has_connected=True)
         if served.status is None:
             await asyncio.get_running_loop().create_future()
         await self._clock.sleep(timedelta(seconds=served.delay_s))

@@ -51,7 +51,7 @@ async def health_check(guest):
         address=ADDRESS,
         power=Power.RUNNING,
     )
-    runner = CheckRunner(None, guest, probes=1, agents=1, secrets=None, copy_prober=None)
+    runner = CheckRunner(None, guest, None, probes=1, agents=1, secrets=None, copy_prober=None)
     return await runner.ask(checked, check)
 
 

@@ -14,7 +14,7 @@ from qlop.model.messages.check_result import CheckResult, failure, passed, skipp
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.units import counted
-from qlop.observer.health.checked_guest import checked_guests
+from qlop.observer.health.guests_to_check import checked_guests
 from qlop.ports import PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_agent import parse_blocked_commands

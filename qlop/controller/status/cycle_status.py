@@ -55,6 +55,7 @@ class StatusBuilder:
             found = working.with_lost_nodes(source, found)
             subjects = working.with_earlier_outages(found, last.subjects if last else ())
             self._subjects, nodes = subjects, _nodes(source, last)
+        other_health = status.of_unmanaged(observed)
         return Status(
             at=source.now,
             cycle=cycle,
@@ -89,6 +90,10 @@ class StatusBuilder:
             windows=status.windows(source.desired, source.now),
             unhealthy=working.reported_unhealthy(
                 source, subjects, last.unhealthy if last is not None else frozenset()
+            ),
+            other_health=other_health,
+            other_unhealthy=working.unhealthy_others(
+                source, other_health, last.other_unhealthy if last is not None else frozenset()
             ),
             commit=active.commit,
         )

@@ -18,7 +18,7 @@ from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.purpose import Purpose, purpose_of, service_of_copy
 from qlop.model.history.action_nodes import silent_node
 from qlop.model.history.records import OBSERVATION_TIME_MAX, History
-from qlop.model.ids import CycleId, GuestName, NodeName, ReplicaId, ServiceName, SubjectId
+from qlop.model.ids import CycleId, GuestName, NodeName, ReplicaId, ServiceName, SubjectId, VmId
 from qlop.model.messages.finding import Finding
 from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.state import Observed, ObservedGuest
@@ -313,7 +313,7 @@ def _subject(
         health=_health(want, guest, observed) if guest is not None and not is_off else None,
         is_in_service=is_in_service,
         awaits_start=should_run and not is_in_service,
-        has_checks=want is not None and bool(desired.services[service].checks),
+        has_checks=want is not None and bool(desired.services[service].all_checks),
         is_left_off=name in plan.left_off,
         is_deleted_by_hand=name in plan.deleted_by_hand,
         off_until=plan.left_off.get(name),
@@ -424,7 +424,13 @@ def _health(want: DesiredGuest | None, guest: ObservedGuest, observed: Observed)
     is_copy = mark is not None and purpose_of(mark.service) is not None
     if is_copy or (want is None and guest.power is Power.STOPPED):
         return None
-    return observed.health.get(guest.vmid)
+    return None if guest.vmid in observed.listed_checks else observed.whole_health(guest.vmid)
+
+
+def of_unmanaged(observed: Observed) -> dict[VmId, Health]:
+    """Return the health of the unmanaged guests that have checks."""
+    found = ((vmid, observed.whole_health(vmid)) for vmid in observed.listed_checks)
+    return {vmid: health for vmid, health in found if health is not None}
 
 
 def _replica_of(name: GuestName, guest: ObservedGuest | None) -> tuple[ServiceName, int | None]:

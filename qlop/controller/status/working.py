@@ -1,18 +1,20 @@
 """Follow from cycle to cycle which guests don't work, and which were not seen working."""
 
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.action.traits import RESTARTING_TASKS
 from qlop.model.evidence import UNSEEN_MAX
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Check, Condition
+from qlop.model.guest.health import Check, Condition, Health
 from qlop.model.history.records import OBSERVATION_TIME_MAX
 from qlop.model.ids import GuestName, VmId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.relocation import relocations
 from qlop.model.status.status import SubjectStatus
 from qlop.observer.health.check_state import valid_for
+from qlop.rules.stops import excuses
 
 Guests = tuple[SubjectStatus, ...]
 
@@ -86,9 +88,51 @@ def reported_unhealthy(
     source: PlanInput, found: Guests, before: frozenset[GuestName]
 ) -> frozenset[GuestName]:
     """Return the guests that are reported as unhealthy. ``before`` are those of the last cycle."""
-    if all(health.condition is Condition.HEALTHY for health in source.observed.health.values()):
+    observed = source.observed
+    healths = (*observed.health.values(), *observed.reported_health.values())
+    if all(health.condition is Condition.HEALTHY for health in healths):
         return frozenset()
-    return unhealthy(found, before, starting(source, found))
+    excused = {
+        guest.vmid
+        for guest in found
+        if guest.vmid is not None
+        and guest.health is not None
+        and _is_excused(source, guest.vmid, guest.health, _checks(source, guest))
+    }
+    return unhealthy(found, before, starting(source, found) | excused)
+
+
+def unhealthy_others(
+    source: PlanInput, healths: Mapping[VmId, Health], before: frozenset[VmId]
+) -> frozenset[VmId]:
+    """Return the same for the unmanaged guests."""
+    observed, found = source.observed, set()
+    if not observed.complete:
+        return before
+    for vmid, health in healths.items():
+        if health.condition is Condition.HEALTHY:
+            continue
+        is_running = observed.guests[vmid].power is Power.RUNNING
+        has_failed = is_running and health.condition is Condition.UNHEALTHY
+        checks = observed.listed_checks[vmid].checks
+        if vmid in before or (has_failed and not _is_excused(source, vmid, health, checks)):
+            found.add(vmid)
+    return frozenset(found)
+
+
+def _is_excused(source: PlanInput, vmid: VmId, health: Health, checks: Sequence[Check]) -> bool:
+    """Return whether only checks that report have failed, and a task of PVE explains each."""
+    guest = source.observed.guests.get(vmid)
+    if guest is None or health.condition is not Condition.UNHEALTHY:
+        return False
+    return all(
+        state.only_reports
+        and excuses.explains_failure(
+            guest, source, state.since, valid_for(check), check.start_period
+        )
+        for check, state in zip(checks, health.checks, strict=False)
+        if state.condition is Condition.UNHEALTHY
+    )
 
 
 def starting(source: PlanInput, found: Guests) -> frozenset[VmId]:
@@ -123,7 +167,7 @@ def _time_to_pass(source: PlanInput, guest: SubjectStatus) -> timedelta:
 
 def _checks(source: PlanInput, guest: SubjectStatus) -> tuple[Check, ...]:
     service = source.desired.services.get(guest.service)
-    return service.checks if service is not None else ()
+    return service.all_checks if service is not None else ()
 
 
 def unhealthy(

@@ -1,6 +1,7 @@
 """Check the health checks, rollouts and rollbacks of a service."""
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from qlop.manifest.convert import health_and_updates
 from qlop.manifest.inherit.resolve import ValueOrigins
@@ -9,7 +10,8 @@ from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.guest.health import RunningCheck
-from qlop.model.messages.finding import Finding
+from qlop.model.guest.protocols import MYSQL_PORT, Protocol
+from qlop.model.messages.finding import Finding, Severity
 from qlop.model.units import format_span
 
 
@@ -29,12 +31,11 @@ def _check_check(
     origins: ValueOrigins, spec: ServiceSpec, check: Check, position: int
 ) -> Iterator[Finding]:
     path: Path = ("health", position)
-    keys = ("running", "agent", "tcp", "http", "command", "query")
-    types = [key for key in keys if getattr(check, key) is not None]
+    types = kinds_of(check)
     if len(types) != 1:
         message = (
-            "a check needs exactly one of running, agent, tcp, http, command and query, not"
-            f" {' and '.join(types) or 'none'}"
+            "a check needs exactly one of running, agent, tcp, protocol, http, command and query,"
+            f" not {' and '.join(types) or 'none'}"
         )
         hint = "for several checks, write several entries"
         yield origins.error(path, "one-check", message, hint)
@@ -47,11 +48,57 @@ def _check_check(
         yield origins.error((*path, *types), "contradiction", message, "write agent: true")
     if (program := check.command[0] if check.command else check.query) is not None:
         yield from _check_program(origins, spec, program, (*path, *types))
-    if (check.tcp or check.http or check.query) and not _has_address(spec):
+    for remark in check_network_keys(check):
+        write = origins.error if remark.severity is Severity.ERROR else origins.warning
+        yield write((*path, *remark.path), remark.code, remark.message, remark.hint)
+    if (check.tcp or check.protocol or check.http or check.query) and not _has_address(spec):
         message = "the address of the guest is unknown: it has no fixed address and no agent"
         yield origins.warning(
             path, "no-address", message, "write its address in networks, or agent: true"
         )
+
+
+def kinds_of(check: Check) -> list[str]:
+    """Return the keys that say what a check does. A valid one has exactly one."""
+    keys = ("running", "agent", "tcp", "protocol", "http", "command", "query")
+    return [key for key in keys if getattr(check, key) is not None]
+
+
+class Remark(NamedTuple):
+    """A finding without its place in a file. ``path`` begins inside the check."""
+
+    path: Path
+    code: str
+    message: str
+    hint: str
+    severity: Severity = Severity.ERROR
+
+
+def check_network_keys(check: Check) -> Iterator[Remark]:
+    """Yield what is wrong with the keys of checks over the network."""
+    is_over_network = bool(check.tcp or check.protocol or check.http)
+    for key, value in (("card", check.card), ("reportOnly", check.report_only)):
+        if value and not is_over_network:
+            message = f"{key} is only for tcp, protocol and http"
+            yield Remark((key,), "no-effect", message, f"remove {key}")
+    if check.report_only and check.heal is not None:
+        message = "a check with reportOnly causes no healing"
+        yield Remark(("reportOnly",), "contradiction", message, "remove reportOnly, or heal")
+    if check.tcp is not None and check.tcp.port == MYSQL_PORT:
+        message = (
+            "MariaDB and MySQL block qlop's machine after 100 connections of a tcp check, and the"
+            " check goes on passing"
+        )
+        hint = "write query: SELECT 1"
+        yield Remark(("tcp", "port"), "harmful-check", message, hint, Severity.WARNING)
+    if check.protocol is not None:
+        protocol = Protocol(check.protocol.name)
+        if check.protocol.host and protocol not in {Protocol.TLS, Protocol.DNS}:
+            message = "host is only for tls and dns"
+            yield Remark(("protocol", "host"), "no-effect", message, "remove host")
+        if check.protocol.verify is not None and protocol is not Protocol.TLS:
+            message = "verify is only for tls"
+            yield Remark(("protocol", "verify"), "no-effect", message, "remove verify")
 
 
 def _check_program(
@@ -95,6 +142,8 @@ def _check_rollback(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Findin
             " deletes the snapshot"
         )
         hint = "add a check of the application, such as health: [{tcp: {port: 443}}]"
+        if health_and_updates.reported_checks(spec):
+            hint = "remove reportOnly from a check of the application"
         yield origins.warning(("rollback", "mode"), "no-effect", message, hint)
     for check in checks:
         if isinstance(check, RunningCheck):

@@ -79,6 +79,7 @@ def _check_start_first(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Fin
         if nic.mac:
             message = f"{reason}, but both would have this MAC address"
             yield origins.error((*where, "mac"), "start-first", message, "leave mac out")
-    if spec.health is None and origins.complete:
+    only_reports = bool(spec.health) and all(check.report_only for check in spec.health or ())
+    if (spec.health is None or only_reports) and origins.complete:
         message = "without health checks, the old guest is shut down as soon as the new one runs"
         yield origins.warning(path, "no-health", message, "add a check to health")

@@ -16,6 +16,7 @@ from qlop.model.desired.change_policy import ReplacementOrder, Rollback, Rollbac
 from qlop.model.features.healing import HealingMode, HealingRule, HealingStep, StepKind
 from qlop.model.guest import health
 from qlop.model.guest.health import Check
+from qlop.model.guest.protocols import PROTOCOLS, Protocol
 from qlop.model.times.windows import Window
 
 _NOT_IN_FINGERPRINT = {
@@ -53,8 +54,8 @@ _PROGRAM = re.compile(r"\s*(?:[\w./-]*/)?([\w.-]+)(?:\s|$)")
 
 
 def checks(spec: ServiceSpec) -> tuple[Check, ...]:
-    """Return the health checks of a service. Rules find a check by its name, so these differ."""
-    found, names = [_check(part) for part in spec.health or ()], Counter[str]()
+    """Return the checks that decide. Rules find a check by its name, so these differ."""
+    found, names = [*map(converted_check, _deciding(spec))], Counter[str]()
     for position, check in enumerate(found):
         if isinstance(check, health.ProgramCheck):
             names[check.name] += 1
@@ -63,11 +64,21 @@ def checks(spec: ServiceSpec) -> tuple[Check, ...]:
     return tuple(found)
 
 
+def reported_checks(spec: ServiceSpec) -> tuple[health.NetworkCheck, ...]:
+    """Return the checks that only report."""
+    found = (converted_check(part) for part in spec.health or () if part.report_only)
+    return tuple(check for check in found if isinstance(check, health.NetworkCheck))
+
+
+def _deciding(spec: ServiceSpec) -> list[health_and_updates.Check]:
+    return [part for part in spec.health or () if not part.report_only]
+
+
 def healing(spec: ServiceSpec, known: Mapping[str, Window], zone: str) -> tuple[HealingRule, ...]:
     """Return the healing rules of a service. ``known`` are the windows of the cluster."""
     return tuple(
         _healing_rule(part.heal, check, maintenance_windows.chosen_windows(closed, known, zone))
-        for part, check in zip(spec.health or (), checks(spec), strict=True)
+        for part, check in zip(_deciding(spec), checks(spec), strict=True)
         if part.heal is not None
         for closed in (part.heal.not_during or (),)
     )
@@ -90,7 +101,7 @@ def _healing_rule(
         wait=check.start_period + check.failures * (check.interval + check.timeout),
         mode=HealingMode(part.mode or "observe"),
         not_during=not_during,
-        uses_network=isinstance(check, health.TcpCheck | health.HttpCheck),
+        uses_network=isinstance(check, health.NetworkCheck),
     )
 
 
@@ -140,13 +151,16 @@ def fingerprint(spec: ServiceSpec, secret_versions: Mapping[str, str]) -> str:
     }
     if stated:
         left_out["networks"] = stated
+    if any(part.report_only for part in spec.health or ()):
+        spec = spec.model_copy(update={"health": _deciding(spec) or None})
     meaning = spec.model_dump_json(exclude_none=True, exclude=left_out) + "".join(
         secret_versions.values()
     )
     return sha256(meaning.encode()).hexdigest()[:8]
 
 
-def _check(part: health_and_updates.Check) -> Check:
+def converted_check(part: health_and_updates.Check) -> Check:
+    """Return one check with its defaults."""
     default = health.RunningCheck()
     timing: dict[str, Any] = {
         "interval": part.interval or default.interval,
@@ -163,10 +177,21 @@ def _check(part: health_and_updates.Check) -> Check:
         program = _PROGRAM.match(part.command[0])
         name = f"command {program[1]}" if program else "command"
         return health.CommandCheck(**slower, words=tuple(words), name=name)
+    over_network = timing | {"card": part.card or ""}
+    if part.protocol is not None:
+        protocol = Protocol(part.protocol.name)
+        return health.ProtocolCheck(
+            **over_network,
+            protocol=protocol,
+            port=part.protocol.port or PROTOCOLS[protocol].port,
+            host=part.protocol.host or "",
+            verify=part.protocol.verify is not False,
+        )
     if part.http is not None:
         low, high = part.http.status or (200, 399)
         return health.HttpCheck(
-            **timing,
+            **over_network,
+            contains=part.http.contains or "",
             port=part.http.port,
             path=part.http.path or "/",
             scheme=part.http.scheme or "http",
@@ -177,6 +202,6 @@ def _check(part: health_and_updates.Check) -> Check:
             headers=tuple(map(secrets.header, part.http.headers or ())),
         )
     if part.tcp is not None:
-        return health.TcpCheck(**timing, port=part.tcp.port)
+        return health.TcpCheck(**over_network, port=part.tcp.port)
     kind = health.AgentCheck if part.agent is not None else health.RunningCheck
     return kind(**timing)

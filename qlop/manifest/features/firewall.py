@@ -23,7 +23,7 @@ from qlop.model.features.firewall import (
     canonical,
 )
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.health import HttpCheck, TcpCheck
+from qlop.model.guest.health import NetworkCheck
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.messages.finding import Finding
 from qlop.model.orders.renames import may_be_guest_of
@@ -166,9 +166,7 @@ def _complete(
     ordered = sorted(
         (one for one in allowed if one.addresses), key=lambda one: (one.source != OWN_NETWORK, one)
     )
-    ports = {
-        check.port for check in converted.service.checks if isinstance(check, TcpCheck | HttpCheck)
-    }
+    ports = {check.port for check in converted.service.checks if isinstance(check, NetworkCheck)}
     ports |= {one.ports[0] for one in ordered if one.protocol == "tcp"}
     if route is not None:
         ports -= {route.listen} - {route.port}

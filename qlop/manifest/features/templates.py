@@ -192,6 +192,10 @@ def _check(entry: Entry, spec: TemplateSpec, site: Site) -> Iterator[Finding]:
             message = "the clones that test a Template are not healed"
             path = ("health", position, "heal")
             yield origins.error(path, "contradiction", message, "remove heal")
+        if check.report_only:
+            message = "the checks of a Template decide whether a new version is used"
+            path = ("health", position, "reportOnly")
+            yield origins.error(path, "contradiction", message, "remove reportOnly")
         if check.query is not None:
             message = (
                 "a query needs a login over SSH, and the clones that test a Template have none"

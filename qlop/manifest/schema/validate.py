@@ -148,19 +148,28 @@ def check_document(document: Document) -> tuple[Entry | None, tuple[Finding, ...
     if model is None:
         findings.extend(_unknown_kind(document, kind))
         return None, tuple(findings)
+    document, of_schema = check_schema(document, model, has_findings=bool(findings))
+    findings.extend(of_schema)
+    name = _name_of(document)
+    valid = not findings and not document.broken
+    entry = Entry(kind=str(kind), name=name, document=document, valid=valid) if name else None
+    return entry, tuple(findings)
+
+
+def check_schema(
+    document: Document, model: type[ManifestModel], *, has_findings: bool = False
+) -> tuple[Document, list[Finding]]:
+    """Return the document with the meanings that fit ``model``, and its errors."""
     data, errors, ambiguous = with_settled_spellings(
         document.data, partial(_errors, model), has_words=document.has_words
     )
     if data is not document.data:
         document = replace(document, data=data, has_words=False)
-    findings.extend(_findings(document, model, errors, seen=bool(findings)))
+    findings = [*_findings(document, model, errors, seen=has_findings)]
     for path, word in islice(ambiguous.items(), MAX_PROBLEMS):
         why = scalars.ambiguous_boolean(word)
         findings.append(error(document, path, why.code, why.message, why.hint))
-    name = _name_of(document)
-    valid = not findings and not document.broken
-    entry = Entry(kind=str(kind), name=name, document=document, valid=valid) if name else None
-    return entry, tuple(findings)
+    return document, findings
 
 
 def _errors(model: type[ManifestModel], data: Yaml) -> Errors:

@@ -39,9 +39,8 @@ def _present(want: DesiredGuest, guest: ObservedGuest | None) -> list[Properties
     removed = sorted({*have.nics, *have.running_nics} - wanted.keys())
     found: list[Properties] = []
     for slot in (*wanted, *removed):
-        key = _address_option(guest.kind, slot)
         unnamed = {"ip", "ip6"} - wanted[slot].keys() if slot in wanted else set()
-        values = stated.get(slot) or _properties(_in_effect(have, key), key)
+        values = stated.get(slot) or address_in_effect(guest.kind, have, slot)
         if slot in have.nics or slot in have.running_nics:
             found.append({name: one for name, one in values.items() if name not in unnamed})
     return found
@@ -63,8 +62,7 @@ def observed_addresses(guest: ObservedGuest | None) -> Iterator[AddressClaim]:
     found: list[AddressClaim] = []
     if have.pending:
         for slot, nic in {**have.nics, **have.running_nics}.items():
-            key = _address_option(guest.kind, slot)
-            found += _claims(nic.properties, _properties(_in_effect(have, key), key), nic.mac)
+            found += _claims(nic.properties, address_in_effect(guest.kind, have, slot), nic.mac)
     for slot, nic in have.nics.items():
         key = _address_option(guest.kind, slot)
         found += _claims(nic.properties, _properties(have, key), nic.mac)
@@ -78,8 +76,7 @@ def disconnected_addresses(guest: ObservedGuest) -> Iterator[AddressClaim]:
     have = guest.config.value
     for slot, nic in {**have.nics, **have.running_nics}.items():
         if nic.properties.get("link_down") == "1":
-            key = _address_option(guest.kind, slot)
-            yield from _claims(nic.properties, _properties(_in_effect(have, key), key), nic.mac)
+            yield from _claims(nic.properties, address_in_effect(guest.kind, have, slot), nic.mac)
 
 
 def known_addresses(want: DesiredGuest | None, guest: ObservedGuest | None) -> list[AddressClaim]:
@@ -108,6 +105,12 @@ def rollback_addresses(guest: ObservedGuest, trial: Trial | None) -> Iterator[Ad
             for key in (slot, _address_option(guest.kind, slot))
         )
         yield from _claims(nic, addresses, "")
+
+
+def address_in_effect(kind: GuestKind, have: GuestConfig, slot: str) -> Properties:
+    """Return the address properties that a card has now, without its pending changes."""
+    key = _address_option(kind, slot)
+    return _properties(_in_effect(have, key), key)
 
 
 def _address_option(kind: GuestKind, slot: str) -> str:

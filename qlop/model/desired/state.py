@@ -24,7 +24,7 @@ from qlop.model.features.software import DesiredProvision, OsUpdates
 from qlop.model.features.survive import Survival
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind, OptionValue, Power, Properties
-from qlop.model.guest.health import Check
+from qlop.model.guest.health import Check, NetworkCheck
 from qlop.model.guest.source_file import DEFAULT_STORAGE, DesiredImage
 from qlop.model.ids import (
     ClusterName,
@@ -369,6 +369,9 @@ class DesiredService:
     update: Update = field(default_factory=Update)
     access: Access | None = None
     checks: tuple[Check, ...] = ()
+    """The checks that decide about starts, rollouts, healing and rollbacks."""
+    reported_checks: tuple[NetworkCheck, ...] = ()
+    """The checks with ``reportOnly``. They raise alarms, and delay the deletion of a way back."""
     healing: tuple[HealingRule, ...] = ()
     """What to do if one of the checks has failed."""
     load_test: DesiredLoadTest | None = None
@@ -393,6 +396,11 @@ class DesiredService:
     inherited: Mapping[str, str]
     """The profile of each inherited value, by the path of the field, for ``qlop explain``."""
     origin: Origin
+
+    @property
+    def all_checks(self) -> tuple[Check, ...]:
+        """Return both kinds of checks, in the order of their results."""
+        return (*self.checks, *self.reported_checks)
 
     @property
     def tested_revision(self) -> str:

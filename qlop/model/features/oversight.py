@@ -66,6 +66,16 @@ class Crash:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Work:
+    """A task with the type ``verb``, or an edit of ``keys``. ``at`` is by the cluster's clock."""
+
+    at: datetime
+    user: str
+    verb: str = ""
+    keys: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Blackout:
     """These guests were off with their node while qlop could not see the cluster."""
 
@@ -135,6 +145,8 @@ class WatchReport:
     """The last names of renamed, managed guests that no longer exist."""
     former_names: Mapping[VmId, tuple[str, ...]] = field(default_factory=dict)
     """The earlier names of renamed guests. A new guest with the same VMID has none."""
+    last_work: Mapping[VmId, Work] = field(default_factory=dict)
+    """What people have last done to the guests that hang or fail a check."""
     blackouts: tuple[Blackout, ...] = ()
     """Each is only in the report of the cycle that has found it."""
     crashes: tuple[Crash, ...] = ()

@@ -58,17 +58,19 @@ VALUES = {
     "DesiredProvision": """DesiredProvision: digest playbooks script groups -files -variables
         secrets timeout drift check_every over_ssh""",
     "Disk": "Disk: slot volume storage size_bytes properties",
-    "HttpCheck": """HttpCheck: interval timeout failures successes start_period port path scheme
-        lowest highest host verify headers""",
+    "HttpCheck": """HttpCheck: interval timeout failures successes start_period port card? path
+        scheme lowest highest host verify headers contains?""",
     "Nic": "Nic: slot mac properties",
     "Peer": "Peer: name public_key address ends_at",
+    "ProtocolCheck": """ProtocolCheck: interval timeout failures successes start_period port card?
+        protocol host verify""",
     "QueryCheck": "QueryCheck: interval timeout failures successes start_period sql -name",
     "Retention": "Retention: last hourly daily weekly monthly yearly",
     "RunningCheck": "RunningCheck: interval timeout failures successes start_period",
     "SecretRef": "SecretRef: kind name -has_lines",
     "Server": "Server: service index address port is_drained",
     "Subject": "Subject: kind name",
-    "TcpCheck": "TcpCheck: interval timeout failures successes start_period port",
+    "TcpCheck": "TcpCheck: interval timeout failures successes start_period port card?",
     "Version": "Version: number is_enforced digest",
     "Vpn": "Vpn: endpoint port public_key subnet routes dns has_nat peers",
     # Enums, with their members
@@ -77,6 +79,7 @@ VALUES = {
     "GuestKind": "GuestKind: VM CONTAINER",
     "Impact": "Impact: NONE HOT REBOOT DISCONNECT DOWNTIME DATA_LOSS",
     "MigrationMode": "MigrationMode: ONLINE OFFLINE RESTART",
+    "Protocol": "Protocol: TLS SSH SMTP IMAP DNS LDAP REDIS POSTGRES SMB RDP",
     "RunKind": "RunKind: PROVISION DRIFT_CHECK UPDATE UPDATE_CHECK",
     "SecretKind": "SecretKind: ENCRYPTED LOCAL",
     "SubjectKind": """SubjectKind: GUEST SERVICE NODE POOL BACKUP_JOB RETENTION ACCESS FILE ROUTE

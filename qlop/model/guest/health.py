@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from enum import Enum
 from typing import assert_never
 
+from qlop.model.guest.protocols import LOGIN_PORTS, PROTOCOLS, Protocol
 from qlop.model.secrets.secret import SecretRef
 
 RUNNING = "running"
@@ -42,21 +43,37 @@ class AgentCheck(_Check):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class TcpCheck(_Check):
-    """The guest accepts connections on ``port``."""
+class _OverNetwork(_Check):
+    """Fields of the checks that qlop sends to an address of the guest."""
 
     port: int
+    card: str = ""
+    """The network card with that address, such as ``net1``. Empty for the first address."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class HttpCheck(_Check):
+class TcpCheck(_OverNetwork):
+    """The guest accepts connections on ``port``. A frozen server still does."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProtocolCheck(_OverNetwork):
+    """A server answers the first words of its protocol."""
+
+    protocol: Protocol
+    host: str = ""
+    """For TLS, as in ``HttpCheck``. For DNS, the name that the server must resolve."""
+    verify: bool = True
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HttpCheck(_OverNetwork):
     """A GET request for ``path`` returns a status from ``lowest`` to ``highest``.
 
     Redirections are not followed: their own status counts. ``host`` is the host name in the
     request and in the certificate; the address if it is empty. ``verify``: check the certificate.
     """
 
-    port: int
     path: str = "/"
     scheme: str = "http"
     lowest: int = 200
@@ -65,6 +82,8 @@ class HttpCheck(_Check):
     verify: bool = True
     headers: tuple[tuple[str, str | SecretRef], ...] = ()
     """Names and values. A prober gets the values of the secrets instead of references."""
+    contains: str = ""
+    """A text that the page must have."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,21 +102,19 @@ class QueryCheck(_Check):
     name: str = "query"
 
 
-NetworkCheck = TcpCheck | HttpCheck
+NetworkCheck = TcpCheck | HttpCheck | ProtocolCheck
 ProgramCheck = CommandCheck | QueryCheck
 """It fails only if the guest reports the failure, or if the agent has fallen silent in a VM that
 does nothing. So the network is never the cause."""
 Check = RunningCheck | AgentCheck | NetworkCheck | ProgramCheck
 
 
-_LOGIN_PORTS = frozenset({22, 3389})
-"""SSH and RDP answer in each system that has booted."""
-
-
 def proves_application(check: Check) -> bool:
     """Return whether a check passes only while an application works, and not just its system."""
     if isinstance(check, TcpCheck):
-        return check.port not in _LOGIN_PORTS
+        return check.port not in LOGIN_PORTS
+    if isinstance(check, ProtocolCheck):
+        return not PROTOCOLS[check.protocol].is_login
     return not isinstance(check, RunningCheck | AgentCheck)
 
 
@@ -109,9 +126,11 @@ def check_text(check: Check) -> str:
         case AgentCheck():
             return "agent"
         case TcpCheck(port=port):
-            return f"tcp :{port}"
+            return f"tcp {check.card}:{port}"
+        case ProtocolCheck(port=port, protocol=protocol):
+            return f"{protocol.value} {check.card}:{port}"
         case HttpCheck(port=port, path=path, scheme=scheme):
-            return f"{scheme} :{port}{path}"
+            return f"{scheme} {check.card}:{port}{path}"
         case CommandCheck(name=name) | QueryCheck(name=name):
             return name
         case _ as never:
@@ -131,6 +150,14 @@ class Reply(Enum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Certificate:
+    """The time in which the certificate of a server is valid."""
+
+    begins_at: datetime
+    ends_at: datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Answer:
     """A reply with an explanation for people."""
 
@@ -140,6 +167,19 @@ class Answer:
     """Why a TCP check got no connection, if the system says so."""
     is_at_last_address: bool = False
     """The request went to a stated or the last known address, and nothing confirms that the guest has it."""
+    has_connected: bool = field(default=False, compare=False)
+    """The reply is ``SILENT``, although the guest has accepted the connection."""
+    certificate: Certificate | None = field(default=None, compare=False)
+
+    @property
+    def is_refusal(self) -> bool:
+        """Return whether the guest has refused the connection, or has answered wrongly."""
+        return self.reply in {Reply.WRONG, Reply.DECLINED} or self.errno == errno.ECONNREFUSED
+
+    @property
+    def has_arrived(self) -> bool:
+        """Return whether a machine has reacted. Then the network to it works."""
+        return self.reply is Reply.GOOD or self.is_refusal or self.has_connected
 
 
 GOOD = Answer(reply=Reply.GOOD)
@@ -189,6 +229,12 @@ class CheckState:
     """It is unhealthy, but may have recovered: see ``HealthMonitor.recheck``."""
     is_awaited: bool = False
     """It is a query without a reply to that recheck. The reply may be ``DECLINED``."""
+    only_reports: bool = False
+    """It has ``reportOnly``, or its guest is unmanaged."""
+    is_refused: bool = False
+    """At its last attempt, the guest has refused the connection or has answered wrongly."""
+    certificate: Certificate | None = None
+    """The last certificate that the server has shown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -203,12 +249,37 @@ class Health:
     """For a guest that answers wrongly: when a check has last passed, or qlop could last not ask."""
     no_guest_answers: bool = False
     """The health is unknown, because all guests are silent. The fault may be qlop's network."""
+    networks: tuple[str, ...] = ()
+    """The networks in which it is checked."""
+    lost_network: str = ""
+    """The health is unknown, because all checked guests in this network are silent."""
     recovered_at: datetime | None = None
     """When a failed check has last stopped failing. None if no check has failed."""
     answers_at: str = ""
     """Where a VM has last passed a network check, if it may have one of two addresses."""
     is_confirmed: bool = field(default=False, repr=False)
     """Each check has passed since the plan asked for new ones: see ``HealthMonitor.recheck``."""
+
+    @property
+    def is_good(self) -> bool:
+        """Return whether all checks pass."""
+        return self.condition is Condition.HEALTHY
+
+    @property
+    def is_cut_off(self) -> bool:
+        """Return whether the silence of the guest is part of a problem of the network."""
+        return self.no_guest_answers or bool(self.lost_network)
+
+    @property
+    def failed(self) -> list[CheckState]:
+        """Return the checks that have failed."""
+        return [state for state in self.checks if state.condition is Condition.UNHEALTHY]
+
+    @property
+    def passing(self) -> list[CheckState]:
+        """Return the checks that the guest answers."""
+        healthy = (state for state in self.checks if state.condition is Condition.HEALTHY)
+        return [state for state in healthy if state.check != RUNNING]
 
     @property
     def is_unasked(self) -> bool:

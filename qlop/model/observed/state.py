@@ -21,6 +21,7 @@ from qlop.model.features.firewall import FirewallReading, ServiceFirewall
 from qlop.model.features.images import ObservedImages
 from qlop.model.features.risks import HiddenBackups
 from qlop.model.features.templates import BootReport
+from qlop.model.guest.checks_file import ChecksEntry
 from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.guest import Disk, FileLocation, GuestKind, Nic, OptionValue, Power
 from qlop.model.guest.guest_run import GuestRuns, GuestSystem
@@ -279,6 +280,11 @@ class Observed:
     tasks: tuple[ObservedTask, ...] = ()
     gaps: tuple[str, ...] = field(default=())
     health: Mapping[VmId, Health] = field(default_factory=dict)
+    """The health by the checks that decide about starts, healing and rollbacks."""
+    reported_health: Mapping[VmId, Health] = field(default_factory=dict, repr=False)
+    """The health by all checks, where it differs. Read it with ``whole_health``."""
+    listed_checks: Mapping[VmId, ChecksEntry] = field(default_factory=dict, repr=False)
+    """The entry of each unmanaged guest that is in the file of checks."""
     silent_s: Mapping[VmId, int] = field(default_factory=dict)
     """For how many seconds a running guest has written nothing to its disks and sent nothing over
     the network. Guests without data about this are missing."""
@@ -396,6 +402,10 @@ class Observed:
     """The storages for backups that ``storages`` lacks. None if no backups were read."""
     storage_servers: StorageServers = field(default_factory=StorageServers, compare=False)
     """Only the status uses them."""
+
+    def whole_health(self, vmid: VmId) -> Health | None:
+        """Return the health by all checks. It is for people, and for the deletion of a way back."""
+        return self.reported_health.get(vmid) or self.health.get(vmid)
 
     @property
     def disabled(self) -> Mapping[StorageId, DisabledStorage]:

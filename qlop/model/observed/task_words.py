@@ -24,6 +24,7 @@ _TYPES: Final = {
     "qmigrate": "a migration",
     "qmmove": "the move of a disk",
     "move_volume": "the move of a volume",
+    "resize": "the growth of a disk",
     "vzdump": "a backup",
     "migrateall": "a bulk migration",
     "startall": "a bulk start",

@@ -1,7 +1,8 @@
 """List what is down. Each outage is an entry in the list of problems."""
 
+from qlop.model.messages.text import first_names
 from qlop.model.status.fleet_report import COMMIT_WAITING
-from qlop.model.status.guest_record import GuestRecords, State
+from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.node_outage import node_outages
 from qlop.model.status.outage import CLUSTER, HIDES_OTHERS, Cause, Outage
 from qlop.model.status.status import ObjectStatus, Status
@@ -17,6 +18,7 @@ def outages(status: Status) -> tuple[Outage, ...]:
     found = cluster_outages(status)
     if status.is_read:
         found += node_outages(status)
+        found += network_outages(status)
         for guest in GuestRecords(status).unusual:
             if guest.declared and guest.outage and guest.state is State.DOWN:
                 found.append(guest.outage)
@@ -29,6 +31,33 @@ def cluster_outages(status: Status) -> list[Outage]:
     if (unknown := _of_cluster(status)) is not None:
         return [unknown]
     return [_no_answers()] if status.is_unreachable else []
+
+
+def network_subject(network: str) -> str:
+    """Return the subject of the outage of a network."""
+    return f"network {network}"
+
+
+def network_outages(status: Status) -> list[Outage]:
+    """Return the networks in which all checked guests are silent."""
+    if not any(health.lost_network for health in status.healths):
+        return []
+    guests: dict[str, list[GuestRecord]] = {}
+    for guest in GuestRecords(status).unusual:
+        if guest.health is not None and guest.health.lost_network:
+            guests.setdefault(guest.health.lost_network, []).append(guest)
+    return [
+        Outage(
+            subject=network_subject(network),
+            cause=Cause.NETWORK_LOST,
+            message=f"No checked guest in the network {network} answers.",
+            detail=f"PVE shows them as running: {first_names([one.label for one in silent], 5)}."
+            " Their users may be cut off, or only qlop.",
+            remedy="Check the switch, the router and the firewall of this network.",
+            since=min(one.health.since for one in silent if one.health),
+        )
+        for network, silent in sorted(guests.items())
+    ]
 
 
 def route_outages(status: Status) -> list[Outage]:
@@ -100,7 +129,7 @@ def unseen_guests(status: Status) -> dict[str, str]:
     found: dict[str, str] = {}
     for guest in status.subjects:
         health, held = guest.health, held_in(guest.verdict)
-        is_reported = guest.name in down or (health is not None and health.no_guest_answers)
+        is_reported = guest.name in down or (health is not None and health.is_cut_off)
         if guest.name in status.unseen and not is_reported:
             reason = health or held
             found[guest.name] = reason.message if reason else ""

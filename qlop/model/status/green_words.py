@@ -4,7 +4,7 @@ Every status passes here at the end of its cycle, and again whenever it is shown
 the page, metrics and notifications agree, also while a cycle hangs.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime
 
@@ -16,6 +16,7 @@ from qlop.model.features.risks import RiskReport
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
+from qlop.model.ids import VmId
 from qlop.model.observed.usage import Usage
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.verdict import Held, Hold
@@ -41,6 +42,7 @@ def proven(status: Status, now: datetime) -> Status:
     return replace(
         status,
         subjects=_guests(status, now),
+        other_health=_other_health(status, now),
         objects=objects,
         backups=backups,
         survive=tuple(_survivors(status, now)),
@@ -117,6 +119,13 @@ def _guests(status: Status, now: datetime) -> tuple[SubjectStatus, ...]:
     return tuple(map(judged, guests)) if of_config or of_health else guests
 
 
+def _other_health(status: Status, now: datetime) -> Mapping[VmId, Health]:
+    healths = status.other_health
+    doubts = status.facts.doubts(Word.HEALTHY, [*healths], now) if healths else {}
+    doubted = {vmid: _health(healths[vmid], doubt, status.at) for vmid, doubt in doubts.items()}
+    return {**healths, **doubted} if doubted else healths
+
+
 def _unknown_verdict(doubt: str) -> Held:
     message = f"The comparison with the manifest is outdated: {doubt}."
     return Held(reason=Hold.OBSERVATION_INCOMPLETE, message=message, remedy=_REMEDY)
@@ -129,7 +138,8 @@ def _health(health: Health, doubt: str, since: datetime) -> Health:
         replace(one, condition=Condition.UNKNOWN, since=since, message=doubt)
         for one in health.checks
     )
-    return Health(condition=Condition.UNKNOWN, since=since, message=doubt, checks=checks)
+    unknown = Health(condition=Condition.UNKNOWN, since=since, message=doubt, checks=checks)
+    return replace(unknown, networks=health.networks)
 
 
 def _backup(backup: BackupStatus, doubt: str) -> BackupStatus:

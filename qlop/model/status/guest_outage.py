@@ -6,9 +6,10 @@ from qlop.model.action.action_id import does
 from qlop.model.action.verb import Verb
 from qlop.model.features.oversight import TroubledGuest
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.guest.health import AgentCheck, Condition, check_text
+from qlop.model.guest.health import AgentCheck, Condition, Health, check_text
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import NodeName
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.status import trouble_text
 from qlop.model.status.node_outage import NO_STARTS_OUTSIDE
 from qlop.model.status.outage import HA_RECOVERS, Cause, Outage
@@ -16,6 +17,7 @@ from qlop.model.status.status import NodeStatus, Status, SubjectStatus
 from qlop.model.verdict import Act, Held, Hold, held_in
 
 _OFF = frozenset({Power.STOPPED, Power.PAUSED, Power.SUSPENDED})
+_LOOK_INSIDE = "Look for the cause in the console of the guest."
 _STATES = {
     Cause.ON_OFFLINE_NODE: "is on node {node}, which is offline",
     Cause.MISSING: "is missing",
@@ -54,6 +56,40 @@ def outage_of(
     if declared is not None and declared.is_in_service:
         return _with_manifest(status, outage, declared, troubled)
     return outage
+
+
+def with_failed_checks(
+    status: Status, name: str, guest: ObservedGuest, health: Health, troubled: TroubledGuest | None
+) -> Outage | None:
+    """Return the outage of an unmanaged guest that runs and fails its checks, otherwise None."""
+    is_running = guest.power is Power.RUNNING and not _is_offline(status, guest.node)
+    if guest.vmid not in status.other_unhealthy or not is_running or health.is_cut_off:
+        return None
+    remedy = f"{_LOOK_INSIDE} For details: `qlop explain {guest.vmid}`."
+    if troubled is not None and troubled.trouble is Trouble.HUNG and not _shows_life(health):
+        remedy = trouble_text.remedy(troubled)
+    outage = Outage(
+        subject=name,
+        cause=Cause.UNHEALTHY,
+        message=f"Guest {name} {_STATES[Cause.UNHEALTHY]}.",
+        remedy=remedy,
+        node=guest.node,
+    )
+    return _with_health(outage, health)
+
+
+def _with_health(outage: Outage, health: Health) -> Outage:
+    detail = health.message
+    if health.condition is Condition.UNKNOWN:
+        detail = f"It has failed a check, and its health is now unknown: {detail}"
+    return replace(outage, detail=detail, since=health.since)
+
+
+def _shows_life(health: Health | None) -> bool:
+    """Return whether a guest passes a check, refuses a connection, or answers wrongly."""
+    if health is None:
+        return False
+    return bool(health.passing) or any(state.is_refused for state in health.failed)
 
 
 def _has_users(guest: SubjectStatus, troubled: TroubledGuest | None) -> bool:
@@ -120,7 +156,7 @@ def _unmet_wish(status: Status, guest: SubjectStatus) -> Cause | None:
         if is_planned and not has_failed_checks:
             return None
         return Cause.NOT_RUNNING
-    if has_failed_checks and guest.health is not None and not guest.health.no_guest_answers:
+    if has_failed_checks and guest.health is not None and not guest.health.is_cut_off:
         return Cause.UNHEALTHY
     return None
 
@@ -179,15 +215,14 @@ def _with_manifest(
         detail = "It no longer exists in PVE. qlop plans to restore it, or to create it again."
         return replace(outage, detail=detail)
     if outage.cause is Cause.UNHEALTHY and guest.health is not None:
-        detail = guest.health.message
-        if guest.health.condition is Condition.UNKNOWN:
-            detail = f"It has failed a check, and its health is now unknown: {detail}"
-        return replace(outage, detail=detail, since=guest.health.since)
+        return _with_health(outage, guest.health)
     return outage
 
 
 def seems_hung(status: Status, guest: SubjectStatus, troubled: TroubledGuest | None) -> bool:
     """Return whether a whole VM is silent. If only its application fails, a reset is too harsh."""
+    if _shows_life(guest.health):
+        return False
     if guest.vmid in status.seen.silent or (troubled and troubled.trouble is Trouble.HUNG):
         return True
     checks = guest.health.checks if guest.health is not None else ()
@@ -219,7 +254,7 @@ def _remedy_without_hold(guest: SubjectStatus, cause: Cause) -> str:
     if any(does(one, Verb.START, guest.name) for one in actions):
         return f"qlop plans to start it. {details}"
     if cause is Cause.UNHEALTHY:
-        return f"Look for the cause in the console of the guest. {details}"
+        return f"{_LOOK_INSIDE} {details}"
     return details
 
 

@@ -9,6 +9,7 @@ from functools import cached_property
 from qlop.model.features.backups import BackupStatus
 from qlop.model.features.oversight import TroubledGuest
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.health import Health
 from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.labels import Labels
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
@@ -16,8 +17,8 @@ from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.usage import FileSystem
 from qlop.model.orders.timed_snapshot import SnapshotState, TimedSnapshot
 from qlop.model.reading import Known
-from qlop.model.status.guest_outage import is_missing, outage_of
-from qlop.model.status.outage import Outage
+from qlop.model.status.guest_outage import is_missing, outage_of, with_failed_checks
+from qlop.model.status.outage import Cause, Outage
 from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.verdict import Hold, held_in
@@ -68,6 +69,8 @@ class GuestRecord:
     """Its configuration. None if it does not exist."""
     declared: SubjectStatus | None
     """What its manifest adds, None without one."""
+    health: Health | None
+    """The results of its checks, from its manifest or from the file of checks."""
     file_systems: tuple[FileSystem, ...]
     stuck_since: datetime | None
     """Since when it has a lock without a task."""
@@ -91,6 +94,11 @@ class GuestRecord:
         if self.declared is not None:
             return self.declared.power
         return self.in_pve.power if self.in_pve else Power.UNKNOWN
+
+    @property
+    def has_checks(self) -> bool:
+        """Return whether the guest has health checks, also if they have no result yet."""
+        return self.health is not None or (self.declared is not None and self.declared.has_checks)
 
     @property
     def snapshots_of_people(self) -> list[ObservedSnapshot]:
@@ -147,6 +155,7 @@ class GuestRecords:
             *status.seen.undecided,
             *status.seen.interrupted,
             *status.seen.silent,
+            *(vmid for vmid, health in status.other_health.items() if not health.is_good),
         }
         if self._hiding:
             noted |= {vmid for vmid, guest in status.guests.items() if guest.node in self._hiding}
@@ -196,11 +205,14 @@ class GuestRecords:
         troubled = self._troubled.get(vmid) if vmid else None
         # Until the adoption, a manifest wishes nothing. A command has no other facts, though.
         wishes = None if status.watched and in_pve and awaits_adoption(declared) else declared
+        health = status.other_health.get(vmid) if vmid else None
         outage = outage_of(status, name, wishes, troubled) if status.is_read else None
+        if status.is_read and in_pve and health:
+            outage = with_failed_checks(status, name, in_pve, health, troubled) or outage
         guest = wishes or in_pve
         if not status.is_read or guest is None:
             state = State.UNKNOWN
-        elif outage is not None and not (troubled and troubled.is_accepted):
+        elif outage is not None and not _is_accepted(outage, troubled):
             state = State.DOWN
         elif guest.power is Power.RUNNING:
             state = self._while_running(guest)
@@ -217,6 +229,7 @@ class GuestRecords:
             troubled=troubled,
             in_pve=in_pve,
             declared=declared,
+            health=health or (declared.health if declared else None),
             file_systems=file_systems_of(status, guest) if guest else (),
             stuck_since=status.seen.stuck.get(vmid) if vmid else None,
             snapshots=self._snapshots(in_pve) if in_pve and status.is_read else None,
@@ -237,7 +250,8 @@ class GuestRecords:
             return State.WORKS if works else State.UNKNOWN
         if guest.vmid in self._status.seen.silent or guest.node in self._hiding:
             return State.UNKNOWN
-        return State.WORKS
+        health = self._status.other_health.get(guest.vmid) if guest.vmid else None
+        return State.WORKS if health is None or health.is_good else State.UNKNOWN
 
     def _while_off(self, guest: SubjectStatus | ObservedGuest) -> State:
         seen = self._status.seen
@@ -256,6 +270,11 @@ class GuestRecords:
         if self._status.watched is None and guest.power is Power.UNKNOWN:
             return State.UNKNOWN
         return State.OFF
+
+
+def _is_accepted(outage: Outage, troubled: TroubledGuest | None) -> bool:
+    """Return whether a person has accepted an outage. An accepted silent agent covers no check."""
+    return troubled is not None and troubled.is_accepted and outage.cause is not Cause.UNHEALTHY
 
 
 def awaits_adoption(guest: SubjectStatus | None) -> bool:

@@ -32,6 +32,7 @@ class Cause(Enum):
     HUNG = "hung"
     NODE_SERVICE = "node-service"
     TWIN = "twin"
+    NETWORK_LOST = "network-lost"
 
     @property
     def noun(self) -> str:
@@ -43,6 +44,7 @@ _NOUNS = {
     Cause.NODE_OFFLINE: "node",
     Cause.NODE_SERVICE: "PVE service",
     Cause.ROUTE_DOWN: "route",
+    Cause.NETWORK_LOST: "network",
     Cause.THIN_METADATA: "storage",
 }
 

@@ -101,6 +101,10 @@ class Proof(Enum):
     """The report of the protections has it as mended."""
     SNAPSHOT = "snapshot"
     """The timed snapshot has another end, is gone, or is left to people."""
+    NETWORK = "network"
+    """A check has a result in the network that is the subject."""
+    CERTIFICATE = "certificate"
+    """The check that ends the key has seen a certificate that lasts."""
     NEVER = "never"
     """An earlier release has stored it under its title, so its subject is unknown."""
 

@@ -230,6 +230,10 @@ class Status:
     objects: tuple[ObjectStatus, ...] = ()
     unhealthy: frozenset[GuestName] = frozenset()
     """Guests that were reported as unhealthy, and have not been healthy since."""
+    other_health: Mapping[VmId, Health] = field(default_factory=dict, repr=False)
+    """The health of unmanaged guests with checks. Views read ``GuestRecords`` instead."""
+    other_unhealthy: frozenset[VmId] = frozenset()
+    """As ``unhealthy``, for these guests."""
     timed_snapshots: tuple[TimedSnapshot, ...] = field(default=(), repr=False)
     access: tuple[AccessStatus, ...] = ()
     drains: tuple[NodeDrain, ...] = ()
@@ -311,10 +315,13 @@ class Status:
     @property
     def is_unreachable(self) -> bool:
         """Return whether no guest answers its health checks."""
-        return any(
-            subject.health is not None and subject.health.no_guest_answers
-            for subject in self.subjects
-        )
+        return any(health.no_guest_answers for health in self.healths)
+
+    @property
+    def healths(self) -> list[Health]:
+        """Return the health of each guest that is checked."""
+        managed = (guest.health for guest in self.subjects if guest.health is not None)
+        return [*managed, *self.other_health.values()]
 
     @property
     def wanted(self) -> int:

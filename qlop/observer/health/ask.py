@@ -1,12 +1,13 @@
 """Run one health check of one guest: over the network, through PVE, or inside it."""
 
 import asyncio
-import errno
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import assert_never
 
+from qlop.model.addresses.cards import Card, on_cards
 from qlop.model.guest import agent_limits
+from qlop.model.guest.checks_file import CHECKS_FILE
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import (
     GOOD,
@@ -17,6 +18,7 @@ from qlop.model.guest.health import (
     HttpCheck,
     NetworkCheck,
     ProgramCheck,
+    ProtocolCheck,
     QueryCheck,
     Reply,
     RunningCheck,
@@ -29,7 +31,8 @@ from qlop.observer.health.checked_guest import CheckedGuest, needs_login
 from qlop.observer.health.programs import Programs
 from qlop.ports import ErrorKind, Json, PortError, Prober, PveApi, PveCall
 from qlop.pve.calls import read_calls
-from qlop.pve.parsers.parse_agent import parse_addresses
+from qlop.pve.parsers.parse_agent import parse_reported_addresses
+from qlop.pve.reads.node_addresses import NodeAddresses
 from qlop.secrets.store import SecretStore
 from qlop.system import silence
 
@@ -54,6 +57,7 @@ class CheckRunner:
         self,
         api: PveApi,
         prober: Prober,
+        nodes: NodeAddresses,
         *,
         probes: int,
         agents: int,
@@ -65,6 +69,7 @@ class CheckRunner:
         ``copy_prober`` returns how a copy on the test network is reached.
         """
         self._api = api
+        self._nodes = nodes
         self._secrets = secrets
         self._prober = prober
         self._copy_prober = copy_prober
@@ -82,7 +87,7 @@ class CheckRunner:
                 return await self._ask_agent(checked)
             case HttpCheck() if check.headers:
                 return await self._ask_with_headers(checked, check)
-            case TcpCheck() | HttpCheck():
+            case TcpCheck() | HttpCheck() | ProtocolCheck():
                 return await self._ask_network(checked, check)
             case CommandCheck() | QueryCheck():
                 return await self._ask_inside(checked, check)
@@ -169,6 +174,8 @@ class CheckRunner:
         return replace(answer, text=Masker([*values.values(), *tokens]).masked(answer.text))
 
     async def _ask_network(self, checked: CheckedGuest, check: NetworkCheck) -> Answer:
+        if check.card:
+            return await self._ask_on_card(checked, check)
         answer = await self._ask_present_address(checked, check)
         if not checked.declared:
             return answer
@@ -180,6 +187,26 @@ class CheckRunner:
             return answer
         checked.answers_at = checked.declared
         return second
+
+    async def _ask_on_card(self, checked: CheckedGuest, check: NetworkCheck) -> Answer:
+        """Probe the address of one card. A reported one is read again after each silence."""
+        card = next((card for card in checked.cards if card.slot == check.card), None)
+        if card is None:
+            return Answer(reply=Reply.NOT_SENT, text=f"the guest has no card {check.card}")
+        known = card.fixed or checked.found_on.get(card.slot)
+        answer = await self._probe(checked, known, check) if known else None
+        if answer is not None and (card.fixed or answer.reply is not Reply.SILENT):
+            return answer
+        reported = await self._reported_addresses(checked, card)
+        if isinstance(reported, Answer):
+            return answer or reported
+        if not reported:
+            checked.found_on.pop(card.slot, None)
+            return Answer(reply=Reply.SILENT, text=f"{card.slot} has no address")
+        checked.found_on[card.slot] = reported[0]
+        if answer is not None and reported[0] == known:
+            return answer
+        return await self._probe(checked, reported[0], check)
 
     async def _ask_present_address(self, checked: CheckedGuest, check: NetworkCheck) -> Answer:
         """Probe the address of a guest. If that can't be read now, probe the last known one."""
@@ -220,19 +247,23 @@ class CheckRunner:
             f"the manifest states the address {checked.address}, but the VM has {reported[0]}."
             " Correct it inside the VM, or in `networks`"
         )
+        if not checked.is_managed:
+            text = (
+                f"qlop checks the address {checked.address}, but the VM has {reported[0]}."
+                f" Correct it inside the VM, or write the new `address` in {CHECKS_FILE}"
+            )
         return replace(failure, text=text, is_at_last_address=True)
 
     async def _has_listener(
         self, checked: CheckedGuest, check: NetworkCheck, failure: Answer
     ) -> bool:
         """Return whether a machine has the address. It refuses or accepts a connection."""
-        if failure.errno == errno.ECONNREFUSED:
+        if failure.has_arrived:
             return True
-        if isinstance(check, TcpCheck):
+        if not isinstance(check, HttpCheck):
             return False
         connection = TcpCheck(port=check.port, timeout=check.timeout)
-        answer = await self._probe(checked, checked.address, connection)
-        return answer.reply is Reply.GOOD or answer.errno == errno.ECONNREFUSED
+        return (await self._probe(checked, checked.address, connection)).has_arrived
 
     async def _probe(self, checked: CheckedGuest, address: str, check: NetworkCheck) -> Answer:
         if checked.runner is not None:
@@ -271,23 +302,37 @@ class CheckRunner:
         checked.found = checked.last_found = reported[0]
         return checked.found
 
-    async def _reported_addresses(self, checked: CheckedGuest) -> Sequence[str] | Answer:
-        """Return the addresses that a guest reports, or why they are unknown."""
+    async def _reported_addresses(
+        self, checked: CheckedGuest, card: Card | None = None
+    ) -> Sequence[str] | Answer:
+        """Return the addresses that a guest reports, on one card or on all, or why they are unknown."""
         call = read_calls.guest_interfaces(checked.kind, checked.node, checked.vmid)
         reply = await self._call(call)
         if isinstance(reply, Answer):
-            return _without_address(reply.text)
-        addresses = parse_addresses(checked.kind, reply.value)
-        if not isinstance(addresses, Known):
-            return _without_address(addresses.reason)
-        return addresses.value
+            return _without_address(checked, reply.text)
+        parsed = parse_reported_addresses(checked.kind, reply.value)
+        if not isinstance(parsed, Known):
+            return _without_address(checked, parsed.reason)
+        reported, cards = parsed.value, (card,) if card else checked.cards
+        if checked.deciding and card is None:
+            # A person has written these checks. A bridge inside a VM may have a MAC of its own.
+            addresses = (*on_cards(cards, reported), *(one.address for one in reported))
+        else:
+            of_nodes = await self._nodes.read()
+            if not isinstance(of_nodes, Known):
+                return Answer(reply=Reply.NOT_SENT, text=of_nodes.reason)
+            addresses = on_cards(cards, reported, of_nodes.value)
+        if addresses and card is None:
+            macs = {one.mac for one in reported if one.address == addresses[0]}
+            checked.found_card = next((own for own in cards if own.mac in macs), None)
+        return addresses
 
 
-def _without_address(why: str) -> Answer:
+def _without_address(checked: CheckedGuest, why: str) -> Answer:
     """Return the answer if the look-up has failed. That says nothing about the application."""
     text = f"the address of the guest is unknown: {why}"
     if agent_limits.SILENT in why or _NO_AGENT in why:
-        text += ". Write it as `address` in `networks`"
+        text += f". Write it as `address` in {'`networks`' if checked.is_managed else CHECKS_FILE}"
     return Answer(reply=Reply.NOT_SENT, text=text)
 
 

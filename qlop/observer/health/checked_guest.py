@@ -1,40 +1,27 @@
 """Keep the results of the health checks of one guest."""
 
-from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
-from functools import cache
 
-from qlop.model.addresses.guest_addresses import (
-    observed_addresses,
-    present_address,
-    present_gateway,
-)
-from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.state import Desired, DesiredGuest
-from qlop.model.guest.build_mark import Stage, template_of
+from qlop.model.addresses.cards import Card, network_text
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import (
     AgentCheck,
+    Answer,
+    Certificate,
     Check,
     CheckState,
     CommandCheck,
     Condition,
     Health,
-    HttpCheck,
+    NetworkCheck,
     QueryCheck,
     Reply,
     RunningCheck,
-    TcpCheck,
     check_text,
     health_of,
 )
-from qlop.model.guest.owner_mark import is_ours
-from qlop.model.guest.purpose import Purpose, original_service, purpose_of
-from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
-from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.orders.renames import Renamings, former_names
-from qlop.model.reading import Known
+from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.observer.cluster.silence import SilenceWatch
 from qlop.observer.health import check_state
 from qlop.observer.health.check_state import CheckProgress
@@ -59,6 +46,10 @@ class CheckedGuest:
     checks: tuple[Check, ...]
     address: str
     power: Power
+    reporting: int = 0
+    """So many checks at the end of ``checks`` only report."""
+    is_managed: bool = True
+    cards: tuple[Card, ...] = ()
     is_stated: bool = False
     """A person has written ``address`` down, so the VM may have another one by now."""
     declared: str = ""
@@ -73,8 +64,6 @@ class CheckedGuest:
     name: GuestName = _NO_NAME
     macs: tuple[str, ...] = ()
     """They prove that a login has reached this guest."""
-    networks: tuple[tuple[str, str], ...] = ()
-    """The bridge and the VLAN of each NIC."""
     engine: str = ""
     """The kind of its database server, as its dump declares it."""
     is_locked: bool = False
@@ -89,6 +78,10 @@ class CheckedGuest:
     found: str = ""
     last_found: str = ""
     """The last address that PVE has reported. Checks use it while the guest can't be asked."""
+    found_card: Card | None = None
+    """The card that has ``last_found``, if that is known."""
+    found_on: dict[str, str] = field(default_factory=dict)
+    """The last reported address of each card that a check names."""
     silence: SilenceWatch = field(default_factory=SilenceWatch)
     """Tells a hung VM from one whose agent is stopped."""
     had_agent: bool | None = None
@@ -97,29 +90,50 @@ class CheckedGuest:
     turn: int = 0
     progress: list[CheckProgress] = field(default_factory=list)
     """The state of each check."""
-    replies: dict[int, Reply] = field(default_factory=dict)
-    """The last reply to each check, by its index."""
+    answers: dict[int, Answer] = field(default_factory=dict)
+    """The last answer to each check, by its index."""
+    certificates: dict[int, Certificate] = field(default_factory=dict)
+    cut_off: dict[int, str] = field(default_factory=dict)
+    """The checks whose last answer is from the time in which their network was lost."""
     answered: tuple[datetime, timedelta] | None = None
     """The time and the validity of the answer that expires first. None before any answer."""
 
     def is_like(self, other: "CheckedGuest") -> bool:
         """Return whether ``other`` has the same checks at the same address."""
-        own = (self.kind, self.checks, self.address, self.runner, self.engine)
-        return own == (other.kind, other.checks, other.address, other.runner, other.engine)
+        return _identity(self) == _identity(other)
+
+    @property
+    def deciding(self) -> int:
+        """Return how many checks at the beginning of ``checks`` decide."""
+        return len(self.checks) - self.reporting
+
+    def replies(self, count: int) -> dict[int, Reply]:
+        """Return the last replies to the first ``count`` checks."""
+        return {number: one.reply for number, one in self.answers.items() if number < count}
+
+    def network_of(self, check: NetworkCheck) -> str:
+        """Return the network in which a check reaches the guest, empty if that is unknown."""
+        for card in self.cards:
+            has_address = card.fixed == self.address if self.address else card == self.found_card
+            if card.slot == check.card or (not check.card and has_address):
+                return network_text(card.network)
+        return network_text(self.cards[0].network) if len(self.cards) == 1 else ""
 
     def follow(self, newer: "CheckedGuest", now: datetime) -> None:
         """Take over the latest data of the guest. The results of its checks stay."""
         was_long_off = self.power is Power.STOPPED and now - self.since > _OFF_MAX
-        if was_long_off or (self.macs, self.networks) != (newer.macs, newer.networks):
+        if was_long_off or _wiring(self) != _wiring(newer):
             self.last_found = ""
+            self.found_on.clear()
         self.node, self.name = newer.node, newer.name
-        self.macs, self.networks = newer.macs, newer.networks
+        self.macs, self.cards = newer.macs, newer.cards
         self.declared, self.is_stated = newer.declared, newer.is_stated
 
     def begin(self, now: datetime, acted_at: datetime | None = None) -> None:
         """Reset the checks. ``acted_at`` is the start of an action that has just ended."""
         self.found = self.answers_at = ""
-        self.replies.clear()
+        self.answers.clear()
+        self.cut_off.clear()
         self.passed.clear()
         known: list[CheckProgress | None] = [*self.progress] or [None for _ in self.checks]
         self.progress = [check_state.begin(now, before, acted_at) for before in known]
@@ -132,15 +146,18 @@ class CheckedGuest:
         The agent must have answered before. A backup can block it. And if the guest answers
         another check, only the agent has stopped.
         """
-        others = (reply for at, reply in self.replies.items() if self.checks[at] is not check)
+        replies = self.replies(self.deciding)
+        others = (reply for at, reply in replies.items() if self.checks[at] is not check)
         is_silent = all(reply in {Reply.SILENT, Reply.NOT_SENT} for reply in others)
         return bool(self.had_agent) and not self.is_locked and is_silent
 
     def passes_other_probe(self, check: Check) -> bool:
         """Return whether another check over the network passes, which confirms the address."""
-        for number, other in enumerate(self.checks):
-            is_probe = other is not check and isinstance(other, TcpCheck | HttpCheck)
-            if is_probe and self.replies.get(number) is Reply.GOOD:
+        decides = any(other is check for other in self.checks[: self.deciding])
+        for number, reply in self.replies(self.deciding if decides else len(self.checks)).items():
+            other = self.checks[number]
+            is_probe = other is not check and isinstance(other, NetworkCheck) and not other.card
+            if is_probe and reply is Reply.GOOD:
                 return True
         return False
 
@@ -152,26 +169,31 @@ class CheckedGuest:
         asked = sum(not isinstance(check, RunningCheck) for check in self.checks)
         return 0 < asked == len(self.passed)
 
-    def note_reply(self, number: int, reply: Reply) -> None:
-        """Remember the last reply to a check."""
-        self.replies[number] = reply
-        if reply is Reply.GOOD:
+    def shown(self, number: int) -> tuple[object, ...]:
+        """Return what a new answer to a check can change in the health."""
+        progress, answer = self.progress[number], self.answers.get(number)
+        return (
+            (progress.condition, progress.message, progress.is_unasked),
+            (progress.declined_for, progress.silent_for),
+            answer and (answer.reply, answer.is_refusal, answer.has_arrived),
+            self.certificates.get(number),
+            number in self.cut_off and progress.answered_at,
+        )
+
+    def note_answer(self, number: int, answer: Answer) -> None:
+        """Remember the last answer to a check."""
+        self.answers[number] = answer
+        self.cut_off.pop(number, None)
+        if answer.certificate is not None:
+            self.certificates[number] = answer.certificate
+        if answer.reply is Reply.GOOD:
             self.passed.add(number)
         else:
             self.passed.discard(number)
 
-    def health(self) -> Health:
-        """Return the health of the guest from all of its checks."""
-        health = health_of(
-            tuple(
-                self._running(check)
-                if isinstance(check, RunningCheck) or self.power is not Power.RUNNING
-                else check_state.state_of(
-                    check, progress if self.is_rechecked else check_state.doubted(progress)
-                )
-                for check, progress in zip(self.checks, self.progress, strict=True)
-            )
-        )
+    def health(self, count: int) -> Health:
+        """Return the health of the guest by its first ``count`` checks."""
+        health = health_of(tuple(map(self._state, range(count))))
         if self.is_confirmed:
             health = replace(health, is_confirmed=True)
         if self.recovered_at or self.answers_at:
@@ -187,14 +209,27 @@ class CheckedGuest:
         )
         self.answered = min(answers, key=lambda one: one[0] + one[1], default=None)
 
-    def network_replies(self) -> set[Reply]:
-        """Return the last replies to the checks over the network that could be sent."""
-        replies = {
-            self.replies[number]
-            for number, check in enumerate(self.checks)
-            if isinstance(check, TcpCheck | HttpCheck) and number in self.replies
-        }
-        return replies - {Reply.NOT_SENT}
+    def network_replies(self, count: int) -> set[Reply]:
+        """Return those of ``replies`` that were sent over the network."""
+        replies = self.replies(count).items()
+        sent = {reply for at, reply in replies if isinstance(self.checks[at], NetworkCheck)}
+        return sent - {Reply.NOT_SENT}
+
+    def _state(self, number: int) -> CheckState:
+        check, progress = self.checks[number], self.progress[number]
+        if isinstance(check, RunningCheck) or self.power is not Power.RUNNING:
+            return replace(self._running(check), only_reports=number >= self.deciding)
+        answer = self.answers.get(number)
+        return replace(
+            check_state.state_of(
+                check, progress if self.is_rechecked else check_state.doubted(progress)
+            ),
+            only_reports=number >= self.deciding,
+            is_refused=isinstance(check, NetworkCheck)
+            and answer is not None
+            and answer.is_refusal,
+            certificate=self.certificates.get(number),
+        )
 
     def _running(self, check: Check) -> CheckState:
         match self.power:
@@ -212,6 +247,15 @@ class CheckedGuest:
         )
 
 
+def _identity(guest: CheckedGuest) -> tuple[object, ...]:
+    checks = guest.checks, guest.reporting, guest.is_managed
+    return guest.kind, checks, guest.address, guest.runner, guest.engine
+
+
+def _wiring(guest: CheckedGuest) -> list[tuple[str, tuple[str, str]]]:
+    return [(card.mac, card.network) for card in guest.cards]
+
+
 def needs_login(check: Check, kind: GuestKind) -> bool:
     """Return whether a check runs over SSH."""
     is_container = kind is GuestKind.CONTAINER
@@ -225,134 +269,3 @@ def without_logins(checks: tuple[Check, ...], kind: GuestKind) -> tuple[Check, .
     """
     others = tuple(check for check in checks if not needs_login(check, kind))
     return checks if all(isinstance(one, RunningCheck | AgentCheck) for one in others) else others
-
-
-def checked_guests(
-    desired: Desired, observed: Observed, renames: Renamings = ()
-) -> dict[VmId, CheckedGuest]:
-    """Return the managed guests that exist, should run, and have checks."""
-    checked = {
-        name: service.checks for name, service in desired.services.items() if service.checks
-    }
-    copies = checked_copies(desired, observed, renames) | _test_clones(desired, observed)
-    if not checked:
-        return copies
-    wanted = {
-        want.replica: want
-        for want in desired.guests.values()
-        if want.service in checked and want.power is Power.RUNNING
-    }
-    engines = {desired.guests[one.guest].service: one.engine.value for one in desired.dumps}
-    users = cache(lambda: _users(observed))
-    found = copies
-    for guest in observed.guests.values():
-        want = _want(guest, desired, wanted)
-        if want is not None and isinstance(guest.config, Known):
-            nics = guest.config.value.nics.values()
-            found[guest.vmid] = CheckedGuest(
-                vmid=guest.vmid,
-                kind=guest.kind,
-                node=guest.node,
-                checks=checked[want.service],
-                address=present_address(want, guest),
-                power=guest.power,
-                is_stated=any(nic.stated for nic in want.nics),
-                declared=_declared(want, guest, users),
-                name=want.name,
-                macs=tuple(nic.mac for nic in nics),
-                networks=tuple(nic.network for nic in nics),
-                engine=engines.get(want.service, ""),
-                is_locked=bool(guest.lock),
-            )
-    return found
-
-
-def _users(observed: Observed) -> dict[str, set[VmId]]:
-    """Return the guests that have each fixed address."""
-    users: dict[str, set[VmId]] = {}
-    for guest in observed.guests.values():
-        for address, _, _ in observed_addresses(guest):
-            users.setdefault(address, set()).add(guest.vmid)
-    return users
-
-
-def _declared(
-    want: DesiredGuest, guest: ObservedGuest, users: Callable[[], dict[str, set[VmId]]]
-) -> str:
-    address = static_address(want)
-    if guest.kind is not GuestKind.VM or address == present_address(want, guest):
-        return ""
-    others = users().get(address, set()) - {guest.vmid}
-    return "" if others else address
-
-
-def checked_copies(
-    desired: Desired, observed: Observed, renames: Renamings
-) -> dict[VmId, CheckedGuest]:
-    """Return the copies of guests on the test network, with the checks of the originals.
-
-    Without checks in the manifest, the guest agent has to answer, or at least the copy to run.
-    """
-    network = desired.cluster.test_network
-    runner = observed.guests.get(network.runner) if network is not None else None
-    if runner is None:
-        return {}
-    # A copy keeps the old name in its owner mark.
-    wanted = {
-        (name, want.index): want
-        for want in desired.guests.values()
-        for name in former_names(renames, want.service)
-    }
-    wanted |= {want.replica: want for want in desired.guests.values()}
-    found: dict[VmId, CheckedGuest] = {}
-    for guest in observed.guests.values():
-        config = guest.config.value if isinstance(guest.config, Known) else None
-        if config is None or not is_ours(config.mark, desired.cluster.name, guest.vmid):
-            continue
-        want = wanted.get((original_service(config.mark.service), config.mark.index))
-        if purpose_of(config.mark.service) in {None, Purpose.TEMPLATE} or want is None:
-            continue
-        has_agent = guest.kind is GuestKind.VM and "agent" in config.options
-        basic: Check = AgentCheck() if has_agent else RunningCheck()
-        found[guest.vmid] = CheckedGuest(
-            vmid=guest.vmid,
-            kind=guest.kind,
-            node=guest.node,
-            checks=without_logins(desired.services[want.service].checks, guest.kind) or (basic,),
-            address=present_address(want, guest),
-            power=guest.power,
-            runner=(runner.node, runner.vmid),
-            gateway=present_gateway(want, guest),
-        )
-    return found
-
-
-def _test_clones(desired: Desired, observed: Observed) -> dict[VmId, CheckedGuest]:
-    """Return the clones that test a template with checks."""
-    checked = {name: one for name, one in desired.templates.items() if one.service.checks}
-    if not checked:
-        return {}
-    found: dict[VmId, CheckedGuest] = {}
-    for guest in observed.guests.values():
-        mark = guest.config.value.mark if isinstance(guest.config, Known) else None
-        parts = template_of(mark) if is_ours(mark, desired.cluster.name, guest.vmid) else None
-        if parts is not None and parts[0] in checked and parts[1].stage is Stage.TEST:
-            found[guest.vmid] = CheckedGuest(
-                vmid=guest.vmid,
-                kind=guest.kind,
-                node=guest.node,
-                checks=checked[parts[0]].service.checks,
-                address=static_address(checked[parts[0]].guest),
-                power=guest.power,
-            )
-    return found
-
-
-def _want(
-    guest: ObservedGuest, desired: Desired, wanted: dict[tuple[ServiceName, int], DesiredGuest]
-) -> DesiredGuest | None:
-    config = guest.config.value if isinstance(guest.config, Known) else None
-    if config is None or not is_ours(config.mark, desired.cluster.name, guest.vmid):
-        return None
-    is_original = config.mark.hardware_id == config.hardware_id
-    return wanted.get((config.mark.service, config.mark.index)) if is_original else None

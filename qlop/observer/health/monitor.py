@@ -17,9 +17,9 @@ from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS, Downtime
 from qlop.model.action.verb import Verb
 from qlop.model.desired.state import Desired
+from qlop.model.guest.checks_file import ChecksEntry
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import (
-    NO_GUEST_ANSWERS,
     Answer,
     Check,
     Condition,
@@ -30,13 +30,16 @@ from qlop.model.guest.health import (
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import AnyIntended, Intended, Outcome
 from qlop.model.ids import VmId
+from qlop.model.observed.listed_checks import guests_of
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders.renames import Renamings
-from qlop.observer.health import ask, check_state
-from qlop.observer.health.checked_guest import CheckedGuest, checked_guests
+from qlop.observer.health import ask, check_state, reach
+from qlop.observer.health.checked_guest import CheckedGuest
+from qlop.observer.health.guests_to_check import checked_guests, is_managed, listed_guests
 from qlop.observer.health.programs import Programs
 from qlop.ports import Clock, GuestLogins, Prober, PveApi
 from qlop.pve.reads.guest_prober import GuestProber
+from qlop.pve.reads.node_addresses import NodeAddresses
 from qlop.secrets.store import SecretStore
 
 PROBES = 64
@@ -54,9 +57,6 @@ _CHANGING = frozenset(
 """After these actions the last health of a guest is outdated."""
 
 _POLL_S = 0.05
-
-SILENT_FROM = 3
-"""If so many guests do not answer, and no other does, qlop probably has no network."""
 
 
 class HealthMonitor:
@@ -87,6 +87,7 @@ class HealthMonitor:
         self._runner = ask.CheckRunner(
             api,
             prober,
+            NodeAddresses(api, clock),
             probes=PROBES,
             agents=AGENTS,
             secrets=secrets or SecretStore(),
@@ -103,6 +104,9 @@ class HealthMonitor:
         self._is_changed = asyncio.Event()
         """Set when ``_due`` has changed."""
         self._shown: Mapping[VmId, Health] = {}
+        self._whole: Mapping[VmId, Health] = {}
+        self._entries: tuple[ChecksEntry, ...] = ()
+        self._listed: Mapping[VmId, ChecksEntry] = {}
         self._stale = False
         self._source: tuple[Desired, Mapping[VmId, ObservedGuest]] | None = None
         self._renames: Renamings = ()
@@ -115,20 +119,48 @@ class HealthMonitor:
     def health(
         self, desired: Desired, observed: Observed, renames: Renamings = ()
     ) -> Mapping[VmId, Health]:
-        """Update the list of guests to check, and return the health of all of them.
+        """Update the list of guests to check, and return their health by the checks that decide.
 
         This is the same object until something changes.
         """
         before = self._source if renames == self._renames else None
         if before is None or before[0] is not desired or before[1] is not observed.guests:
             self._source, self._renames = (desired, observed.guests), renames
-            self._update(checked_guests(desired, observed, renames))
+            self._listed = self._unmanaged(desired, observed)
+            listed = listed_guests(self._listed, observed)
+            self._update(listed | checked_guests(desired, observed, renames))
         if self._stale:
             self._stale = False
-            now = self._health()
-            if now != self._shown:
-                self._shown = now
+            deciding = self._deciding_health()
+            if deciding != self._shown:
+                self._shown = deciding
+            whole = self._whole_health(deciding)
+            if whole != self._whole:
+                self._whole = whole
         return self._shown
+
+    def added_to(
+        self,
+        observed: Observed,
+        desired: Desired,
+        renames: Renamings = (),
+        entries: tuple[ChecksEntry, ...] = (),
+    ) -> Observed:
+        """Return an observation with the health of all guests, also of those in ``entries``."""
+        if entries is not self._entries:
+            self._entries, self._source = entries, None
+        health = self.health(desired, observed, renames)
+        return replace(
+            observed, health=health, reported_health=self._whole, listed_checks=self._listed
+        )
+
+    def _unmanaged(self, desired: Desired, observed: Observed) -> Mapping[VmId, ChecksEntry]:
+        found = guests_of(self._entries, observed.guests)
+        return {
+            vmid: entry
+            for vmid, entry in found.items()
+            if not is_managed(observed.guests[vmid], desired)
+        }
 
     def answer_times(
         self, listed_at: datetime
@@ -209,10 +241,7 @@ class HealthMonitor:
         waited, pause = timedelta(), timedelta(seconds=_POLL_S)
         async with asyncio.TaskGroup() as group:
             checking = group.create_task(self.run(), name="checks")
-            while waited < at_most and any(
-                checked.power is Power.RUNNING and checked.health().condition is Condition.UNKNOWN
-                for checked in self._guests.values()
-            ):
+            while waited < at_most and any(map(_is_open, self._guests.values())):
                 await self._clock.sleep(pause)
                 waited += pause
             checking.cancel()
@@ -225,7 +254,7 @@ class HealthMonitor:
             known = self._guests.get(vmid)
             if known is not None:
                 known.follow(checked, self._clock.now())
-                checked.last_found = known.last_found
+                checked.last_found, checked.found_card = known.last_found, known.found_card
             if known is not None and known.is_like(checked):
                 if known.is_locked and not checked.is_locked:
                     known.progress = [*map(check_state.unlocked, known.checks, known.progress)]
@@ -287,7 +316,12 @@ class HealthMonitor:
         heapq.heappush(self._due, (due, checked.vmid, number, turn))
         self._is_changed.set()
         needs_look = check_state.needs_look(checked.progress[number], answer)
-        if needs_look and self._find_cause is not None and await self._find_cause(checked.vmid):
+        if (
+            number < checked.deciding
+            and needs_look
+            and self._find_cause is not None
+            and await self._find_cause(checked.vmid)
+        ):
             self._on_change()
 
     def _note_answer(
@@ -295,25 +329,22 @@ class HealthMonitor:
     ) -> None:
         before = checked.progress[number]
         after = check_state.fold(check, before, answer, self._clock.now())
-        was_silent = checked.replies.get(number) is Reply.SILENT
-        is_silent = answer.reply is Reply.SILENT
+        was_shown = checked.shown(number)
+        decides = number < checked.deciding
         checked.progress[number] = after
         was_confirmed = checked.is_confirmed
-        checked.note_reply(number, answer.reply)
-        if answer.reply not in {Reply.WRONG, Reply.SILENT}:
+        checked.note_answer(number, answer)
+        if decides and answer.reply not in {Reply.WRONG, Reply.SILENT}:
             self._may_have_worked_at[checked.vmid] = self._clock.now()
         if answer.reply is not Reply.NOT_SENT:
             checked.note_answers()
-        if is_silent:
+        if answer.reply is Reply.SILENT:
             checked.found = ""  # The guest may have another address now.
-        shown = (before.condition, before.message, before.declined_for, was_silent)
-        self._stale |= shown != (after.condition, after.message, after.declined_for, is_silent)
-        self._stale |= after.silent_for != before.silent_for
-        self._stale |= after.is_unasked != before.is_unasked
+        self._stale |= checked.shown(number) != was_shown
         if published := self._shown.get(checked.vmid):
             self._stale |= published.answers_at != checked.answers_at
         if after.condition is not before.condition:
-            if before.condition is Condition.UNHEALTHY:
+            if decides and before.condition is Condition.UNHEALTHY:
                 checked.recovered_at = after.since
             self._on_change()
         elif (
@@ -324,30 +355,42 @@ class HealthMonitor:
             self._stale = True
             self._on_change()
 
-    def _health(self) -> Mapping[VmId, Health]:
-        found = {vmid: checked.health() for vmid, checked in sorted(self._guests.items())}
-        for vmid, health in found.items():
+    def _deciding_health(self) -> Mapping[VmId, Health]:
+        found = {}
+        for vmid, checked in sorted(self._guests.items()):
+            if not checked.deciding:
+                continue
+            health = found[vmid] = checked.health(checked.deciding)
             # Silence proves nothing: in another VLAN, a guest serves users whom qlop can't see.
-            has_answered_wrongly = Reply.WRONG in self._guests[vmid].replies.values()
+            has_answered_wrongly = Reply.WRONG in checked.replies(checked.deciding).values()
             if health.condition is Condition.UNHEALTHY and has_answered_wrongly:
                 found[vmid] = replace(health, may_have_worked_at=self._may_have_worked_at[vmid])
-        replies = {
-            vmid: checked.network_replies()
-            for vmid, checked in self._guests.items()
-            if checked.power is Power.RUNNING and checked.runner is None
-        }
-        asked = {vmid for vmid, answers in replies.items() if answers}
-        if len(asked) < SILENT_FROM or any(replies[vmid] != {Reply.SILENT} for vmid in asked):
-            return found
-        self._may_have_worked_at |= dict.fromkeys(asked, self._clock.now())
-        return {
-            vmid: replace(
-                health,
-                condition=Condition.UNKNOWN,
-                message=NO_GUEST_ANSWERS,
-                no_guest_answers=True,
-            )
-            if vmid in asked and health.condition is Condition.UNHEALTHY
-            else health
-            for vmid, health in found.items()
-        }
+        for vmid in reach.all_silent(self._guests.values(), only_deciding=True):
+            self._may_have_worked_at[vmid] = self._clock.now()
+            found[vmid] = reach.without_any_answer(found[vmid])
+        return found
+
+    def _whole_health(self, deciding: Mapping[VmId, Health]) -> Mapping[VmId, Health]:
+        guests = self._guests.values()
+        silent = reach.all_silent(guests, only_deciding=False)
+        if not silent:
+            reach.note_lost_networks(guests)
+        found = {}
+        for vmid, checked in sorted(self._guests.items()):
+            if checked.reporting or deciding[vmid].no_guest_answers:
+                health = checked.health(len(checked.checks))
+            else:
+                health = deciding[vmid]
+            if vmid in silent:
+                health = reach.without_any_answer(health)
+            found[vmid] = reach.with_networks(checked, health)
+        return found
+
+
+def _is_open(checked: CheckedGuest) -> bool:
+    """Return whether a command waits for a guest: for its checks that decide, or a first answer."""
+    if checked.power is not Power.RUNNING:
+        return False
+    if not checked.deciding:
+        return not checked.answers
+    return checked.health(checked.deciding).condition is Condition.UNKNOWN

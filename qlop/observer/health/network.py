@@ -22,7 +22,6 @@ from qlop.model.guest.health import (
     HttpCheck,
     NetworkCheck,
     Reply,
-    TcpCheck,
 )
 from qlop.ports import Prober
 from qlop.settings.connections import SimulatedNetworkSettings
@@ -47,7 +46,7 @@ class NetworkProber(Prober):
 
     @override
     async def probe(self, address: str, check: NetworkCheck) -> Answer:
-        if isinstance(check, TcpCheck):
+        if not isinstance(check, HttpCheck):
             return await self._connect(address, check.port)
         return await self._get(address, check)
 

@@ -2,6 +2,7 @@
 
 from ipaddress import ip_address
 
+from qlop.model.addresses.cards import ReportedAddress
 from qlop.model.features.files import ObservedFile, observed_file
 from qlop.model.guest.guest import GuestKind
 from qlop.model.reading import Absent, Unknown
@@ -19,28 +20,42 @@ def parse_addresses(kind: GuestKind, payload: Json) -> tuple[str, ...]:
 
     Loopback and link-local addresses are left out, because other machines can't use them.
     """
+    return tuple(one.address for one in _reported(kind, payload))
+
+
+@reading_of("network interfaces")
+def parse_reported_addresses(kind: GuestKind, payload: Json) -> tuple[ReportedAddress, ...]:
+    """Return the same addresses, each with the MAC of its interface."""
+    return _reported(kind, payload)
+
+
+def _reported(kind: GuestKind, payload: Json) -> tuple[ReportedAddress, ...]:
     texts = _from_agent(payload) if kind is GuestKind.VM else _from_node(payload)
-    usable = [found for found in map(ip_address, texts) if not found.is_link_local]
-    return tuple(map(str, sorted(usable, key=lambda address: address.version)))
-
-
-def _from_agent(payload: Json) -> list[str]:
-    """Return the addresses in ``GET …/agent/network-get-interfaces``."""
-    interfaces = (
-        [text(address, "ip-address") for address in rows_of(row.get("ip-addresses", []))]
-        for row in rows_of(row_of(payload).get("result"))
-        if text(row, "name") != _LOOPBACK
+    usable = [(ip_address(address), mac) for address, mac in texts]
+    return tuple(
+        ReportedAddress(address=str(address), mac=mac.upper())
+        for address, mac in sorted(usable, key=lambda found: found[0].version)
+        if not address.is_link_local
     )
-    return [one for found in interfaces if _LOOPBACK_ADDRESSES.isdisjoint(found) for one in found]
 
 
-def _from_node(payload: Json) -> list[str]:
-    """Return the addresses in ``GET /nodes/{node}/lxc/{vmid}/interfaces``.
+def _from_agent(payload: Json) -> list[tuple[str, str]]:
+    """Return the addresses in ``GET …/agent/network-get-interfaces``, with their MACs."""
+    found = []
+    for row in rows_of(row_of(payload).get("result")):
+        own = [text(address, "ip-address") for address in rows_of(row.get("ip-addresses", []))]
+        if text(row, "name") != _LOOPBACK and _LOOPBACK_ADDRESSES.isdisjoint(own):
+            found += [(address, text(row, "hardware-address")) for address in own]
+    return found
+
+
+def _from_node(payload: Json) -> list[tuple[str, str]]:
+    """Return the same from ``GET /nodes/{node}/lxc/{vmid}/interfaces``.
 
     ``inet`` is for example ``10.0.0.1/24``. The answer is null while the container is stopped.
     """
     return [
-        address.partition("/")[0]
+        (address.partition("/")[0], text(row, "hwaddr"))
         for row in rows_of([] if payload is None else payload)
         if text(row, "name") != _LOOPBACK
         for address in (text(row, "inet"), text(row, "inet6"))

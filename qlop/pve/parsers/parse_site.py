@@ -4,6 +4,7 @@ import re
 from collections import Counter
 from collections.abc import Mapping
 from datetime import datetime
+from ipaddress import ip_interface
 
 from qlop.model.ids import NodeName, PoolId, VmId
 from qlop.model.observed.guest_permissions import GuestPermission, GuestPermissions
@@ -69,6 +70,14 @@ def parse_node_addresses(payload: Json) -> tuple[tuple[str, str, str], ...]:
         for row in rows
         if row.get("cidr")
     )
+
+
+@reading_of("network")
+def parse_own_addresses(payload: Json) -> frozenset[str]:
+    """Return the IPv4 and IPv6 addresses of a node, in their shortest form."""
+    rows, _ = objects_of(payload)
+    written = (text(row, key) for row in rows for key in ("cidr", "cidr6", "address", "address6"))
+    return frozenset(str(ip_interface(address).ip) for address in written if address)
 
 
 @reading_of("storage content")

@@ -94,7 +94,14 @@ class Evidence:
     def _is_gone(self, key: str, name: str, proof: Proof) -> bool:
         status = self._status
         match proof:
-            case Proof.WORKING | Proof.WATCHED | Proof.UNLOCKED | Proof.NODE:
+            case (
+                Proof.WORKING
+                | Proof.WATCHED
+                | Proof.UNLOCKED
+                | Proof.NODE
+                | Proof.NETWORK
+                | Proof.CERTIFICATE
+            ):
                 return self._guests.has_recovered(key, name, proof) is False
             case Proof.SNAPSHOT:
                 return key.startswith(snapshots.FAILED) and snapshots.is_decided(status, key)
@@ -161,7 +168,14 @@ class Evidence:
                 return False
             case Proof.CLUSTER:
                 return not key.endswith(Cause.NO_GUEST_ANSWERS.value) or self._has_answers()
-            case Proof.WORKING | Proof.WATCHED | Proof.UNLOCKED | Proof.NODE:
+            case (
+                Proof.WORKING
+                | Proof.WATCHED
+                | Proof.UNLOCKED
+                | Proof.NODE
+                | Proof.NETWORK
+                | Proof.CERTIFICATE
+            ):
                 return self._guests.has_recovered(key, name, proof) is True
             case Proof.ROUTE:
                 return self._subjects[name].is_ready
@@ -234,6 +248,7 @@ class Evidence:
     def _has_answers(self) -> bool:
         """Return whether a health check has a result. After a restart of qlop, none has one."""
         checked = [guest.health for guest in self._status.subjects if guest.has_checks]
+        checked += self._status.other_health.values()
         conditions = {health.condition for health in checked if health}
         return not checked or bool(conditions - {Condition.UNKNOWN})
 

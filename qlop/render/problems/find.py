@@ -24,6 +24,7 @@ from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
 from qlop.render.problems import (
     accepted,
     boots_and_gaps,
+    certificates,
     crashes,
     guests,
     holds,
@@ -75,6 +76,7 @@ def _of_facts(status: Status, now: datetime) -> Problems:
         yield from survive.problems(status, now, down)
         yield from holds.problems(status, now, down)
         yield from snapshots.problems(status)
+        yield from certificates.problems(status, records, now)
         yield from guests.locks(status, records)
         yield from guests.differences(status)
         yield from guests.doubts(status, records, now)

@@ -2,19 +2,19 @@
 
 from functools import cached_property
 
+from qlop.model.guest.checks_file import CHECKS_INVALID
 from qlop.model.ids import VmId
+from qlop.model.status.down import network_subject
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.outage import CLUSTER
 from qlop.model.status.problem import Proof
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.subject import SubjectKind
-from qlop.render.problems import nodes
-
-PROOFS = frozenset({Proof.WORKING, Proof.WATCHED, Proof.UNLOCKED, Proof.NODE})
+from qlop.render.problems import certificates, nodes
 
 
 class Recoveries:
-    """What a status proves about the problems with one of ``PROOFS``."""
+    """What a status proves about the problems of guests, their checks, and nodes."""
 
     def __init__(self, status: Status) -> None:
         self._status = status
@@ -25,6 +25,10 @@ class Recoveries:
 
         False ends it without a word: the guest is gone, or is now off on purpose.
         """
+        if proof is Proof.NETWORK:
+            return self._is_reached(subject)
+        if proof is Proof.CERTIFICATE:
+            return certificates.was_renewed(self._records, key)
         # Stored outages of nodes and of the cluster may have the proof of a guest.
         if proof is Proof.NODE or subject.startswith(f"{SubjectKind.NODE.value}/"):
             return nodes.has_recovered(self._status, key, subject)
@@ -33,7 +37,16 @@ class Recoveries:
             return subject == CLUSTER
         if proof is Proof.UNLOCKED:
             return _is_unlocked(guest)
+        if self._has_lost_checks and guest.declared is None and guest.health is None:
+            return None
         return {State.WORKS: True, State.OFF: False}.get(guest.state)
+
+    def _is_reached(self, subject: str) -> bool | None:
+        healths = self._status.healths
+        own = [health for health in healths if subject in map(network_subject, health.networks)]
+        if any(health.passing or any(one.is_refused for one in health.checks) for health in own):
+            return True
+        return None if own else False
 
     def _guest(self, key: str, subject: str, proof: Proof) -> GuestRecord | None:
         if proof is not Proof.WORKING:
@@ -41,6 +54,12 @@ class Recoveries:
         if subject in self._declared:
             return self._records.of(self._declared[subject])
         return None
+
+    @cached_property
+    def _has_lost_checks(self) -> bool:
+        """Return whether an error in their file keeps the checks of unmanaged guests from running."""
+        is_invalid = any(finding.code == CHECKS_INVALID for finding in self._status.findings)
+        return is_invalid and not self._status.other_health
 
     @cached_property
     def _declared(self) -> dict[str, SubjectStatus]:

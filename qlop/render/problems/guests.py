@@ -3,14 +3,15 @@
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from qlop.model.evidence import UNSEEN_MAX
 from qlop.model.features.oversight import SILENT_AGENT, STAYS_OFF
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition
+from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.value_record import checksum
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import sentence, title_of
 from qlop.model.observed.locks import unlock_remedy
-from qlop.model.status.down import cluster_outages, route_outages, unseen_guests
+from qlop.model.status.down import cluster_outages, network_outages, route_outages, unseen_guests
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.outage import Cause, Outage
@@ -18,9 +19,8 @@ from qlop.model.status.problem import DOWN, Delay, Doubt, Problem, Problems, Pro
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
 from qlop.model.status.waits import Unseen, backup_keys, key_of, need_in
-from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold, held_in
-from qlop.render.problems import nodes
+from qlop.render.problems import alarm_context, nodes
 from qlop.render.status_tables import is_unseen
 from qlop.text.duration import age_text
 
@@ -37,6 +37,8 @@ def down(status: Status, records: GuestRecords) -> Problems:
     if not status.is_read:
         return
     yield from nodes.down(status)
+    for outage in network_outages(status):
+        yield problem_of(outage, f"{DOWN}{outage.subject}", Proof.NETWORK)
     for guest in records.unusual:
         if guest.outage is not None:
             yield _guest_down(status, guest, guest.outage)
@@ -50,11 +52,12 @@ def down_key(guest: GuestRecord) -> str:
 
 
 def _guest_down(status: Status, guest: GuestRecord, outage: Outage) -> Problem:
-    updates = [timed.order for timed in guest.timed_snapshots if timed.order.is_before_update]
-    if updates and outage.cause in {Cause.HUNG, Cause.UNHEALTHY}:
-        last = max(updates, key=lambda order: order.first_at)
-        hint = f"Its packages were updated at {utc_text(last.first_at)}, after snapshot {last.snapshot}."
-        outage = replace(outage, detail=f"{outage.detail} {hint}".strip())
+    context = ""
+    if outage.cause in {Cause.HUNG, Cause.UNHEALTHY}:
+        work = alarm_context.last_work(status, guest, outage.since or status.at)
+        context = f"{alarm_context.still_answering(guest)} {work}".strip()
+    if context:
+        outage = replace(outage, detail=f"{sentence(outage.detail)} {context}".strip())
     problem = problem_of(outage, down_key(guest), Proof.WORKING)
     troubled = guest.troubled
     if troubled is not None:
@@ -67,23 +70,27 @@ def _guest_down(status: Status, guest: GuestRecord, outage: Outage) -> Problem:
         problem = replace(problem, risk=SILENT_AGENT)
     if outage.cause is Cause.NOT_RUNNING and guest.vmid in status.seen.awaiting_turn:
         problem = replace(problem, need=Need.WAITS)
+    elif outage.cause is Cause.UNHEALTHY and guest.vmid in status.other_health:
+        problem = replace(problem, cause="")  # A silent agent adds nothing new to it.
     elif guest.declared is None or not guest.declared.is_in_service:
         problem = replace(problem, risk=problem.risk or STAYS_OFF)
     if guest.declared is None:
         return replace(problem, proof=Proof.WATCHED, fails_probe=status.only_watches)
     if troubled is not None:
-        problem = replace(
-            problem,
-            former_keys=(f"{DOWN}vmid/{guest.vmid}",),
-            accepted_as=f"{troubled.name} ({guest.vmid})",
-        )
-    return _with_hold(status, problem, outage, held_in(guest.declared.verdict))
+        problem = replace(problem, accepted_as=f"{troubled.name} ({guest.vmid})")
+    if troubled is not None or outage.cause is Cause.UNHEALTHY:
+        problem = replace(problem, former_keys=(f"{DOWN}vmid/{guest.vmid}",))
+    if guest.vmid in status.other_health:
+        return problem  # Its hold is that of the adoption.
+    return _with_hold(status, problem, outage, held_in(guest.declared.verdict), context)
 
 
-def _with_hold(status: Status, problem: Problem, outage: Outage, held: Held | None) -> Problem:
+def _with_hold(
+    status: Status, problem: Problem, outage: Outage, held: Held | None, context: str
+) -> Problem:
     if held is not None and outage.cause is Cause.UNHEALTHY:  # It says why qlop does not heal.
         if held.reason in {Hold.UNHEALTHY, Hold.HEALING}:
-            return replace(problem, message=held.message)
+            return replace(problem, message=f"{held.message} {context}".strip())
         return replace(problem, message=f"{sentence(outage.detail)} {held.message}")
     has_booted = any(node.has_just_booted for node in status.nodes if node.name == outage.node)
     is_next = held is None or held.reason in _BEFORE_START
@@ -97,7 +104,7 @@ def doubts(status: Status, records: GuestRecords, now: datetime) -> Problems:
     unseen = unseen_guests(status)
     for record in records.unusual:
         name, guest = record.name, record.declared
-        health = guest.health if guest else None
+        health = record.health
         doubt = _doubt(record) or (Doubt.STATE if name in unseen else None)
         if doubt is None or record.state is State.DOWN:
             continue
@@ -111,24 +118,46 @@ def doubts(status: Status, records: GuestRecords, now: datetime) -> Problems:
         )
         if name in unseen:
             yield replace(
-                found,
+                _unseen(found, record, unseen[name]),
                 key=key_of(Unseen(name)),
                 need=need_in(status, Unseen(name)),
-                title=f"qlop can't see whether guest {name} works.",
-                message=f"qlop can't see whether the guest works. {unseen[name]}".strip(),
-                remedy=Remedy("See ", command("qlop", "explain", name), "."),
-                topic=Topic.OUTAGES,
-                node=record.node,
-                is_unknown=True,
                 fails_probe=True,
             )
-        elif guest and health and health.condition is not Condition.HEALTHY:
+        elif health and record.vmid in status.other_health and _is_overdue(record, health, now):
+            yield replace(
+                _unseen(found, record, health.message),
+                key=f"unseen/vmid/{record.vmid}",
+                need=Need.PERSON,
+                proof=Proof.WATCHED,
+                fails_probe=status.only_watches,
+            )
+        elif health and not health.is_good and (guest or record.power is Power.RUNNING):
             age = age_text(now - health.since)
-            state = f"not healthy for {age}" if guest.is_unhealthy else "health unknown"
+            has_failed = guest.is_unhealthy if guest else bool(health.failed)
+            state = f"not healthy for {age}" if has_failed else "health unknown"
             need, message = need_of(health.condition), f"{state}: {health.message}"
             yield replace(found, need=need, message=message, since=health.since)
         else:  # Its hold or its request has the row.
             yield replace(found, message=doubt.value)
+
+
+def _unseen(doubt: Problem, guest: GuestRecord, why: str) -> Problem:
+    typed = guest.name if guest.declared else str(guest.vmid)
+    return replace(
+        doubt,
+        title=f"qlop can't see whether guest {guest.name} works.",
+        message=f"qlop can't see whether the guest works. {why}".strip(),
+        remedy=Remedy("See ", command("qlop", "explain", typed), "."),
+        topic=Topic.OUTAGES,
+        node=guest.node,
+        is_unknown=True,
+    )
+
+
+def _is_overdue(guest: GuestRecord, health: Health, now: datetime) -> bool:
+    """Return whether qlop has long been unable to run a check of an unmanaged guest."""
+    is_unasked = any(state.is_unasked for state in health.checks) and not health.is_cut_off
+    return guest.power is Power.RUNNING and is_unasked and now - health.since >= UNSEEN_MAX
 
 
 def _doubt(record: GuestRecord) -> Doubt | None:

@@ -36,7 +36,7 @@ _ONE_MESSAGE: Final[Mapping[Hold, tuple[str, ...]]] = {
     Hold.SECRET_UNUSABLE: ("secret-unusable", "secret-file-unusable"),
     Hold.JOURNAL_INCOMPLETE: ("journal-incomplete",),
     Hold.LOAD_TEST_FAILED: ("load-test-failed",),
-    Hold.UNHEALTHY: (Cause.NO_GUEST_ANSWERS.value,),
+    Hold.UNHEALTHY: (Cause.NO_GUEST_ANSWERS.value, Cause.NETWORK_LOST.value),
 }
 """The problems that are sent instead of each hold that they cause."""
 

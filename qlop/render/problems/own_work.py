@@ -4,6 +4,7 @@ from dataclasses import replace
 from typing import Final
 
 from qlop.features.gateways.show.gateways import FAILING, UNWANTED_PEER
+from qlop.model.guest.checks_file import CHECKS_INVALID
 from qlop.model.messages.finding import (
     Finding,
     Severity,
@@ -26,6 +27,7 @@ _FAILURES: Final = {
     "git-failed": "The git repository can't be fetched.",
     "clock-differs": "The clocks of qlop and the cluster differ.",
     "journal-incomplete": "The journal is incomplete.",
+    CHECKS_INVALID: "The file with the checks of unmanaged guests has errors.",
     "secret-unusable": "A secret can't be used.",
     "secret-file-unusable": "The file of a secret can't be used.",
 }

@@ -44,7 +44,7 @@ _UNKNOWN = Sign(Life.UNKNOWN, "The health of the guest is unknown.")
 
 def checks_application(builder: PlanBuilder, want: DesiredGuest) -> bool:
     """Return whether a health check could show that the application of a guest is down."""
-    return any(map(proves_application, builder.source.desired.services[want.service].checks))
+    return any(map(proves_application, builder.source.desired.services[want.service].all_checks))
 
 
 def sign_of(builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest | None) -> Sign:
@@ -54,7 +54,7 @@ def sign_of(builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest | Non
     if guest.power is not Power.RUNNING:
         return Sign(Life.DOWN, "The guest is not running.")
 
-    health = builder.source.observed.health.get(guest.vmid)
+    health = builder.source.observed.whole_health(guest.vmid)
     if want is None or not _has_checks(builder, want):
         return _asked(builder, guest) or Sign(Life.UNKNOWN, NO_CHECK)
     if health is None or health.condition is Condition.UNKNOWN:
@@ -72,20 +72,21 @@ def is_confirmed(builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest)
     if not _has_checks(builder, want):
         return True  # Its own answer is from this observation.
     builder.recheck.add(guest.vmid)
-    return builder.source.observed.health[guest.vmid].is_confirmed
+    health = builder.source.observed.whole_health(guest.vmid)
+    return health is not None and health.is_confirmed
 
 
 def after_new_checks(
     builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest, deletion: ProposedAction
 ) -> ProposedAction:
     """Return the deletion of a way back, which waits until the guest has passed its checks again."""
-    if want.power is not Power.RUNNING or guest.vmid not in builder.source.observed.health:
+    if want.power is not Power.RUNNING or not builder.source.observed.whole_health(guest.vmid):
         return deletion
     return replace(deletion, awaits_checks=not is_confirmed(builder, guest, want))
 
 
 def _has_checks(builder: PlanBuilder, want: DesiredGuest) -> bool:
-    checks = builder.source.desired.services[want.service].checks
+    checks = builder.source.desired.services[want.service].all_checks
     return any(not isinstance(check, RunningCheck) for check in checks)
 
 

@@ -19,6 +19,8 @@ EXCUSED_FOR = timedelta(minutes=25)
 RESTARTS = power_tasks.REBOOTS | RESTORES | {"qmigrate", "vzmigrate", "qmrollback", "vzrollback"}
 """These tasks may start a guest that no task has stopped."""
 _STARTS = power_tasks.STARTS | {"hastart"}
+_DISTURBING = RESTARTS | power_tasks.SWITCHES | {"qmreset", "vzdump", "qmsnapshot", "stopall"}
+"""These tasks can keep the application of a running guest from answering."""
 _START_FOLLOWS = timedelta(seconds=20)
 """After a reboot, PVE first cleans up (``cleanup`` in PVE/CLI/qm.pm)."""
 _HA_BOOT = timedelta(minutes=2)
@@ -38,6 +40,33 @@ def is_interrupted(guest: ObservedGuest, source: PlanInput) -> bool:
     return is_moved_by_ha(guest) or follows_restart(
         guest, source.observed.tasks, source.cluster_now
     )
+
+
+def explains_failure(
+    guest: ObservedGuest,
+    source: PlanInput,
+    failed_at: datetime,
+    time_to_fail: timedelta,
+    start_period: timedelta,
+) -> bool:
+    """Return whether a check has failed during a task, or right after it, and may still recover."""
+    failed_at += source.cluster_ahead
+    backups = (task for task in source.observed.tasks if _is_ended_backup(task, guest))
+    for task in (*_tasks_on(guest, source.observed.tasks), *backups):
+        if task.verb not in _DISTURBING or failed_at < task.started_at:
+            continue
+        if task.ended_at is None:
+            began_at = failed_at if task.vmid is None else task.started_at  # A job of all guests.
+            if source.cluster_now - began_at < EXCUSED_FOR:
+                return True
+        elif failed_at <= task.ended_at + time_to_fail + _START_FOLLOWS:
+            if source.cluster_now < task.ended_at + start_period:
+                return True
+    return False
+
+
+def _is_ended_backup(task: ObservedTask, guest: ObservedGuest) -> bool:
+    return task.verb == "vzdump" and task.vmid == guest.vmid and task.ended_at is not None
 
 
 def is_moved_by_ha(guest: ObservedGuest) -> bool:

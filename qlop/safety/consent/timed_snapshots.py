@@ -63,7 +63,7 @@ def _why_kept(source: PlanInput, action: DeleteSnapshot) -> str:
     if source.now < order.ends_at:
         return "before its end"
     # The snapshot may be the only way back for a guest that does not work.
-    health = source.observed.health.get(action.vmid)
+    health = source.observed.whole_health(action.vmid)
     if health is None or health.condition is not Condition.HEALTHY or not health.is_confirmed:
         return "although no new health check has passed"
     return ""

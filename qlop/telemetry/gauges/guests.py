@@ -18,7 +18,7 @@ def _down(status: Status) -> Series:
     if down is None:
         return
     for guest in status.subjects:
-        is_silent = guest.health is not None and guest.health.no_guest_answers
+        is_silent = guest.health is not None and guest.health.is_cut_off
         if guest.name in down or not (is_silent or guest.name in status.unseen):
             yield (guest.name, guest.service), guest.name in down
 

@@ -92,7 +92,7 @@ async def test_no_command_runs_in_a_guest_that_only_has_the_notes_of_ours():
 )
 async def test_original_never_answers_for_its_copy(kind, check):
     logins = []
-    runner = CheckRunner(None, None, probes=1, agents=1, secrets=None, copy_prober=None)
+    runner = CheckRunner(None, None, None, probes=1, agents=1, secrets=None, copy_prober=None)
     runner.programs = Programs(VirtualClock(), logins.append)
     copy = CheckedGuest(
         vmid=10001,

@@ -69,7 +69,7 @@ class AgentWatch:
             if lacks_agent:
                 known.has_answered = False
                 self._end_hang(guest, now)
-            elif _is_checked(observed.health.get(vmid)):
+            elif _is_checked(observed.health.get(vmid)) or _answers(observed.whole_health(vmid)):
                 self._leave_to_checks(guest, observed, now)
             elif vmid in before:
                 self._agents[vmid] = before[vmid]
@@ -217,6 +217,11 @@ def _is_checked(health: Health | None) -> bool:
         return False
     asking = [check for check in health.checks if check.check != RUNNING]
     return any(check.condition is not Condition.UNKNOWN for check in asking)
+
+
+def _answers(health: Health | None) -> bool:
+    """Return whether a check passes. One that only reports has no other say about a hang."""
+    return health is not None and bool(health.passing)
 
 
 def _first_silence(guest: ObservedGuest, observed: Observed, now: datetime) -> datetime:

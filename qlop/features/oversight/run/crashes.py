@@ -62,9 +62,15 @@ class CrashLog:
     _deadlines: dict[Upid, datetime] = field(default_factory=dict)
 
     def add(
-        self, guest: ObservedGuest, trouble: Trouble, ran_at: datetime, noticed_at: datetime
+        self,
+        guest: ObservedGuest,
+        trouble: Trouble,
+        ran_at: datetime,
+        noticed_at: datetime,
+        *,
+        is_quiet: bool = False,
     ) -> None:
-        """Note a trouble if it is a crash, and a new one."""
+        """Note a trouble if it is a crash, and a new one. A quiet one gets no note of its own."""
         own = [crash for crash in self.memory.crashes if crash.vmid == guest.vmid]
         is_known = any(abs(crash.at - ran_at) < timedelta(seconds=2) for crash in own)
         if trouble in _LASTING and any(crash.ended_at is None for crash in own):
@@ -87,7 +93,8 @@ class CrashLog:
             at=ran_at,
             trouble=trouble,
             is_exact=noticed_at - ran_at <= EXACT_WITHIN,
-            is_news=trouble in SUDDEN_STOPS or _notes_in_a_day(own, ran_at) < NOTES_MAX,
+            is_news=trouble in SUDDEN_STOPS
+            or (not is_quiet and _notes_in_a_day(own, ran_at) < NOTES_MAX),
         )
         self.memory.crashes.append(crash)
 
@@ -104,7 +111,10 @@ class CrashLog:
                 and not _is_suspended(guest, source)
                 and not self._follows_work(in_pve, outage.since, source)
             ):
-                self.add(in_pve, Trouble.UNHEALTHY, outage.since, outage.since)
+                # A reboot from inside leaves no task, and looks like a short failure.
+                failed = guest.health.failed if guest.health else []
+                is_quiet = bool(failed) and all(state.only_reports for state in failed)
+                self.add(in_pve, Trouble.UNHEALTHY, outage.since, outage.since, is_quiet=is_quiet)
 
     def _follows_work(self, guest: ObservedGuest, since: datetime, source: PlanInput) -> bool:
         """Return whether a task explains a failed check. If that lasts, its outage is still sent."""
@@ -277,9 +287,7 @@ def _is_given_up(crash: Crash, guest: GuestRecord) -> bool:
         return True
     if crash.trouble is Trouble.HUNG:
         return guest.troubled is not None and guest.troubled.is_accepted
-    return crash.trouble is Trouble.UNHEALTHY and not (
-        guest.declared and guest.declared.has_checks
-    )
+    return crash.trouble is Trouble.UNHEALTHY and not guest.has_checks
 
 
 def _is_before(task: ObservedTask, start: ObservedTask) -> bool:

@@ -6,7 +6,7 @@ from typing import Annotated
 
 from pydantic import Field
 
-from qlop.model.features.oversight import Crash, DamagedPool, TroubledGuest, Unseen
+from qlop.model.features.oversight import Crash, DamagedPool, TroubledGuest, Unseen, Work
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedGuest, ObservedTask
@@ -43,6 +43,7 @@ class Remembered:
     """It was started, and its agent has not answered since."""
     replica: str = ""
     """Its service and its number there. A restored guest has the same."""
+    last_work: Work | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

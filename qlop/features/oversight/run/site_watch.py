@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
-from qlop.features.oversight.run import identities, limits, moved_guests, wishes
+from qlop.features.oversight.run import identities, last_work, limits, moved_guests, wishes
 from qlop.features.oversight.run.agents import AgentWatch
 from qlop.features.oversight.run.blackouts import BlackoutWatch
 from qlop.features.oversight.run.crashes import CrashLog
@@ -79,6 +79,7 @@ class SiteWatch:
             names=self._names,
             deleted_names={**self._memory.deleted_names},
             former_names=identities.former_names(self._memory),
+            last_work=last_work.of_unhealthy(memory, status),
             pools=memory.pools,
             pool_healths=dict(self._pools.healths),
             without_sizes=tuple(sorted(memory.without_sizes)),
@@ -86,7 +87,8 @@ class SiteWatch:
         )
         status = last_names.in_status(status, self._names)
         status = identities.with_lasting_outages(status, memory)
-        if source.observed.complete and (memory.crashes or memory.troubled or status.unhealthy):
+        has_failures = status.unhealthy or status.other_unhealthy
+        if source.observed.complete and (memory.crashes or memory.troubled or has_failures):
             records = GuestRecords(replace(status, watched=report))
             wishes.give_up_unwanted(memory, records)
             self._crashes.add_failing(records, source)
@@ -101,7 +103,9 @@ class SiteWatch:
         observed = source.observed
         self._pools.silent_nodes = [node.name for node in status.nodes if node.silent_service]
         ended = self._note_tasks(source)
-        noted = observed.guests, observed.own_rights, status.subjects, len(observed.storages)
+        last_work.note(self._memory, source, self._caller)
+        guests = observed.guests, status.subjects, status.other_health
+        noted = guests, observed.own_rights, len(observed.storages)
         if noted != self._noted or self._doubts.needs_look:
             self._note_guests(source, status)
         for task in ended:

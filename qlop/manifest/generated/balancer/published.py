@@ -103,4 +103,6 @@ def _selects_clients(lines: list[str]) -> bool:
 def _is_plain(check: HttpCheck) -> bool:
     """Return whether HAProxy can repeat a check without secrets, certificates or escaping."""
     text = check.path + check.host
+    if check.card:
+        return False  # The balancer uses the first address.
     return check.scheme == "http" and not check.headers and text.isprintable() and "'" not in text

@@ -8,6 +8,7 @@ from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.maintenance_windows import WindowOrName
 from qlop.manifest.schema.secrets import Header
 from qlop.manifest.schema.values import field_types, value_formats
+from qlop.model.guest.protocols import PROTOCOLS, Protocol
 
 _STATUS_PATTERN = r"^[1-5]\d\d-[1-5]\d\d$"
 
@@ -63,6 +64,27 @@ class Http(ManifestModel):
     verify: bool | None = Field(
         None, description="Whether an https certificate must be valid; `true` by default."
     )
+    contains: Annotated[str, Field(min_length=1, max_length=500)] | None = Field(
+        None, description="A text that the first 256 KiB of the page must contain."
+    )
+
+
+_PORTS = ", ".join(f"`{name.value}` {facts.port}" for name, facts in PROTOCOLS.items())
+
+
+class ProtocolPart(ManifestModel):
+    """A server answers the first words of its protocol. This needs no password."""
+
+    name: Protocol = Field(strict=False, description="The protocol.")
+    port: Port | None = Field(None, description=f"The port. The defaults are {_PORTS}.")
+    host: field_types.DnsName | None = Field(
+        None,
+        description="`tls`: the name that the certificate must have; the address by default."
+        " `dns`: a name that the server must resolve. Without it, each answer passes.",
+    )
+    verify: bool | None = Field(
+        None, description="`tls`: whether the certificate must be valid; `true` by default."
+    )
 
 
 UnitName = Annotated[
@@ -107,7 +129,7 @@ _Words = Annotated[list[_Text], Field(min_length=1, max_length=50)]
 
 
 class Check(ManifestModel):
-    """A health check. Write exactly one of `running`, `agent`, `tcp`, `http`, `command` and `query`."""
+    """A health check. Write exactly one of `running`, `agent`, `tcp`, `protocol`, `http`, `command` and `query`."""
 
     model_config = ConfigDict(json_schema_extra={"minProperties": 1})
 
@@ -120,6 +142,9 @@ class Check(ManifestModel):
         " it goes through the API of PVE.",
     )
     tcp: Tcp | None = Field(None, description="The guest accepts a TCP connection.")
+    protocol: Annotated[ProtocolPart, field_types.Shorthand("name")] | None = Field(
+        None, description="The guest answers in a protocol, such as `protocol: postgres`."
+    )
     http: Http | None = Field(None, description="The guest answers an HTTP request.")
     command: Annotated[_Words, field_types.Shorthand()] | None = Field(
         None,
@@ -158,6 +183,19 @@ class Check(ManifestModel):
         None,
         description="How long qlop ignores failures after a start or a change of the guest; 60s"
         " by default.",
+    )
+    card: (
+        Annotated[str, field_types.Matching(r"net\d{1,2}", "network card, such as net1")] | None
+    ) = Field(
+        None,
+        description="`tcp`, `protocol` and `http`: the network card whose address is checked,"
+        " such as `net1`. By default, qlop checks the first address of the guest.",
+    )
+    report_only: bool | None = Field(
+        None,
+        description="`tcp`, `protocol` and `http`: with `true`, a failure is reported, and keeps"
+        " the snapshots and old disks of the guest. It holds no start or rollout, and causes no"
+        " healing or rollback.",
     )
     heal: Heal | None = Field(
         None,

@@ -124,7 +124,8 @@ def _doubt(builder: PlanBuilder, want: DesiredGuest, needed: Life) -> str:
 
 
 def _was_asked(builder: PlanBuilder, order: KeepSnapshot, deadline: datetime) -> str:
-    if builder.source.observed.health[order.vmid].since < deadline:
+    health = builder.source.observed.whole_health(order.vmid)
+    if health is not None and health.since < deadline:
         return ""
     return "The guest is healthy now, but qlop has not seen that for the whole time since then."
 

@@ -1,0 +1,47 @@
+"""Name the protocols that a health check can speak. ``observer/health/protocols`` speaks them."""
+
+from dataclasses import dataclass
+from enum import Enum
+from typing import Final
+
+
+class Protocol(Enum):
+    """A protocol whose first words need no password. The value is its name in manifests."""
+
+    TLS = "tls"
+    SSH = "ssh"
+    SMTP = "smtp"
+    IMAP = "imap"
+    DNS = "dns"
+    LDAP = "ldap"
+    REDIS = "redis"
+    POSTGRES = "postgres"
+    SMB = "smb"
+    RDP = "rdp"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProtocolFacts:
+    """What qlop knows of a protocol."""
+
+    port: int
+    """The port of a check that names none."""
+    is_login: bool = False
+    """It answers in each system that has booted, so it proves no application."""
+
+
+PROTOCOLS: Final = {
+    Protocol.TLS: ProtocolFacts(port=443),
+    Protocol.SSH: ProtocolFacts(port=22, is_login=True),
+    Protocol.SMTP: ProtocolFacts(port=25),
+    Protocol.IMAP: ProtocolFacts(port=143),
+    Protocol.DNS: ProtocolFacts(port=53),
+    Protocol.LDAP: ProtocolFacts(port=389),
+    Protocol.REDIS: ProtocolFacts(port=6379),
+    Protocol.POSTGRES: ProtocolFacts(port=5432),
+    Protocol.SMB: ProtocolFacts(port=445),
+    Protocol.RDP: ProtocolFacts(port=3389, is_login=True),
+}
+LOGIN_PORTS: Final = frozenset(facts.port for facts in PROTOCOLS.values() if facts.is_login)
+MYSQL_PORT: Final = 3306
+"""MariaDB and MySQL block an address after 100 connections that end before the login."""

@@ -1,0 +1,57 @@
+"""Say what still answers in a guest that is down, and what was last done to it."""
+
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+
+from qlop.model.messages.text import sentence
+from qlop.model.observed.task_words import task_text
+from qlop.model.status.guest_record import GuestRecord
+from qlop.model.status.status import Status
+from qlop.model.times.local_time import utc_text
+
+_Event = tuple[datetime, str]
+RECENT = timedelta(days=30)
+
+
+def still_answering(guest: GuestRecord) -> str:
+    """Return the checks that pass, empty if the guest has no other check."""
+    health = guest.health
+    if health is None or not health.passing:
+        return ""
+    return f"These checks still pass: {', '.join(state.check for state in health.passing)}."
+
+
+def last_work(status: Status, guest: GuestRecord, before: datetime) -> str:
+    """Return the last update, and the last other change or snapshot, before an outage."""
+    updates = [timed.order for timed in guest.timed_snapshots if timed.order.is_before_update]
+    sentences = []
+    last_update = max(updates, key=lambda order: order.first_at, default=None)
+    if last_update is not None:
+        at = utc_text(last_update.first_at)
+        sentences.append(
+            f"Its packages were updated at {at}, after snapshot {last_update.snapshot}."
+        )
+    earliest = before - RECENT
+    if last_update is not None:
+        earliest = max(earliest, last_update.first_at + timedelta(hours=1))
+    events = [event for event in _events(status, guest) if earliest <= event[0] <= before]
+    if events:
+        at_time, what = max(events)
+        sentences.append(sentence(f"Last change, at {utc_text(at_time)}: {what}"))
+    return " ".join(sentences)
+
+
+def _events(status: Status, guest: GuestRecord) -> Iterator[_Event]:
+    for deed in status.deeds or ():
+        if deed.subject == guest.name:
+            yield deed.at, f"{deed.what} by qlop"
+    for watched in status.by_hand:
+        if watched.vmid == guest.vmid:
+            for change in watched.changes:
+                yield change.at, f"{change.field} was changed in PVE"
+    for snapshot in guest.snapshots or ():
+        if snapshot.taken_at is not None:
+            yield snapshot.taken_at - status.cluster_ahead, f"snapshot {snapshot.name} was taken"
+    if guest.vmid is not None and (work := status.seen.last_work.get(guest.vmid)):
+        what = task_text(work.verb) if work.verb else f"an edit of {work.keys}"
+        yield work.at - status.cluster_ahead, f"{what} by {work.user}"
