@@ -2,21 +2,36 @@
 
 import asyncio
 import errno
-from datetime import timedelta
+import os
+from datetime import UTC, datetime, timedelta
 
 from typing_extensions import override
 
 from pvesim.cluster import Cluster
-from pvesim.firewall import incoming
-from pvesim.guests.applications import guest_at, is_unplugged, serves
+from pvesim.core.software import Protocol
+from pvesim.guests import connections, units
+from pvesim.guests.applications import guest_at, is_unplugged
+from pvesim.guests.connections import Accepted
 from pvesim.serve.guest_network import node_accepts
 from qlop.features.firewall.run.path_prober import SiteProber
-from qlop.model.guest.health import GOOD, Answer, NetworkCheck, ProtocolCheck, Reply, TcpCheck
+from qlop.model.guest.health import (
+    GOOD,
+    Answer,
+    Certificate,
+    HttpCheck,
+    NetworkCheck,
+    ProtocolCheck,
+    Reply,
+    TcpCheck,
+)
 from qlop.ports import Clock, Prober, PveCall
 from tests.simulated.mirrors import SimMirrors
 
 _CONNECT_S = 0.01
 OWN_ADDRESS = "10.10.10.10"
+_GREETING = frozenset({Protocol.SSH, Protocol.SMTP, Protocol.IMAP, Protocol.MYSQL})
+"""The server speaks first."""
+_MUTE = frozenset({Protocol.DICOM, Protocol.HL7, Protocol.PRINTER, Protocol.OTHER})
 
 
 class SimProber(Prober):
@@ -37,35 +52,60 @@ class SimProber(Prober):
         guest = named or guest_at(world, address)
         if named is not None and is_unplugged(named, "net0"):
             guest = None
-        node_is_up = guest is not None and world.nodes[guest.node].up
-        served = serves(world, guest, check.port) if guest is not None and node_is_up else None
+        accepted = connections.connect(world, OWN_ADDRESS, address, check.port, guest)
         await self._clock.sleep(timedelta(seconds=_CONNECT_S))
         if guest is None and node_accepts(world, (address, check.port)):
             return GOOD
-        if served is None:
-            return Answer(
-                reply=Reply.SILENT,
-                text=f"{address}:{check.port}: connection refused",
-                errno=errno.ECONNREFUSED if node_is_up else errno.EHOSTUNREACH,
-            )
-        if not served.connects or (
-            guest and not incoming.connect(world, guest, OWN_ADDRESS, address, check.port)
-        ):
+        if accepted == errno.ETIMEDOUT:
             await asyncio.get_running_loop().create_future()
+        if isinstance(accepted, int):
+            # The stories have one text for both errors.
+            is_exact = guest is not None and units.has_protocols(world, guest)
+            why = os.strerror(accepted) if is_exact else "connection refused"
+            return Answer(
+                reply=Reply.SILENT, text=f"{address}:{check.port}: {why}", errno=accepted
+            )
         if isinstance(check, TcpCheck):
             return GOOD
-        if isinstance(check, ProtocolCheck):
-            if served.status is not None and not served.delay_s:
-                return GOOD if served.status == 200 else Answer(reply=Reply.WRONG, text="error")
+        if accepted.protocol is None and isinstance(check, HttpCheck):
+            if accepted.served.status is None:
+                await asyncio.get_running_loop().create_future()
+            await self._clock.sleep(timedelta(seconds=accepted.served.delay_s))
+        elif _is_silent(accepted, check):
             await self._clock.sleep(0.9 * check.timeout)
             return Answer(reply=Reply.SILENT, text="no answer", has_connected=True)
-        if served.status is None:
-            await asyncio.get_running_loop().create_future()
-        await self._clock.sleep(timedelta(seconds=served.delay_s))
-        status = served.status or 0
-        if check.lowest <= status <= check.highest:
-            return GOOD
-        return Answer(reply=Reply.WRONG, text=f"{check.path} answers {status}")
+        return _answer(accepted, check)
+
+
+def _spoken(check: HttpCheck | ProtocolCheck) -> Protocol:
+    return Protocol(check.scheme if isinstance(check, HttpCheck) else check.protocol.value)
+
+
+def _is_silent(accepted: Accepted, check: HttpCheck | ProtocolCheck) -> bool:
+    """Return whether the server does not work, or waits for words that the client never sends."""
+    if accepted.served.status is None or accepted.served.delay_s or accepted.protocol in _MUTE:
+        return True
+    return _spoken(check) in _GREETING and accepted.protocol not in {*_GREETING, None}
+
+
+def _answer(accepted: Accepted, check: HttpCheck | ProtocolCheck) -> Answer:
+    """Return what a server answers. A port without a protocol speaks all, and is trusted."""
+    spoken, own = _spoken(check), accepted.protocol
+    uses_tls = spoken in {Protocol.TLS, Protocol.HTTPS}
+    if own not in {spoken, None} and (spoken, own) != (Protocol.TLS, Protocol.HTTPS):
+        return Answer(reply=Reply.WRONG, text=f"the server does not speak {spoken.value}")
+    if uses_tls and own is not None and check.verify:
+        return Answer(reply=Reply.WRONG, text="certificate verify failed: self-signed certificate")
+    begins_at, ends_at = (datetime.fromtimestamp(at, UTC) for at in accepted.certificate)
+    certificate = Certificate(begins_at=begins_at, ends_at=ends_at) if uses_tls else None
+    status, fault = accepted.served.status, ""
+    if isinstance(check, ProtocolCheck):
+        fault = "" if status == 200 or (uses_tls and own is not None) else "error"
+    elif not check.lowest <= status <= check.highest:
+        fault = f"{check.path} answers {status}"
+    elif check.contains not in (accepted.page if status == 200 else ""):
+        fault = f"{check.path} lacks the text"
+    return Answer(reply=Reply.WRONG if fault else Reply.GOOD, text=fault, certificate=certificate)
 
 
 class SimSiteProber(SiteProber):

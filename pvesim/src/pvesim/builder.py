@@ -9,7 +9,7 @@ from pvesim.core.access import AclEntry, Token, User
 from pvesim.core.engine import World
 from pvesim.core.ha_state import Service
 from pvesim.core.pbs_state import BackupServer
-from pvesim.core.software import Os, Software, Unit
+from pvesim.core.software import Os, Software
 from pvesim.core.state import Guest, Kind, Node, Pool, Replication, Storage, Volume
 from pvesim.guests import drives, from_file, power, status, units
 from pvesim.ha import crm as ha_crm
@@ -164,6 +164,7 @@ def _add_guest(world: World, spec: GuestSpec) -> None:
     kind = Kind.LXC if "\nrootfs:" in f"\n{spec.text}" else Kind(spec.kind)
     guest = Guest(vmid=spec.vmid, kind=kind, node=spec.node, config={})
     world.guests[spec.vmid] = guest
+    guest.reports = dict(spec.reports)
     config = dict(spec.config)
     is_template = config.pop("template", "0") == "1"
     if spec.text:
@@ -264,7 +265,7 @@ def _install(world: World, guest: Guest, spec: GuestSpec) -> None:
 
 
 def _software(spec: GuestSpec) -> Software:
-    software = Software(os=Os(spec.os))
+    software = Software(os=Os(spec.os), has_ssh=spec.ssh)
     if spec.config.get("ostype", "").startswith("w"):
         software = replace(software, release=_WINDOWS, missing=_NOT_IN_WINDOWS)
     if spec.address:
@@ -273,10 +274,10 @@ def _software(spec: GuestSpec) -> Software:
         software = replace(software, files={packages.UPDATES: " ".join(spec.updates).encode()})
     if not spec.services:
         return software
-    found = (
-        Unit(name=units.full_name(name), ports=tuple(ports))
-        for name, ports in spec.services.items()
-    )
+    try:
+        found = [units.described(name, ports) for name, ports in spec.services.items()]
+    except ValueError as error:
+        raise SpecError(f"guest {spec.vmid}: services: {error}") from None
     return replace(software, units=tuple(found))
 
 

@@ -168,9 +168,13 @@ class GuestSpec:
     os: str = "agent"
     pool: str = ""
     used_gib: float = 2.0
-    services: Mapping[str, Sequence[int]] = field(default_factory=dict)
+    services: Mapping[str, Sequence[int | str]] = field(default_factory=dict)
     """Its systemd services, with the ports on which each listens. By default ``app.service``
-    listens on every port."""
+    listens on every port. A port such as ``5432/postgres`` speaks only that protocol."""
+    ssh: bool = True
+    """Whether it has an SSH server."""
+    reports: Mapping[str, str] = field(default_factory=dict)
+    """Addresses that it reports besides its real ones, by interface: ``docker0``, ``eth0``."""
     replicated_to: Sequence[str] = ()
     """The targets of its replication jobs, which have PVE's default schedule."""
     ha: bool = False
@@ -404,12 +408,22 @@ def _inherited() -> ClusterSpec:
     return load(resources.files("pvesim").joinpath("inherited.yaml").read_text(encoding="utf-8"))
 
 
+@functools.cache
+def _inherited_apps() -> ClusterSpec:
+    """Return the site ``inherited``, in which each guest has its own services and ports."""
+    text = resources.files("pvesim").joinpath("inherited_apps.yaml").read_text(encoding="utf-8")
+    inside, spec = yaml.safe_load(text), _inherited()
+    guests = tuple(replace(guest, **inside.get(_name_of(guest), {})) for guest in spec.guests)
+    return replace(spec, guests=guests)
+
+
 DEFAULT_SITE = "hospital"
 SITES: Mapping[str, Callable[[], ClusterSpec]] = {
     DEFAULT_SITE: hospital,
     "zfs": _zfs,
     "two-nodes": _two_nodes,
     "inherited": _inherited,
+    "inherited-apps": _inherited_apps,
 }
 
 

@@ -10,6 +10,7 @@ import shlex
 from collections.abc import Callable, Mapping
 
 from pvesim.accidents import (
+    application_commands,
     archive_commands,
     ceph_commands,
     failures,
@@ -410,5 +411,6 @@ _COMMANDS: Mapping[str, Callable[[Cluster, list[str]], str]] = {
     "replication": replication_commands.command,
     "mirror": mirror_commands.command,
     "packages": image_commands.packages,
+    "vlan": application_commands.vlan,
     "wait": _wait,
 }

@@ -4,7 +4,13 @@ There are two kinds. Changes by hand edit configuration files and processes on t
 neither a task nor a line in the log. Commands with ``by USER`` make API calls.
 """
 
-from pvesim.accidents import colleague, failures, file_commands, software_commands
+from pvesim.accidents import (
+    application_commands,
+    colleague,
+    failures,
+    file_commands,
+    software_commands,
+)
 from pvesim.accidents.colleague import Step
 from pvesim.cluster import Cluster
 from pvesim.core.engine import World
@@ -29,6 +35,7 @@ guest VMID rescan                                update disk sizes: `qm disk res
 guest VMID pool POOL | none                      add the guest to a pool, or remove it
 """
     + software_commands.HELP
+    + application_commands.HELP
     + file_commands.HELP
     + """\
 guest VMID delete [purge] [by USER]              stop and delete the guest in the web interface
@@ -74,6 +81,8 @@ def command(cluster: Cluster, words: list[str]) -> str:
             return _in_web_interface(cluster, guest, verb, rest)
         case _ if verb in software_commands.VERBS:
             return software_commands.command(world, guest, verb, rest)
+        case _ if verb in application_commands.VERBS:
+            return application_commands.command(world, guest, verb, rest)
         case _ if verb in file_commands.VERBS:
             return file_commands.command(world, guest, verb, rest)
         case "rescan":

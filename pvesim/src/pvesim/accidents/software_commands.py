@@ -22,7 +22,7 @@ guest VMID halt io-error | internal-error        QEMU halts the VM, and a resume
 guest VMID hang-app [UNIT | http PORT]           a service hangs until it is started again
 guest VMID crash-app [UNIT | http PORT]          a service fails and stops listening
 guest VMID recover                               everything in the guest works again
-guest VMID unit NAME [PORT…]                     install a systemd service with these ports
+guest VMID unit NAME [PORT[/PROTOCOL]…]          install a systemd service with these ports
 guest VMID updates PACKAGE…                      apt-get finds newer versions of these packages
 guest VMID agent hang | answer                   the guest agent stops answering, or answers again
 guest VMID agent block | allow                   the agent refuses programs and files, as in RHEL
@@ -71,15 +71,15 @@ def command(world: World, guest: Guest, verb: str, words: list[str]) -> str:
         case "hang" | "halt" | "sleep" | "pause" | "prelaunch":
             return _stand_still(world, guest, verb, words)
         case "hang-app" | "crash-app":
-            unit = _named(world, guest, words)
+            unit = named_unit(world, guest, words)
             state = UnitState.HUNG if verb == "hang-app" else UnitState.FAILED
             _running(guest).units[unit.name] = state
             return f"guest {guest.vmid}: {unit.name} {'hangs' if verb == 'hang-app' else 'failed'}"
         case "recover":
             return _recover(world, guest)
         case "unit":
-            unit = Unit(name=units.full_name(words[0]), ports=tuple(map(int, words[1:])))
-            _install(world, guest, unit)
+            unit = units.described(words[0], words[1:])
+            install(world, guest, unit)
             return f"guest {guest.vmid} has {unit.name}"
         case "updates":
             files.write(world, guest, packages.UPDATES, " ".join(words).encode())
@@ -106,7 +106,7 @@ def _running(guest: Guest) -> Run:
     return guest.run
 
 
-def _named(world: World, guest: Guest, words: list[str]) -> Unit:
+def named_unit(world: World, guest: Guest, words: list[str]) -> Unit:
     """Return the service of ``UNIT``, ``PORT`` or ``http PORT``. Without words: the first service."""
     word = words[-1] if words else ""
     if word.isdigit() or not word:
@@ -119,7 +119,8 @@ def _named(world: World, guest: Guest, words: list[str]) -> Unit:
     return found
 
 
-def _install(world: World, guest: Guest, *installed: Unit) -> None:
+def install(world: World, guest: Guest, *installed: Unit) -> None:
+    """Add services to a guest, or change them."""
     try:
         for unit in installed:
             units.install(world, guest, unit)
@@ -130,7 +131,7 @@ def _install(world: World, guest: Guest, *installed: Unit) -> None:
 def _set_app(world: World, guest: Guest, words: list[str]) -> str:
     changed = {"needs": words[1]} if words[0] == "needs" else {"app": App(words[0])}
     found = power.installed(world, guest).units
-    _install(world, guest, *(replace(unit, **changed) for unit in found))
+    install(world, guest, *(replace(unit, **changed) for unit in found))
     if words[0] == "needs":
         return f"guest {guest.vmid}: its application needs {words[1]}"
     return f"guest {guest.vmid}: its application is {words[0]}"
@@ -154,6 +155,7 @@ def _recover(world: World, guest: Guest) -> str:
         guest.run.hung = False
         guest.run.paused = "" if guest.run.paused in HALTS else guest.run.paused
         guest.run.units.clear()
+        guest.run.connect_errors.clear()
         guest.run.load.clear()
         power.go_on(world, guest.run)
         world.changed(guest)

@@ -143,6 +143,8 @@ class World:
     dirty: dict[str, set[int]] = field(default_factory=dict)
     """Guests by node whose status changes with the next push of the node."""
     clock_offset_s: float = 0.0
+    dropped_vlans: set[str] = field(default_factory=set)
+    """The VLANs that no machine outside the cluster reaches."""
     left_running: dict[tuple[str, Kind, int], Run] = field(default_factory=dict)
     """Processes of guests without a configuration file on their node, by node, kind and VMID."""
     incoming: dict[str, tuple[str, Guest]] = field(default_factory=dict)

@@ -53,6 +53,30 @@ class UnitState(Enum):
     FAILED = "failed"
 
 
+class Protocol(Enum):
+    """What a service speaks on a port."""
+
+    HTTP = "http"
+    HTTPS = "https"
+    TLS = "tls"
+    """Another protocol inside TLS, such as IMAP on port 993."""
+    SSH = "ssh"
+    SMTP = "smtp"
+    IMAP = "imap"
+    DNS = "dns"
+    LDAP = "ldap"
+    REDIS = "redis"
+    POSTGRES = "postgres"
+    SMB = "smb"
+    RDP = "rdp"
+    MYSQL = "mysql"
+    DICOM = "dicom"
+    HL7 = "hl7"
+    PRINTER = "printer"
+    OTHER = "other"
+    """Like the three before, it accepts connections, and answers nothing."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Unit:
     """A systemd service. Without ``ports`` it listens on all ports that no other service has."""
@@ -62,6 +86,17 @@ class Unit:
     app: App = App.OK
     needs: str = ""
     """An option ``KEY=VALUE`` of the guest without which the service answers with errors."""
+    protocols: tuple[tuple[int, Protocol], ...] = ()
+    """The ports that speak only one protocol."""
+    page: str = ""
+    certificate: tuple[float, float] | None = None
+    """When its certificate begins and ends. None: it is valid for years."""
+    start_s: float = 0.0
+    """Time from the end of a boot until it listens."""
+
+    def protocol_of(self, port: int) -> Protocol | None:
+        """Return the protocol of a port, if it has one."""
+        return dict(self.protocols).get(port)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -92,6 +127,7 @@ class Software:
     missing: frozenset[str] = frozenset()
     """Common programs that are not installed."""
     units: tuple[Unit, ...] = (Unit(name="app.service"),)
+    has_ssh: bool = True
     files: Mapping[str, bytes] = field(default_factory=dict)
     """Files that users and programs have written, by path."""
     links: Mapping[str, tuple[str, bool]] = field(default_factory=dict)
@@ -117,6 +153,9 @@ class Software:
 
     def with_unit(self, unit: Unit) -> "Software":
         """Return the software with this service added, or replaced if the name exists."""
+        if any(one.name == unit.name and one.protocols for one in self.units):
+            kept = tuple(unit if one.name == unit.name else one for one in self.units)
+            return replace(self, units=kept)  # The first service stays the application.
         others = tuple(one for one in self.units if one.name != unit.name)
         return replace(self, units=(*others, unit))
 

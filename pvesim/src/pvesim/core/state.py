@@ -5,6 +5,7 @@ through ``engine.World``.
 """
 
 import hashlib
+from collections import Counter
 from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
@@ -186,6 +187,8 @@ class Run:
     next_pid: int = 124
     units: dict[str, UnitState] = field(default_factory=dict)
     """Services that are not active, by name."""
+    connect_errors: Counter[str] = field(default_factory=Counter)
+    """The connections to MariaDB that have ended before the login, by the client's address."""
     load: dict[str, float] = field(default_factory=dict)
     """The used share of ``cpu``, ``memory`` and ``disk``, where a command has set it."""
     addresses: Mapping[str, str] | None = None
@@ -254,6 +257,8 @@ class Guest:
     address: str = ""
     """A real address on the loopback network at which the guest answers on ``ports``."""
     ports: tuple[int, ...] = ()
+    reports: dict[str, str] = field(default_factory=dict)
+    """Addresses that it reports besides its real ones, by interface."""
     last_run: tuple[float, float] | None = None
     """When its last process began and ended."""
 

@@ -1,5 +1,6 @@
 """Record what really happened to guests, which no call of the API shows. Tests read it."""
 
+from collections import Counter
 from dataclasses import dataclass, field
 
 
@@ -26,3 +27,9 @@ class Truth:
     failovers: list[Failover] = field(default_factory=list)
     ran_twice: list[tuple[float, int]] = field(default_factory=list)
     """When a guest was started while it ran on another node, and its VMID."""
+    connections: Counter[tuple[int, int]] = field(default_factory=Counter)
+    """The attempts to connect to a guest from outside the cluster, by VMID and port."""
+    other_connections: Counter[tuple[str, int]] = field(default_factory=Counter)
+    """The attempts at addresses that no running guest has, by address and port."""
+    blocked: set[tuple[int, str]] = field(default_factory=set)
+    """The VMID of each MariaDB that has blocked a client, and the address of that client."""

@@ -39,7 +39,7 @@ def serves(world: World, guest: Guest, port: int | None = None) -> Served | None
     if run.hung:
         return Served(status=None, connects=False)
     unit = units.listening(world, guest, port)
-    if unit is None:
+    if unit is None or world.now < run.booted_at + unit.start_s:
         return None
     state = units.state(guest, unit)
     if state in {UnitState.INACTIVE, UnitState.FAILED}:
@@ -80,6 +80,14 @@ def addresses(guest: Guest) -> Iterator[tuple[str, str, int]]:
         if guest.address and number == "0":
             ip, prefix = guest.address, "8"
         yield f"eth{number}", ip, int(prefix or "24")
+
+
+def other_interfaces(guest: Guest) -> Iterator[tuple[str, str, str]]:
+    """Yield the name, MAC and address of each reported interface that is no network card."""
+    cards = {name for name, _, _ in addresses(guest)}
+    for number, (name, address) in enumerate(guest.reports.items()):
+        if name not in cards:
+            yield name, f"02:42:ac:11:00:{number:02x}", address
 
 
 def guest_at(world: World, address: str) -> Guest | None:

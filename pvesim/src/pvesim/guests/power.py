@@ -182,6 +182,7 @@ def restart_system(world: World, guest: Guest, *, boot_s: float) -> None:
     run.has_agent = installed(world, guest).os is Os.AGENT
     run.booted_with = guest.on_drive  # Only a new process gets a new drive.
     run.units.clear()
+    run.connect_errors.clear()
     run.processes.clear()
     if guest.kind is Kind.QEMU:
         world.on_boot(world, guest)

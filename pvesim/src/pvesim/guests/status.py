@@ -338,16 +338,23 @@ def interfaces(call: Call) -> Json:
         address = net.get("ip", "")
         if address == "dhcp" or (guest.address and key == "net0"):
             address = leased[f"eth{key[3:]}"]
-        rows.append(_interface(net["name"], net["hwaddr"].lower(), address))
+        row = _interface(
+            net["name"], net["hwaddr"].lower(), address, guest.reports.get(net["name"], "")
+        )
+        rows.append(row)
+    rows += [_interface(*other) for other in applications.other_interfaces(guest)]
     return rows
 
 
-def _interface(name: str, mac: str, address: str) -> Row:
-    row: Row = {"name": name, "hwaddr": mac, "hardware-address": mac, "ip-addresses": []}
-    ip, _, prefix = address.partition("/")
-    if prefix:
-        row["inet"] = address
-        row["ip-addresses"] = [{"ip-address": ip, "ip-address-type": "inet", "prefix": prefix}]
+def _interface(name: str, mac: str, *addresses: str) -> Row:
+    listed: list[Json] = []
+    row: Row = {"name": name, "hwaddr": mac, "hardware-address": mac, "ip-addresses": listed}
+    for address in addresses:
+        ip, _, prefix = address.partition("/")
+        if prefix:
+            family = "inet6" if ":" in ip else "inet"
+            row[family] = address
+            listed.append({"ip-address": ip, "ip-address-type": family, "prefix": prefix})
     return row
 
 

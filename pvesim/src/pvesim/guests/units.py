@@ -1,16 +1,17 @@
 """Simulate the systemd services of a guest. They run, hang, fail and can be restarted."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from pvesim.core.engine import World
-from pvesim.core.software import App, Unit, UnitState
+from pvesim.core.software import App, Protocol, Unit, UnitState
 from pvesim.core.state import Guest
 from pvesim.guests import power
 
+_SSH = Unit(name="ssh.service", ports=(22,), protocols=((22, Protocol.SSH),))
 _SYSTEM = (
     Unit(name="cron.service"),
     Unit(name="qemu-guest-agent.service"),
-    Unit(name="ssh.service", ports=(22,)),
+    _SSH,
     Unit(name="systemd-journald.service"),
 )
 """Services of every operating system, in addition to the guest's own services."""
@@ -21,10 +22,30 @@ def full_name(name: str) -> str:
     return name if "." in name else f"{name}.service"
 
 
+def described(name: str, ports: Iterable[int | str]) -> Unit:
+    """Return a service with ports such as ``80`` or ``5432/postgres``.
+
+    Raises:
+        ValueError: a port or a protocol is invalid.
+    """
+    parts = [str(port).partition("/") for port in ports]
+    return Unit(
+        name=full_name(name),
+        ports=tuple(int(number) for number, _, _ in parts),
+        protocols=tuple((int(number), Protocol(word)) for number, slash, word in parts if slash),
+    )
+
+
+def has_protocols(world: World, guest: Guest) -> bool:
+    """Return whether the description of a guest names a protocol."""
+    return any(unit.protocols for unit in power.installed(world, guest).units)
+
+
 def all_of(world: World, guest: Guest) -> Iterator[Unit]:
     """Yield the installed services. The guest's own services come first."""
-    yield from power.installed(world, guest).units
-    yield from _SYSTEM
+    software = power.installed(world, guest)
+    yield from software.units
+    yield from (unit for unit in _SYSTEM if software.has_ssh or unit is not _SSH)
 
 
 def find(world: World, guest: Guest, name: str) -> Unit | None:

@@ -261,16 +261,23 @@ def _file_system(call: Call, guest: Guest, mount: str) -> Json:
     }
 
 
+def _split(address: str) -> tuple[str, int]:
+    ip, _, prefix = address.partition("/")
+    return ip, int(prefix or "0")
+
+
 def _interfaces(call: Call, guest: Guest) -> list[Json]:
     assert guest.run is not None
     moved = counters.totals(call.world, guest, guest.run.work, call.world.now)
     lo = _interface("lo", "00:00:00:00:00:00", ("127.0.0.1", 8), ("::1", 128))
-    rows: list[Json] = [lo]
+    others = applications.other_interfaces(guest)
+    rows: list[Json] = [lo, *(_interface(name, mac, _split(ip)) for name, mac, ip in others)]
     for name, ip, prefix in applications.addresses(guest):
         card = guest.config[f"net{name[3:]}"]
         mac = qemu_options.parse_net(card).get("macaddr", "").lower()
         has_link = not applications.is_unplugged(guest, f"net{name[3:]}")
-        row = _interface(name, mac, (ip, prefix), (_link_local(mac) if has_link else "", 64))
+        own = (ip, prefix), (_link_local(mac) if has_link else "", 64)
+        row = _interface(name, mac, _split(guest.reports.get(name, "")), *own)
         row["statistics"] = {
             **_NO_TRAFFIC,
             "rx-bytes": moved["netin"],
@@ -289,10 +296,14 @@ _NO_TRAFFIC: Row = dict.fromkeys(
 )
 
 
-def _interface(name: str, mac: str, ipv4: tuple[str, int], ipv6: tuple[str, int]) -> Row:
+def _interface(name: str, mac: str, *given: tuple[str, int]) -> Row:
     addresses: list[Json] = [
-        {"ip-address": address, "ip-address-type": kind, "prefix": prefix}
-        for kind, (address, prefix) in (("ipv4", ipv4), ("ipv6", ipv6))
+        {
+            "ip-address": address,
+            "ip-address-type": "ipv6" if ":" in address else "ipv4",
+            "prefix": prefix,
+        }
+        for address, prefix in given
         if address
     ]
     return {

@@ -5,7 +5,6 @@ error. After ``OK`` the connection leads to the guest.
 """
 
 import contextlib
-import errno
 import os
 import socket
 import threading
@@ -13,8 +12,8 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from pvesim.core.engine import World
-from pvesim.firewall import incoming
-from pvesim.guests import applications
+from pvesim.guests import applications, connections
+from pvesim.serve import first_words
 
 Target = tuple[str, int]
 Connect = Callable[[Target], socket.socket]
@@ -69,25 +68,19 @@ def connect_simulated(world: World, source: str, target: Target) -> socket.socke
 
     A node only accepts the connection.
     """
+    guest = applications.guest_at(world, target[0])
+    accepted = connections.connect(world, source, *target, guest)
     if node_accepts(world, target):
         ours, theirs = socket.socketpair()
         ours.close()
         return theirs
-    guest = applications.guest_at(world, target[0])
-    if guest is None or not world.nodes[guest.node].up:
-        raise OSError(errno.EHOSTUNREACH, os.strerror(errno.EHOSTUNREACH))
-    served = applications.serves(world, guest, target[1])
-    if not incoming.connect(world, guest, source, *target) or (served and not served.connects):
-        raise OSError(errno.ETIMEDOUT, os.strerror(errno.ETIMEDOUT))
-    if served is None:
-        raise OSError(errno.ECONNREFUSED, os.strerror(errno.ECONNREFUSED))
+    if isinstance(accepted, int):
+        raise OSError(accepted, os.strerror(accepted))
     ours, theirs = socket.socketpair()
 
     def answer() -> None:
         with ours, contextlib.suppress(OSError):
-            while ours.recv(_CHUNK_BYTES):
-                if served.status and not served.delay_s:
-                    ours.sendall(b"HTTP/1.1 %d \r\nContent-Length: 0\r\n\r\n" % served.status)
+            first_words.speak(ours, accepted)
 
     threading.Thread(target=answer, daemon=True).start()
     return theirs

@@ -59,7 +59,7 @@ Site = Annotated[
     typer.Option(
         "--site",
         metavar="NAME",
-        help="Built-in cluster to simulate: hospital, inherited, zfs or two-nodes.",
+        help="Built-in cluster to simulate: hospital, inherited, inherited-apps, zfs or two-nodes.",
         show_default=False,
     ),
 ]
