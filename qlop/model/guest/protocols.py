@@ -24,6 +24,8 @@ class Protocol(Enum):
 class ProtocolFacts:
     """What qlop knows of a protocol."""
 
+    title: str
+    """Its name in messages."""
     port: int
     """The port of a check that names none."""
     is_login: bool = False
@@ -31,16 +33,16 @@ class ProtocolFacts:
 
 
 PROTOCOLS: Final = {
-    Protocol.TLS: ProtocolFacts(port=443),
-    Protocol.SSH: ProtocolFacts(port=22, is_login=True),
-    Protocol.SMTP: ProtocolFacts(port=25),
-    Protocol.IMAP: ProtocolFacts(port=143),
-    Protocol.DNS: ProtocolFacts(port=53),
-    Protocol.LDAP: ProtocolFacts(port=389),
-    Protocol.REDIS: ProtocolFacts(port=6379),
-    Protocol.POSTGRES: ProtocolFacts(port=5432),
-    Protocol.SMB: ProtocolFacts(port=445),
-    Protocol.RDP: ProtocolFacts(port=3389, is_login=True),
+    Protocol.TLS: ProtocolFacts(title="TLS", port=443),
+    Protocol.SSH: ProtocolFacts(title="SSH", port=22, is_login=True),
+    Protocol.SMTP: ProtocolFacts(title="SMTP", port=25),
+    Protocol.IMAP: ProtocolFacts(title="IMAP", port=143),
+    Protocol.DNS: ProtocolFacts(title="DNS", port=53),
+    Protocol.LDAP: ProtocolFacts(title="LDAP", port=389),
+    Protocol.REDIS: ProtocolFacts(title="Redis", port=6379),
+    Protocol.POSTGRES: ProtocolFacts(title="PostgreSQL", port=5432),
+    Protocol.SMB: ProtocolFacts(title="SMB", port=445),
+    Protocol.RDP: ProtocolFacts(title="RDP", port=3389, is_login=True),
 }
 LOGIN_PORTS: Final = frozenset(facts.port for facts in PROTOCOLS.values() if facts.is_login)
 MYSQL_PORT: Final = 3306

@@ -1,17 +1,13 @@
-"""Check guests over the network.
-
-An HTTP check sends one request and reads only the status. A full HTTP client needed much more
-processor time for this, which matters with thousands of guests. httptools would refuse sloppy
-headers, and qlop would then restart a guest that works.
-"""
+"""Check guests over the network: connect, limit the time, and turn errors into answers."""
 
 import asyncio
 import contextlib
 import errno
 import os
-import re
 import ssl
-from urllib.parse import quote
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from functools import partial
 
 from typing_extensions import override
 
@@ -21,16 +17,27 @@ from qlop.model.guest.health import (
     Answer,
     HttpCheck,
     NetworkCheck,
+    ProtocolCheck,
     Reply,
+    TcpCheck,
 )
+from qlop.model.guest.protocols import PROTOCOLS, Protocol
+from qlop.observer.health.protocols import dns, http, udp
+from qlop.observer.health.protocols.connection import Connection
+from qlop.observer.health.protocols.table import SPEAKERS
+from qlop.observer.health.protocols.tls import Tls, reason_of
+from qlop.observer.health.protocols.verdicts import FailedError, ForeignError
 from qlop.ports import Prober
 from qlop.settings.connections import SimulatedNetworkSettings
-from qlop.system.tls import client_context, unverified_context
+from qlop.system import silence
 
-_STATUS = re.compile(rb"HTTP/1\.\d ([1-9]\d\d)[ \r\n]")
-_CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
-_IN_PATHS = "/?%:@!$&'()*+,;="
-_USUAL_PORTS = {"http": 80, "https": 443}
+_OWN_SHARE = 0.96
+"""The prober ends just before its caller would, because only it knows whether it has connected."""
+_SIMULATED_ERRORS = {
+    os.strerror(number): number for number in (errno.ECONNREFUSED, errno.EHOSTUNREACH)
+}
+
+_Talk = Callable[[Connection], Awaitable[Answer]]
 
 
 class NetworkProber(Prober):
@@ -38,7 +45,7 @@ class NetworkProber(Prober):
 
     def __init__(self, simulated: SimulatedNetworkSettings | None = None) -> None:
         self._simulated = simulated
-        self._contexts: dict[bool, ssl.SSLContext] = {}
+        self._tls = Tls()
 
     async def close(self) -> None:
         """Let the connections of cancelled checks close."""
@@ -46,103 +53,121 @@ class NetworkProber(Prober):
 
     @override
     async def probe(self, address: str, check: NetworkCheck) -> Answer:
-        if not isinstance(check, HttpCheck):
+        if isinstance(check, TcpCheck):
             return await self._connect(address, check.port)
-        return await self._get(address, check)
+        if isinstance(check, HttpCheck):
+            if (request := http.request_of(address, check)) is None:
+                return Answer(reply=Reply.NOT_SENT, text="a header contains a control character")
+            return await self._converse(address, check, partial(self._get, check, request))
+        if check.protocol is Protocol.DNS and self._simulated is None:
+            return await _ask_over_udp(address, check)
+        return await self._converse(address, check, partial(self._speak, check))
 
-    async def _get(self, address: str, check: HttpCheck) -> Answer:
-        where, request = f"{address}:{check.port}", _request(address, check)
-        if request is None:
-            return Answer(reply=Reply.NOT_SENT, text="a header contains a control character")
-        tls = self._context(check) if check.scheme == "https" else None
+    async def _get(self, check: HttpCheck, request: bytes, connection: Connection) -> Answer:
+        if check.scheme == "https":
+            await self._tls.start(connection, check)
+        return await http.ask(connection, check, request)
+
+    async def _speak(self, check: ProtocolCheck, connection: Connection) -> Answer:
+        await SPEAKERS[check.protocol](connection, check, self._tls)
+        return GOOD
+
+    async def _converse(
+        self, address: str, check: HttpCheck | ProtocolCheck, talk: _Talk
+    ) -> Answer:
+        """Connect, talk and leave. The time may end during the goodbye, after the result."""
+        connection, answer = None, None
         try:
-            reader, writer = await self._open(address, check.port, tls, check.host or address)
-        except (ssl.SSLError, ValueError) as error:
-            return Answer(reply=Reply.WRONG, text=f"TLS with {where}: {error}")
-        except OSError as error:
-            return _unconnected(error, f"{where}: {error.strerror or repr(error)}")
-        try:
-            writer.write(request)
-            return _judged(await _read_status(reader), check)
-        except (OSError, ValueError) as error:
-            return Answer(reply=Reply.WRONG, text=f"{where} does not speak HTTP: {error}")
+            async with silence.timeout(_OWN_SHARE * check.timeout.total_seconds()):
+                try:
+                    connection = Connection(address, *await self._open(address, check.port))
+                except OSError as error:
+                    return _unconnected(address, check.port, error)
+                try:
+                    answer = await talk(connection)
+                except (FailedError, ForeignError, EOFError, OSError) as error:
+                    answer = _failed(address, check, error, has_heard=connection.has_heard)
+                await connection.leave()
+        except TimeoutError:
+            answer = answer or _silent(address, check, connection)
         finally:
-            writer.transport.abort()
+            if connection is not None:
+                connection.close()
+        if connection is None or connection.certificate is None:
+            return answer
+        return replace(answer, certificate=connection.certificate)
 
     async def _connect(self, address: str, port: int) -> Answer:
         try:
             _, writer = await self._open(address, port)
         except OSError as error:
-            return _unconnected(error, f"{address}:{port}: {error.strerror or error}")
+            return _unconnected(address, port, error)
         writer.close()
-        with contextlib.suppress(
-            OSError
-        ):  # The connection was accepted, which is all that matters.
+        with contextlib.suppress(OSError):  # Only the accepted connection matters.
             await writer.wait_closed()
         return GOOD
 
     async def _open(
-        self, address: str, port: int, tls: ssl.SSLContext | None = None, host: str = ""
+        self, address: str, port: int
     ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         if self._simulated is None:
-            name = host if tls else None
-            return await asyncio.open_connection(address, port, ssl=tls, server_hostname=name)
+            return await asyncio.open_connection(address, port)
         reader, writer = await asyncio.open_unix_connection(self._simulated.socket)
         with contextlib.ExitStack() as on_failure:
             on_failure.callback(writer.transport.abort)
             writer.write(f"{address} {port}\n".encode())
             if (answer := await reader.readline()) != b"OK\n":
                 text = answer.decode(errors="replace").strip()
-                is_refused = text == os.strerror(errno.ECONNREFUSED)
-                raise OSError(errno.ECONNREFUSED if is_refused else 0, text)
-            if tls:
-                await writer.start_tls(tls, server_hostname=host)
+                raise OSError(_SIMULATED_ERRORS.get(text, 0), text)
             on_failure.pop_all()
         return reader, writer
 
-    def _context(self, check: HttpCheck) -> ssl.SSLContext:
-        if check.verify not in self._contexts:
-            context = client_context(None) if check.verify else unverified_context()
-            self._contexts[check.verify] = context
-        return self._contexts[check.verify]
+
+async def _ask_over_udp(address: str, check: ProtocolCheck) -> Answer:
+    timeout_s = _OWN_SHARE * check.timeout.total_seconds()
+    try:
+        async with silence.timeout(timeout_s):
+            await dns.ask(partial(udp.exchange, address, check.port, timeout_s), check.host)
+    except TimeoutError:
+        return _silent(address, check, None)
+    except OSError as error:
+        return _unconnected(address, check.port, error)
+    except (FailedError, ForeignError) as error:
+        return _failed(address, check, error, has_heard=True)
+    return GOOD
 
 
-def _unconnected(error: OSError, text: str) -> Answer:
+def _unconnected(address: str, port: int, error: OSError) -> Answer:
+    is_of_system = error.errno is not None and error.errno > 0
+    reason = os.strerror(error.errno or 0) if is_of_system else error.strerror or str(error)
     reply = Reply.NOT_SENT if error.errno in UNSENT_ERRORS else Reply.SILENT
+    text = f"{address}:{port}: {reason[:1].lower()}{reason[1:]}"
     return Answer(reply=reply, text=text, errno=error.errno)
 
 
-def _request(address: str, check: HttpCheck) -> bytes | None:
-    """Return the request of a check, None if a header is invalid."""
-    host = f"[{address}]" if ":" in address else address
-    if check.port != _USUAL_PORTS[check.scheme]:
-        host = f"{host}:{check.port}"
-    headers = {"Host": check.host or host, "User-Agent": "qlop", "Accept": "*/*"}
-    headers |= {name.title(): str(value) for name, value in check.headers}
-    lines = [f"{name}: {value}" for name, value in headers.items()]
-    if any(map(_CONTROL.search, lines)):
-        return None
-    first = f"GET {quote(check.path.partition('#')[0], safe=_IN_PATHS)} HTTP/1.1"
-    return "\r\n".join((first, *lines, "Connection: close", "", "")).encode()
+def _silent(address: str, check: NetworkCheck, connection: Connection | None) -> Answer:
+    limit = f"in {check.timeout.total_seconds():g} s"
+    if connection is None:
+        return Answer(reply=Reply.SILENT, text=f"{address} does not answer {limit}")
+    what = "accepts connections, but does not answer"
+    if connection.has_heard:
+        what = "does not finish its answer"
+    text = f"{address}:{check.port} {what} {limit}"
+    return Answer(reply=Reply.SILENT, text=text, has_connected=True)
 
 
-async def _read_status(reader: asyncio.StreamReader) -> int:
-    """Return the status of the final answer, after its headers.
-
-    Raises:
-        ValueError: if the answer is not HTTP. Its text is not shown: it may repeat a secret.
-    """
-    while found := _STATUS.match(line := await reader.readline()):
-        while (await reader.readline()).strip():
-            continue
-        if int(found[1]) >= 200:
-            return int(found[1])
-    raise ValueError("the answer has no status" if line else "the connection was closed")
-
-
-def _judged(status: int, check: HttpCheck) -> Answer:
-    if check.lowest <= status <= check.highest:
-        return GOOD
-    is_one = check.lowest == check.highest
-    expected = f"{check.lowest}" if is_one else f"{check.lowest} to {check.highest}"
-    return Answer(reply=Reply.WRONG, text=f"{check.path} answers {status}, not {expected}")
+def _failed(
+    address: str, check: HttpCheck | ProtocolCheck, error: Exception, *, has_heard: bool
+) -> Answer:
+    """Return the answer for a conversation that has ended badly."""
+    where = f"{address}:{check.port}"
+    if isinstance(error, FailedError):
+        return Answer(reply=error.reply, text=f"{where} {error}")
+    title = "HTTP" if isinstance(check, HttpCheck) else PROTOCOLS[check.protocol].title
+    if has_heard:
+        what = f"does not speak {title}"
+    elif isinstance(error, ssl.SSLError):
+        what = f"ends the TLS connection: {reason_of(error)}"
+    else:
+        what = "closes the connection without an answer"
+    return Answer(reply=Reply.WRONG, text=f"{where} {what}")

@@ -1,0 +1,1 @@
+"""Speak the first words of each protocol. ``table.py`` lists them."""

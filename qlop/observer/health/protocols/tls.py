@@ -1,0 +1,109 @@
+"""Check that a server completes a TLS handshake, and read its certificate."""
+
+import ssl
+import warnings
+from hashlib import sha256
+
+from qlop.model.guest.health import Certificate, HttpCheck, ProtocolCheck
+from qlop.observer.health.protocols.connection import Connection
+from qlop.observer.health.protocols.verdicts import FailedError, quoted
+from qlop.system.tls import client_context, unverified_context
+
+_OP_LEGACY_SERVER_CONNECT = 0x4
+"""Python 3.11 has no name for this option of OpenSSL."""
+_REMEMBERED_MAX = 20_000
+
+_UNKNOWN_CA = "is from a CA that qlop's machine does not trust"
+_OTHER_NAME = "is not for {host}"
+_FAULTS = {
+    2: _UNKNOWN_CA,
+    9: "is not valid yet",
+    10: "has expired",
+    18: "is self-signed",
+    19: _UNKNOWN_CA,
+    20: f"{_UNKNOWN_CA}, or lacks its chain",
+    21: f"{_UNKNOWN_CA}, or lacks its chain",
+    62: _OTHER_NAME,
+    64: _OTHER_NAME,
+}
+"""The meanings of OpenSSL's ``X509_V_ERR`` numbers."""
+
+
+class Tls:
+    """Makes the handshakes of a prober. It reads the CAs, and each certificate, only once."""
+
+    def __init__(self) -> None:
+        self._contexts: dict[bool, ssl.SSLContext] = {}
+        self._certificates: dict[bytes, Certificate | None] = {}
+
+    async def start(self, connection: Connection, check: HttpCheck | ProtocolCheck) -> None:
+        """Encrypt a connection as the check says, and note the certificate in it."""
+        host = check.host or connection.address
+        content = await self.handshake(connection, host, verify=check.verify)
+        connection.certificate = self._certificate(content) if content else None
+
+    async def handshake(self, connection: Connection, host: str, *, verify: bool) -> bytes | None:
+        """Encrypt a connection, and return the certificate as it was sent."""
+        if verify not in self._contexts:
+            self._contexts[verify] = client_context(None) if verify else _lenient_context()
+        try:
+            return await connection.start_tls(self._contexts[verify], host)
+        except ssl.SSLCertVerificationError as error:
+            fault = _FAULTS.get(error.verify_code, "").format(host=host)
+            fault = fault or f"is invalid: {quoted(error.verify_message)}"
+            raise FailedError(f"has a certificate that {fault}") from None
+        except ssl.SSLError as error:
+            reason = reason_of(error)
+            if reason in {
+                "wrong version number",
+                "record layer failure",
+                "packet length too long",
+            }:
+                raise FailedError("does not speak TLS") from None
+            raise FailedError(f"fails the TLS handshake: {reason}") from None
+        except ValueError:
+            raise FailedError(f"can't be asked for the invalid name {quoted(host)}") from None
+        except ConnectionError:
+            raise FailedError("closes the connection in the TLS handshake") from None
+
+    def _certificate(self, content: bytes) -> Certificate | None:
+        key = sha256(content).digest()
+        if key not in self._certificates:
+            if len(self._certificates) >= _REMEMBERED_MAX:
+                self._certificates.clear()
+            self._certificates[key] = _parsed(content)
+        return self._certificates[key]
+
+
+async def speak(connection: Connection, check: ProtocolCheck, tls: Tls) -> None:
+    """Make a handshake, and send no data."""
+    await tls.start(connection, check)
+    connection.goodbye = b""
+
+
+def reason_of(error: ssl.SSLError) -> str:
+    """Return OpenSSL's words for an error, without the place in its code."""
+    return (getattr(error, "reason", None) or "unknown error").lower().replace("_", " ")
+
+
+def _lenient_context() -> ssl.SSLContext:
+    """Return a context that also accepts the versions and keys of old appliances."""
+    context = unverified_context()
+    context.minimum_version = ssl.TLSVersion.MINIMUM_SUPPORTED
+    context.set_ciphers("DEFAULT:@SECLEVEL=0")
+    context.options |= _OP_LEGACY_SERVER_CONNECT
+    return context
+
+
+def _parsed(content: bytes) -> Certificate | None:
+    """Return the dates of a certificate, None if it is too malformed to read them."""
+    from cryptography import x509  # noqa: PLC0415 - slow to import, and many sites never need it
+
+    try:
+        with warnings.catch_warnings(
+            action="ignore"
+        ):  # Appliances often have the serial number 0.
+            found = x509.load_der_x509_certificate(content)
+        return Certificate(begins_at=found.not_valid_before_utc, ends_at=found.not_valid_after_utc)
+    except (ValueError, x509.InvalidVersion):
+        return None
