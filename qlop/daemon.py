@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import datetime, timedelta
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 import structlog
@@ -89,6 +89,7 @@ from qlop.wiring.pull_requests import comments_for
 
 if TYPE_CHECKING:
     from qlop.controller.fleet_member import FleetMember
+    from qlop.model.features.discovery import Discovery
 
 STANDBY_POLL = timedelta(seconds=2)
 """How often a qlop without the lease tries to get it."""
@@ -401,6 +402,13 @@ class Daemon:
             compare=comparison,
             found_address=parts.health_monitor.found_address if parts else lambda _: "",
         )
+
+    @cached_property
+    def discovery(self) -> "Discovery":
+        """Return what finds health checks for guests."""
+        from qlop.wiring import discover  # noqa: PLC0415 - it imports the slow schemas
+
+        return discover.in_daemon(self._settings, self._trail, self.keeper, lambda: self._parts)
 
     def _pve_url(self) -> str:
         answers = self._parts.api.endpoints.answering() if self._parts is not None else {}

@@ -15,7 +15,7 @@ from urllib.parse import quote
 
 from typing_extensions import override
 
-from qlop.model.desired.manifest_edit import Editor, WriteError
+from qlop.model.desired.manifest_edit import BulkEditor, Editor, WriteError
 from qlop.model.features.firewall import ProbePath
 from qlop.model.guest.guest_run import RunPlace
 from qlop.model.guest.health import Answer, NetworkCheck
@@ -494,4 +494,8 @@ class ManifestWriter(Protocol):
         Raises:
             WriteError: if the edit is not known to be stored.
         """
+        ...
+
+    async def write_all(self, editor: BulkEditor) -> str | None:
+        """Store the edits of several files in the same way, with one commit."""
         ...

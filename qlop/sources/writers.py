@@ -3,13 +3,13 @@
 from dataclasses import dataclass
 from pathlib import Path
 
-from qlop.model.desired.manifest_edit import Editor, WriteError
+from qlop.model.desired.manifest_edit import BulkEditor, Editor, WriteError
 from qlop.model.messages.remedy import Remedy
 from qlop.ports import ManifestWriter
 from qlop.settings.settings import Settings
 from qlop.sources.write.file_writer import FileWriter
 from qlop.sources.write.git_writer import GitWriter
-from qlop.sources.write.rules import ALLOW, BY_HAND
+from qlop.sources.write.rules import ALLOW, BY_HAND, as_bulk
 
 Writer = FileWriter | GitWriter
 
@@ -21,6 +21,10 @@ class _NoWriter:
     refusal: WriteError
 
     async def write(self, editor: Editor) -> str | None:
+        """Raise the refusal."""
+        return await self.write_all(as_bulk(editor))
+
+    async def write_all(self, editor: BulkEditor) -> str | None:
         """Raise the refusal."""
         del editor
         raise WriteError(str(self.refusal), self.refusal.hint, is_refusal=True)

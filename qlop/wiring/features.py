@@ -161,6 +161,7 @@ FEATURES = (
     Feature("risks", risks.GAUGES, {}, None),
     Feature("oversight", (), {}, _oversight),
     Feature("protections", (), {}, _protections),
+    Feature("discovery", (), {}, None),
 )
 """Metrics are listed in this order."""
 

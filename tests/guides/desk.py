@@ -65,7 +65,9 @@ _REAL_WORK = (
     (ManifestProcess, "await_read"),
     (ManifestProcess, "preview"),
     (GitWriter, "write"),
+    (GitWriter, "write_all"),
     (process, "patch_of"),
+    (process, "patches_of"),
     (process, "desired_in"),
     (cached.CachedManifests, "refresh"),
 )

@@ -29,6 +29,7 @@ GROUPS = {
     "install": {
         "setup": ("installation.setup.setup", "Connect qlop to a cluster"),
         "prepare": ("prepare.application", "Set up dumps or restore tests"),
+        "discover": ("features.discovery.discover", "Find applications, and write health checks for them"),
         "doctor": ("installation.doctor.doctor", "Check everything that qlop needs"),
         "run": ("installation.run.run", "Run the daemon"),
         "token": ("installation.token.token", "Create, list or withdraw tokens"),

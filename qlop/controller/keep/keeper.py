@@ -11,7 +11,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.controller.keep import commit
 from qlop.controller.keep.edited_guest import EditedGuest
 from qlop.controller.keep.live_guest import LiveGuest, is_unnamed, live_guest
-from qlop.model.desired.manifest_edit import Editor, ManifestEdit, WriteError
+from qlop.model.desired.manifest_edit import BulkEditor, Editor, ManifestEdit, WriteError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.offer import as_seen
 from qlop.model.desired.patch import Patch, Wishes
@@ -131,21 +131,39 @@ class Keeper:
 
     async def write(self, editor: Editor, by: str) -> str | None:
         """Store an edit as ``ManifestWriter`` does, unless this daemon must not write now."""
-        edit = None
+        edits: list[ManifestEdit] = []
 
         async def guarded(tree: SourceTree) -> ManifestEdit | None:
-            nonlocal edit
             edit = await editor(tree)
+            edits[:] = [edit] if edit else []
             self._check()  # The daemon may have lost its lease meanwhile.
             return edit
 
+        return await self._store(lambda: self.writer.write(guarded), edits, by)
+
+    async def write_all(self, editor: BulkEditor, by: str) -> str | None:
+        """Store the edits of several files in the same way, for the person ``by``."""
+        edits: list[ManifestEdit] = []
+
+        async def guarded(tree: SourceTree) -> Sequence[ManifestEdit]:
+            edits[:] = await editor(tree)
+            self._check()
+            return edits
+
+        return await self._store(lambda: self.writer.write_all(guarded), edits, by)
+
+    async def _store(
+        self, write: Callable[[], Awaitable[str | None]], edits: Sequence[ManifestEdit], by: str
+    ) -> str | None:
         async with self._lock:
             self._check()
             try:
-                written = await self.writer.write(guarded)
+                written = await write()
             finally:
                 self.on_attempt()
-        if written is not None and edit is not None:
+        if written is None:
+            return None
+        for edit in edits:
             log.info("manifest written", file=edit.file, commit=written, by=by or "qlop")
             self.on_written(edit, written, by)
         return written

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import pickle
+from collections.abc import Sequence
 from pathlib import Path
 
 from qlop.controller.keep.edited_guest import EditedGuest
@@ -11,6 +12,7 @@ from qlop.model.desired.manifest_edit import WriteError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.desired.state import Desired
+from qlop.model.guest.added_checks import AddedChecks, EditedManifest
 from qlop.sources.tree_process import HANGS
 from qlop.system import workers
 
@@ -26,6 +28,20 @@ async def patch_of(
     Raises:
         WriteError: if the process gives no answer.
     """
+    found: Patch = pickle.loads(await _answer(source, live, wishes, folder))  # noqa: S301 - our own process
+    return found
+
+
+async def patches_of(
+    tree: SourceTree, added: Sequence[AddedChecks], folder: str
+) -> list[EditedManifest]:
+    """Return the edits that add health checks to services. It raises like ``patch_of``."""
+    answer = await _answer(tree, [*added], None, folder)
+    found: list[EditedManifest] = pickle.loads(answer)  # noqa: S301 - our own process
+    return found
+
+
+async def _answer(*request: object) -> bytes:
     process = await asyncio.create_subprocess_exec(
         *workers.command("qlop.controller.keep.worker"),
         stdin=asyncio.subprocess.PIPE,
@@ -34,7 +50,7 @@ async def patch_of(
     )
     try:
         async with asyncio.timeout(DEADLINE_S):
-            answer, _ = await process.communicate(pickle.dumps((source, live, wishes, folder)))
+            answer, _ = await process.communicate(pickle.dumps(request))
     except TimeoutError:
         raise _too_slow() from None
     finally:
@@ -43,8 +59,7 @@ async def patch_of(
     if not answer or process.returncode:
         why = f"The process that edits the manifest has ended with the code {process.returncode}."
         raise WriteError(why, "The log of the daemon may have the cause.", is_refusal=True)
-    found: Patch = pickle.loads(answer)  # noqa: S301 - our own process
-    return found
+    return answer
 
 
 async def desired_in(tree: SourceTree) -> Desired | None:

@@ -6,6 +6,7 @@ import resource
 import sys
 from pathlib import Path
 
+from qlop.controller.keep.added_checks import patches_for
 from qlop.controller.keep.deleted_guest import removal_for
 from qlop.controller.keep.edited_guest import DeletedGuest, NewGuest
 from qlop.controller.keep.new_guest import manifest_for
@@ -21,7 +22,10 @@ def main() -> None:
         resource.setrlimit(resource.RLIMIT_DATA, (limit, limit))
     source, live, wishes, folder = pickle.load(sys.stdin.buffer)  # noqa: S301 - our own process
     tree = files.load(source) if isinstance(source, Path) else source
+    patch: object
     match live:
+        case list():
+            patch = patches_for(tree, live, folder=folder)
         case NewGuest():
             patch = manifest_for(tree, live.source, live.vmid, folder=folder)
         case DeletedGuest():

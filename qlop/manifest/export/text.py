@@ -20,6 +20,10 @@ LIST_WIDTH = 72
 _WORD = re.compile(r"\w{1,50}")
 
 
+class OneLine(dict[str, Yaml]):
+    """A mapping that is written on one line."""
+
+
 def document_text(
     kind: str, name: str, spec: Mapping[str, Yaml], comments: Iterable[str] = ()
 ) -> str:
@@ -74,7 +78,7 @@ def _lines(value: Yaml) -> list[str]:
 
 def _is_one_line(value: Yaml) -> bool:
     if isinstance(value, dict):
-        return value in ({"existing": True}, {})
+        return isinstance(value, OneLine) or value in ({"existing": True}, {})
     return not isinstance(value, list) or (
         all(isinstance(item, str | int | float) for item in value)
         and sum(len(str(item)) + 2 for item in value) <= LIST_WIDTH
@@ -82,6 +86,8 @@ def _is_one_line(value: Yaml) -> bool:
 
 
 def _one_line(value: Yaml) -> str:
+    if isinstance(value, OneLine):
+        return flow_text(value)
     return str(value) if type(value) is int else _written(json.dumps(value))
 
 
@@ -167,6 +173,7 @@ class _Dumper(yaml.SafeDumper):
         float: _float,
         list: _list,
         dict: _mapping,
+        OneLine: _mapping,
     }
 
     @override

@@ -6,11 +6,8 @@ from typing import Annotated
 from pydantic import Field
 
 from qlop.manifest.schema.base import ManifestModel
-from qlop.manifest.schema.guest.health_and_updates import Check
+from qlop.manifest.schema.guest.health_and_updates import MAX_CHECKS, Check
 from qlop.manifest.schema.values import field_types, value_formats
-
-MAX_CHECKS = 50
-"""Checks of one guest."""
 
 
 def _address(value: object) -> str:

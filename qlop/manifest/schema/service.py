@@ -13,7 +13,7 @@ from qlop.manifest.schema.features.load_tests import LoadTest
 from qlop.manifest.schema.features.software import OsUpdates, Provision
 from qlop.manifest.schema.features.survive import Ha, Replication, Survive
 from qlop.manifest.schema.guest import devices, hardware, health_and_updates, lifecycle
-from qlop.manifest.schema.guest.health_and_updates import Port
+from qlop.manifest.schema.guest.health_and_updates import MAX_CHECKS, Port
 from qlop.manifest.schema.guest.source import Source
 from qlop.manifest.schema.maintenance_windows import WindowOrName
 from qlop.manifest.schema.values import field_types, pve_limits
@@ -252,7 +252,7 @@ class GuestSpec(OptionsModel):
     )
     health: list[health_and_updates.Check] | None = Field(
         None,
-        max_length=10,
+        max_length=MAX_CHECKS,
         description="Health checks. Without checks, qlop assumes that a guest is healthy when"
         " it has run for `update.readyAfter`. See [health](health.md).",
     )

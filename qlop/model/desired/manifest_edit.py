@@ -1,6 +1,6 @@
 """Describe what the daemon writes into the manifests, and why it sometimes can't."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 
 from qlop.model.desired.manifest_files import SourceTree
@@ -21,6 +21,8 @@ class ManifestEdit:
 
 Editor = Callable[[SourceTree], Awaitable[ManifestEdit | None]]
 """Returns the edit of the newest manifests, None if they must stay as they are."""
+BulkEditor = Callable[[SourceTree], Awaitable[Sequence[ManifestEdit]]]
+"""Returns the edits of several files. The daemon makes these only when a person asks."""
 
 
 class WriteError(Exception):

@@ -18,6 +18,7 @@ from qlop.model.times.local_time import with_local_times
 if TYPE_CHECKING:
     from qlop.model.desired.manifest_files import SourceTree
     from qlop.model.desired.offer import Edits
+    from qlop.model.features.discovery import Discovery
     from qlop.model.features.dumps import DumpStatus, DumpWork
     from qlop.model.history.incident import Incident
     from qlop.model.history.selection import Records
@@ -179,6 +180,10 @@ class Control(Protocol):
     @property
     def ownership(self) -> OwnershipAnswers:
         """Return what adopts, claims and excludes guests for people."""
+
+    @property
+    def discovery(self) -> Discovery:
+        """Return what finds health checks for guests."""
 
     async def manifests_at(self, revision: str) -> SourceTree:
         """Return the manifests of a branch, tag or commit. Empty means the newest commit.

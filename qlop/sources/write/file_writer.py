@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from qlop.model.desired.manifest_edit import Editor, WriteError
+from qlop.model.desired.manifest_edit import BulkEditor, Editor, WriteError
 from qlop.sources import files, tree_process
 from qlop.sources.write import file_receiver, receiver, rules
 
@@ -30,7 +30,7 @@ class FileWriter:
         """Return an empty text after the edit, None if nothing had to change."""
         return await self.write_all(rules.as_bulk(editor))
 
-    async def write_all(self, editor: rules.BulkEditor) -> str | None:
+    async def write_all(self, editor: BulkEditor) -> str | None:
         """Store all edits, one after the other."""
         async with self._lock:
             for _ in range(rules.ATTEMPTS):

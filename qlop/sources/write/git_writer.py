@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Mapping
 from pathlib import Path, PurePosixPath
 from typing import Final
 
-from qlop.model.desired.manifest_edit import Editor, ManifestEdit, WriteError
+from qlop.model.desired.manifest_edit import BulkEditor, Editor, ManifestEdit, WriteError
 from qlop.settings.git import GitSettings
 from qlop.sources import git_tree
 from qlop.sources.git_command import GitError
@@ -31,7 +31,7 @@ class GitWriter:
         """Return the commit with the edit, None if nothing had to change."""
         return await self.write_all(rules.as_bulk(editor))
 
-    async def write_all(self, editor: rules.BulkEditor) -> str | None:
+    async def write_all(self, editor: BulkEditor) -> str | None:
         """Return one commit with all edits, and the texts of the first."""
         async with self._locked():
             head = await self._fetch()
@@ -71,7 +71,7 @@ class GitWriter:
             raise push_errors.explained(error, self._settings, "fetch") from error
         return (await self._copy.local("rev-parse", "--verify", FETCHED)).strip()
 
-    async def _edited(self, head: str, editor: rules.BulkEditor) -> str | None:
+    async def _edited(self, head: str, editor: BulkEditor) -> str | None:
         """Return a new commit whose only parent is ``head``."""
         folder = self._settings.path or ""
         source = git_tree.GitSource(repository=self._copy.repository, path=folder, revision=head)

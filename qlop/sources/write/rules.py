@@ -1,9 +1,8 @@
 """Say which files qlop may write, and what a person can do if it can't."""
 
-from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
-from qlop.model.desired.manifest_edit import Editor, ManifestEdit, WriteError
+from qlop.model.desired.manifest_edit import BulkEditor, Editor, ManifestEdit, WriteError
 from qlop.model.desired.manifest_files import (
     MAX_FILE_BYTES,
     PROVISION_FOLDER,
@@ -12,9 +11,6 @@ from qlop.model.desired.manifest_files import (
 )
 from qlop.model.messages.remedy import command
 from qlop.sources import files
-
-BulkEditor = Callable[[SourceTree], Awaitable[Sequence[ManifestEdit]]]
-"""Returns the edits of several files. Only a person's command uses this, never the daemon."""
 
 ATTEMPTS: Final = 5
 """How often an edit is made if others write first."""

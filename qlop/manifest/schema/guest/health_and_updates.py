@@ -10,6 +10,8 @@ from qlop.manifest.schema.secrets import Header
 from qlop.manifest.schema.values import field_types, value_formats
 from qlop.model.guest.protocols import PROTOCOLS, Protocol
 
+MAX_CHECKS = 50
+"""Checks of one guest."""
 _STATUS_PATTERN = r"^[1-5]\d\d-[1-5]\d\d$"
 
 

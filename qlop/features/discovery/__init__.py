@@ -1,0 +1,1 @@
+"""Find the applications of guests, and propose health checks for them."""

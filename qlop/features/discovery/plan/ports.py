@@ -1,0 +1,60 @@
+"""List the ports that ``qlop discover`` tries, each with its own protocol."""
+
+from dataclasses import replace
+from datetime import timedelta
+from typing import Final
+
+from qlop.model.guest.health import HttpCheck, NetworkCheck, ProtocolCheck, TcpCheck
+from qlop.model.guest.protocols import MYSQL_PORT, PROTOCOLS, Protocol
+
+NEVER_TRIED: Final = frozenset({515, 631, *range(9100, 9108), 104, 2761, 2762, 4242, 11112, 2575})
+"""A printer prints what it receives. A server for DICOM or HL7 can block, or process it."""
+MYSQL_CONNECT: Final = TcpCheck(port=MYSQL_PORT)
+"""Shows only that the port is open. It is never proposed, because MariaDB blocks its repetition."""
+
+_INTERVAL = timedelta(seconds=30)
+_START_PERIOD = timedelta(minutes=5)
+_LAST_CLIENT_ERROR = 499
+"""A server that demands a login, or has no page at ``/``, is alive."""
+
+
+def _protocol(protocol: Protocol, port: int = 0) -> ProtocolCheck:
+    port = port or PROTOCOLS[protocol].port
+    return ProtocolCheck(
+        protocol=protocol, port=port, interval=_INTERVAL, start_period=_START_PERIOD
+    )
+
+
+def _tls(port: int) -> tuple[NetworkCheck, ...]:
+    check = _protocol(Protocol.TLS, port)
+    return check, replace(check, verify=False)
+
+
+def _http(port: int, scheme: str = "http") -> tuple[NetworkCheck, ...]:
+    check = HttpCheck(port=port, scheme=scheme, interval=_INTERVAL, start_period=_START_PERIOD)
+    forms = check, replace(check, highest=_LAST_CLIENT_ERROR)
+    if scheme == "http":
+        return forms
+    return (*forms, *(replace(form, verify=False) for form in forms))
+
+
+_FORMS: Final = (
+    (_protocol(Protocol.SSH),),
+    (_protocol(Protocol.SMTP),),
+    (_protocol(Protocol.DNS),),
+    _http(80),
+    (_protocol(Protocol.IMAP),),
+    (_protocol(Protocol.LDAP),),
+    _http(443, "https"),
+    (_protocol(Protocol.SMB),),
+    _tls(636),
+    _tls(993),
+    (MYSQL_CONNECT,),
+    (_protocol(Protocol.RDP),),
+    (_protocol(Protocol.POSTGRES),),
+    (_protocol(Protocol.REDIS),),
+    _http(8080),
+    _http(8443, "https"),
+)
+WELL_KNOWN: Final = {forms[0].port: forms for forms in _FORMS}
+"""The checks for each port, from the strictest to the most tolerant one."""

@@ -1,0 +1,123 @@
+"""Make the list of what is probed, which a person sees before any probe."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from qlop.features.discovery.plan.addresses import SiteAddresses
+from qlop.features.discovery.plan.candidates import Candidate
+from qlop.features.discovery.plan.ports import NEVER_TRIED, WELL_KNOWN
+from qlop.model.desired.state import Desired
+from qlop.model.features.discovery import Remark, Scope, Target
+from qlop.model.guest.checks_file import ChecksEntry
+from qlop.model.guest.health import Check, NetworkCheck, QueryCheck, TcpCheck
+from qlop.model.guest.protocols import MYSQL_PORT
+from qlop.model.ids import VmId
+from qlop.model.messages.command_error import CommandError
+
+
+def scope_of(
+    groups: Sequence[Sequence[Candidate]],
+    site: SiteAddresses,
+    desired: Desired,
+    *,
+    address: str,
+    entries: Collection[ChecksEntry],
+    named: Collection[VmId],
+) -> Scope:
+    """Return the targets. ``named`` are the guests that the person has named.
+
+    Raises:
+        CommandError: if ``address`` can't be that of the one guest.
+    """
+    if address and (not named or sum(map(len, groups)) != 1):
+        raise CommandError(
+            "--address needs exactly one VM.", "qlop discover NAME --address ADDRESS"
+        )
+    in_use = {one.entry for one in site.guests.values()}
+    stale = {one.vmid: one for one in entries if one not in in_use and one.vmid in named}
+    targets, skipped = [], list[Remark]()
+    for group in groups:
+        target, remarks = _target(group, site, desired, address)
+        first = group[0]
+        if (old := stale.get(first.guest.vmid)) and not first.guest.template:
+            target = replace(target, replaces=old.name or "another guest")
+        if (target.places and (target.stated or trials(target))) or target.replaces:
+            targets.append(target)
+        if first.guest.vmid in named:
+            remarks = [replace(remark, is_expected=False) for remark in remarks]
+        elif first.guest.template or first.is_temporary or first.is_replaced:
+            continue
+        skipped += remarks
+    ports = {forms[0].port for one in targets if one.places for forms in trials(one)}
+    return Scope(
+        cluster=desired.cluster.name,
+        targets=tuple(targets),
+        ports=tuple(sorted(ports)),
+        skipped=tuple(skipped),
+    )
+
+
+def trials(target: Target) -> list[tuple[NetworkCheck, ...]]:
+    """Return the checks to try for each port that has none yet, the strictest first."""
+    taken = _ports(target.existing) | _ports(target.carried)
+    if any(isinstance(check, QueryCheck) for check in target.existing):
+        taken.add(MYSQL_PORT)
+    known = [forms for port, forms in WELL_KNOWN.items() if port not in taken]
+    return [*((check,) for check in target.carried), *known]
+
+
+def _target(
+    group: Sequence[Candidate], site: SiteAddresses, desired: Desired, address: str
+) -> tuple[Target, list[Remark]]:
+    target = _with_checks(group, desired)
+    if reasons := [(one, one.why_not_tried) for one in group if one.why_not_tried]:
+        remarks = [
+            Remark(label=one.identity.label, reason=why, is_expected=len(reasons) == len(group))
+            for one, why in reasons
+        ]
+        return target, remarks + _for_replicas(target)
+
+    stated = site.stated(group[0], address) if address else None
+    if stated is None and (carried := _carried_address(group)):
+        stated = site.stated(group[0], carried)
+    found = [site.places(one, stated.address if stated else "") for one in group]
+    remarks = [remark for _, own in found for remark in own]
+    shared = set.intersection(*({place.card for place in places} for places, _ in found))
+    if not shared:
+        return target, remarks + _for_replicas(target)
+    if "" not in shared or (stated and stated.address == group[0].fixed):
+        stated = None
+    places = tuple(place for places, _ in found for place in places if place.card in shared)
+    return replace(target, places=places, stated=stated), remarks
+
+
+def _with_checks(group: Sequence[Candidate], desired: Desired) -> Target:
+    first, guests = group[0], tuple(one.identity for one in group)
+    listed = first.entry.checks if first.entry else ()
+    if first.want is None:
+        return Target(guests=guests, existing=listed)
+    existing = desired.services[first.want.service].all_checks
+    taken = _ports(existing) | NEVER_TRIED
+    carried = (one for one in listed if one.port not in taken and not isinstance(one, TcpCheck))
+    return Target(
+        guests=guests, service=first.want.service, existing=existing, carried=(*carried,)
+    )
+
+
+def _carried_address(group: Sequence[Candidate]) -> str:
+    """Return the address that a VM has got in the file of checks, if its manifest lacks it."""
+    one = group[0]
+    if group[1:] or one.want is None or one.entry is None or one.fixed or not one.takes_address:
+        return ""
+    return one.entry.address
+
+
+def _for_replicas(target: Target) -> list[Remark]:
+    if not target.guests[1:]:
+        return []
+    reason = "A check must pass on all replicas, so none of them is probed."
+    return [Remark(label=target.label, reason=reason, is_expected=True)]
+
+
+def _ports(checks: Collection[Check]) -> set[int]:
+    return {check.port for check in checks if isinstance(check, NetworkCheck)}

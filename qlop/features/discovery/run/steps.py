@@ -1,0 +1,223 @@
+"""Do the steps of ``qlop discover``, in the daemon or in the command."""
+
+import asyncio
+import secrets
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+
+from qlop.features.discovery.plan import candidates, targets
+from qlop.features.discovery.plan.addresses import Reported, SiteAddresses
+from qlop.features.discovery.plan.candidates import Candidate
+from qlop.features.discovery.run import probes
+from qlop.features.discovery.run.listed import ListedChecks
+from qlop.manifest.export.health_items import item_of
+from qlop.manifest.yaml.positions import Yaml
+from qlop.model.desired.manifest_edit import WriteError
+from qlop.model.features.discovery import Identity, Probed, Proposal, Request, Scope, Written
+from qlop.model.guest.added_checks import AddedChecks, EditedManifest
+from qlop.model.ids import VmId
+from qlop.model.messages.command_error import CommandError
+from qlop.model.messages.text import sentence
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.reading import Known
+from qlop.ports import Clock, Prober, PveApi
+from qlop.pve.calls import read_calls
+from qlop.pve.parsers.parse_agent import parse_reported_addresses
+from qlop.pve.reads.api_reads import ask
+from qlop.pve.reads.node_addresses import NodeAddresses
+from qlop.text.json_value import Document
+
+PROBED_WITHIN = timedelta(minutes=15)
+"""An address that a guest has reported may belong to another machine after some time."""
+RUNS_KEPT = 20
+AGENTS_AT_ONCE = 4
+"""Each question to a silent agent blocks a worker of PVE for three seconds."""
+_AGAIN = "Begin again."
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Site:
+    """The cluster as it was last read, and the ways to it."""
+
+    source: PlanInput
+    plan: Plan | None
+    api: PveApi
+    prober: Prober
+    clock: Clock
+
+
+@dataclass(slots=True, kw_only=True)
+class _Run:
+    scope: Scope
+    at: datetime
+    probed: Probed | None = None
+
+
+@dataclass(slots=True, kw_only=True)
+class Steps:
+    """The ``Discovery``. It keeps the results between the steps, so no caller supplies them."""
+
+    site: Callable[[], AbstractAsyncContextManager[Site]]
+    file: ListedChecks
+    add_to_manifests: (
+        Callable[[Sequence[AddedChecks], str], Awaitable[Sequence[EditedManifest]]] | None
+    )
+    """Raises ``WriteError`` if it stores nothing. None if the caller edits the manifests."""
+    record: Callable[[str, Document], None]
+    """Writes to the audit trail."""
+    on_written: Callable[[], None]
+    _runs: dict[str, _Run] = field(default_factory=dict)
+    _probing: asyncio.Lock = field(default_factory=asyncio.Lock)
+    _writing: asyncio.Lock = field(default_factory=asyncio.Lock)
+
+    async def scope(self, request: Request, by: str) -> Scope:
+        """Return the addresses and ports. Nothing is probed."""
+        entries = await asyncio.to_thread(self.file.entries)
+        async with self.site() as site:
+            guests = candidates.all_of(site.source, entries)
+            named = candidates.named(request.names, guests, site.source, site.plan)
+            left = candidates.named(request.leave_out, guests, site.source, site.plan)
+            groups = [
+                group
+                for group in candidates.groups(named or guests, guests)
+                if not any(one.guest.vmid in left for one in group)
+            ]
+            tried = [one for group in groups for one in group if not one.why_not_tried]
+            scope = targets.scope_of(
+                groups,
+                await _addresses(site, guests, candidates.to_ask(tried, guests)),
+                site.source.desired,
+                address=request.address,
+                entries=entries,
+                named=named,
+            )
+        left_out = tuple(guests[vmid].identity for vmid in sorted(left))
+        if left_out and not request.dry_run:
+            await self._write_file({one: {"discover": False} for one in left_out}, site, (), by)
+        scope = replace(scope, run=secrets.token_hex(16), left_out=left_out)
+        self._runs[scope.run] = _Run(scope=scope, at=site.clock.now())
+        for old in [*self._runs][:-RUNS_KEPT]:
+            del self._runs[old]
+        return scope
+
+    async def probe(self, run: str, by: str) -> Probed:
+        """Probe the addresses of a scope, and no others."""
+        known = self._run(run)
+        async with self._probing, self.site() as site:
+            if known.probed is not None:
+                return known.probed
+            if abs(site.clock.now() - known.at) > PROBED_WITHIN:
+                raise CommandError("The list of addresses is too old. Nothing was probed.", _AGAIN)
+            scope = known.scope
+            guests = candidates.all_of(site.source, await asyncio.to_thread(self.file.entries))
+            for place in (place for target in scope.targets for place in target.places):
+                now = guests.get(place.guest.vmid)
+                if now is None or now.identity != place.guest or now.why_not_tried:
+                    message = f"Guest {place.guest.label} has changed. Nothing was probed."
+                    raise CommandError(message, _AGAIN)
+            addresses = [place.address for target in scope.targets for place in target.places]
+            self.record(
+                "ports-probed", {"by": by, "addresses": [*addresses], "ports": [*scope.ports]}
+            )
+            known.probed = await probes.probe(site.prober, scope.targets)
+            return known.probed
+
+    async def write(self, run: str, names: Sequence[str], by: str, *, manifests: bool) -> Written:
+        """Write the proposals for these guests. Without ``manifests``, the caller edits those."""
+        taken = _taken(self._run(run).probed, names)
+        async with self._writing, self.site() as site:
+            guests = candidates.all_of(site.source, await asyncio.to_thread(self.file.entries))
+            for proposal in taken:
+                _refuse_changed(proposal, guests)
+            unmanaged = [one for one in taken if not one.target.service]
+            changes = {one.target.guests[0]: _entry_values(one, guests) for one in unmanaged}
+            changes = {guest: values for guest, values in changes.items() if values}
+            replaced = [one.target.guests[0] for one in taken if one.target.replaces]
+            if changes or replaced:
+                await self._write_file(changes, site, [one.vmid for one in replaced], by)
+        listed = tuple(one.label for one in dict.fromkeys((*changes, *replaced)))
+        written = Written(file=str(self.file.path), listed=listed)
+
+        added = tuple(_added(one) for one in taken if one.target.service)
+        added = tuple(one for one in added if one.items or one.stated)
+        if not (added and manifests and self.add_to_manifests):
+            return replace(written, unwritten=added)
+        try:
+            return replace(written, patches=tuple(await self.add_to_manifests(added, by)))
+        except WriteError as error:
+            refusal = " ".join(sentence(text) for text in (str(error), error.hint) if text)
+            return replace(written, unwritten=added, refusal=refusal)
+
+    def _run(self, run: str) -> _Run:
+        if run not in self._runs:
+            raise CommandError("The daemon has restarted, or has forgotten this run.", _AGAIN)
+        return self._runs[run]
+
+    async def _write_file(
+        self,
+        changes: Mapping[Identity, Mapping[str, Yaml]],
+        site: Site,
+        replaced: Sequence[VmId],
+        by: str,
+    ) -> None:
+        await asyncio.to_thread(self.file.write, changes, site.source.observed.guests, replaced)
+        vmids = sorted({*replaced, *(one.vmid for one in changes)})
+        self.record("checks-written", {"by": by, "file": str(self.file.path), "vmids": [*vmids]})
+        self.on_written()
+
+
+async def _addresses(
+    site: Site, guests: Mapping[VmId, Candidate], asked: Sequence[ObservedGuest]
+) -> SiteAddresses:
+    of_nodes = await NodeAddresses(site.api, site.clock).read()
+    if not isinstance(of_nodes, Known):
+        raise CommandError(
+            sentence(f"Nothing is probed, because {of_nodes.reason}"), "qlop doctor"
+        )
+    turns = asyncio.Semaphore(AGENTS_AT_ONCE)
+
+    async def read(guest: ObservedGuest) -> tuple[VmId, Reported]:
+        call = read_calls.guest_interfaces(guest.kind, guest.node, guest.vmid)
+        async with turns:
+            found = await ask(
+                site.api, call, lambda data: parse_reported_addresses(guest.kind, data)
+            )
+        return guest.vmid, found
+
+    reported = dict(await asyncio.gather(*map(read, asked)))
+    return SiteAddresses(guests=guests, reported=reported, of_nodes=of_nodes.value)
+
+
+def _taken(probed: Probed | None, names: Sequence[str]) -> list[Proposal]:
+    offered = [one for one in probed.proposals if one.is_new] if probed else []
+    for name in names:
+        if not any(one.target.is_called(name) for one in offered):
+            raise CommandError(f"No check was proposed for {name}. Nothing was written.")
+    return [one for one in offered if any(map(one.target.is_called, names))]
+
+
+def _refuse_changed(proposal: Proposal, guests: Mapping[VmId, Candidate]) -> None:
+    """Refuse checks for a guest that was replaced, adopted or released since the probes."""
+    for guest in proposal.target.guests:
+        now = guests.get(guest.vmid)
+        service = now.want.service if now and now.want else ""
+        if now is None or now.identity != guest or service != proposal.target.service:
+            raise CommandError(f"Guest {guest.label} has changed. Nothing was written.", _AGAIN)
+
+
+def _entry_values(proposal: Proposal, guests: Mapping[VmId, Candidate]) -> dict[str, Yaml]:
+    """Return what an entry lacks. Another person may have taken the same proposal."""
+    entry, stated = guests[proposal.target.guests[0].vmid].entry, proposal.target.stated
+    ports = {check.port for check in entry.checks} if entry else set()
+    values: dict[str, Yaml] = {"address": stated.address} if stated else {}
+    if checks := [check for check in proposal.checks if check.port not in ports]:
+        values["health"] = [item_of(check) for check in checks]
+    return values
+
+
+def _added(proposal: Proposal) -> AddedChecks:
+    items = tuple(item_of(check, report_only=True) for check in proposal.checks)
+    return AddedChecks(service=proposal.target.service, items=items, stated=proposal.target.stated)

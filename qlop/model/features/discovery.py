@@ -1,0 +1,151 @@
+"""Describe the three steps of ``qlop discover``: list the addresses, probe them, write checks."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Protocol
+
+from qlop.model.guest.added_checks import AddedChecks, EditedManifest, StatedAddress
+from qlop.model.guest.health import Check, NetworkCheck, proves_application
+from qlop.model.ids import VmId
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Request:
+    """What a person asks for. No ``names`` mean all guests."""
+
+    names: tuple[str, ...] = ()
+    address: str = ""
+    """The address of the one named VM, with or without its prefix."""
+    leave_out: tuple[str, ...] = ()
+    dry_run: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Identity:
+    """A guest, as the file of checks names it."""
+
+    vmid: VmId
+    name: str
+    hardware_id: str
+
+    @property
+    def label(self) -> str:
+        """Return its name for people."""
+        return f"{self.name} ({self.vmid})"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Place:
+    """An address that is probed. ``card`` is empty for the address that checks use by default."""
+
+    guest: Identity
+    card: str
+    address: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Target:
+    """An unmanaged guest, or a service with all its replicas."""
+
+    guests: tuple[Identity, ...]
+    service: str = ""
+    places: tuple[Place, ...] = ()
+    existing: tuple[Check, ...] = ()
+    carried: tuple[NetworkCheck, ...] = ()
+    """Checks from the time before its adoption, which its manifest lacks."""
+    stated: StatedAddress | None = None
+    """An address that is not stored yet."""
+    replaces: str = ""
+    """The name in an entry that an earlier guest with this VMID has left."""
+
+    @property
+    def label(self) -> str:
+        """Return its name for people."""
+        return self.service if self.guests[1:] else self.guests[0].label
+
+    @property
+    def word(self) -> str:
+        """Return a name for commands that means no other guest."""
+        return self.service or str(self.guests[0].vmid)
+
+    def is_called(self, text: str) -> bool:
+        """Return whether a name or a VMID means this target."""
+        names = [name for one in self.guests for name in (one.name, str(one.vmid))]
+        return text.casefold() in {name.casefold() for name in (self.service, *names) if name}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Remark:
+    """Why a guest, or one of its ports, gets no check."""
+
+    label: str
+    reason: str
+    remedy: str = ""
+    is_expected: bool = False
+    """Nobody misses a check here: the guest is stopped, or a person has left it out."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Scope:
+    """What would be probed. ``run`` names it in the next steps."""
+
+    run: str = ""
+    cluster: str
+    targets: tuple[Target, ...]
+    ports: tuple[int, ...]
+    skipped: tuple[Remark, ...] = ()
+    left_out: tuple[Identity, ...] = ()
+    """The guests that this request leaves out."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Proposal:
+    """The new checks that a target passes."""
+
+    target: Target
+    checks: tuple[NetworkCheck, ...]
+
+    @property
+    def is_new(self) -> bool:
+        """Return whether there is something to write."""
+        return bool(self.checks or self.target.stated or self.target.replaces)
+
+    @property
+    def proves_only_system(self) -> bool:
+        """Return whether the target has checks with this, but none of an application."""
+        checks = (*self.target.existing, *self.checks)
+        return bool(checks) and not any(map(proves_application, checks))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Probed:
+    """The result of the probes."""
+
+    proposals: tuple[Proposal, ...]
+    remarks: tuple[Remark, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Written:
+    """What has become of the proposals that a person took."""
+
+    file: str = ""
+    listed: tuple[str, ...] = ()
+    """The guests whose entries in ``file`` were written."""
+    patches: tuple[EditedManifest, ...] = ()
+    unwritten: tuple[AddedChecks, ...] = ()
+    """What this qlop may not write into the manifests, because of ``refusal``."""
+    refusal: str = ""
+
+
+class Discovery(Protocol):
+    """Does the steps. Each raises ``CommandError`` if it is not possible."""
+
+    async def scope(self, request: Request, by: str) -> Scope:
+        """Return the addresses and ports. Nothing is probed."""
+
+    async def probe(self, run: str, by: str) -> Probed:
+        """Probe the addresses of a scope, and no others."""
+
+    async def write(self, run: str, names: Sequence[str], by: str, *, manifests: bool) -> Written:
+        """Write the proposals for these guests. Without ``manifests``, the caller edits those."""

@@ -1,0 +1,41 @@
+"""Describe the health checks that are added to the manifest of a service."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StatedAddress:
+    """The address of a VM that can't report it."""
+
+    slot: str
+    address: str
+    prefix: int
+
+    @property
+    def with_prefix(self) -> str:
+        """Return the address as a manifest has it."""
+        return f"{self.address}/{self.prefix}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AddedChecks:
+    """New items for ``health``, and perhaps the address that they need."""
+
+    service: str
+    items: tuple[Mapping[str, object], ...]
+    stated: StatedAddress | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EditedManifest:
+    """The new content of the file of a service. With a ``problem``, the file stays as it is."""
+
+    service: str
+    file: str = ""
+    content: bytes = field(default=b"", repr=False)
+    diff: str = ""
+    """Empty if nothing changes."""
+    problem: str = ""
+    notes: tuple[str, ...] = ()
+    commit: str = ""

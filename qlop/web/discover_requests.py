@@ -1,0 +1,28 @@
+"""Answer ``/discover``, where the command and the page find health checks for guests."""
+
+from aiohttp import web
+
+from qlop.features.discovery.run import requests
+from qlop.model.messages.command_error import CommandError
+from qlop.model.status.view import Control
+from qlop.web.authorization import Caller
+from qlop.web.bodies import document_answer, sent_json, text_answer
+from qlop.web.page import FindCaller
+
+
+def route(control: Control, find_caller: FindCaller) -> web.RouteDef:
+    """Return the route. Like each POST, it is only for operators."""
+
+    async def answer(request: web.Request) -> web.Response:
+        caller = await find_caller(request)
+        if not isinstance(caller, Caller) or not caller.name:
+            return text_answer("This requires a token with a name: `qlop token`.\n", 403)
+        try:
+            found = await requests.answer(control.discovery, await sent_json(request), caller.name)
+        except ValueError as error:
+            return text_answer(f"This request is not valid: {error}\n", 400)
+        except CommandError as error:
+            return document_answer(request, {"error": str(error), "remedy": error.remedy}, [])
+        return document_answer(request, *found)
+
+    return web.post("/discover", answer)
