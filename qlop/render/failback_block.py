@@ -3,7 +3,8 @@
 The rules of ``move_block`` apply. ``guest`` selects the guest for the functions after it, and fails
 if that is no longer the one of the plan. PVE's digest is the SHA-1 of the configuration file.
 PVE HA leaves the state ``error`` only through ``disabled``, and acts every ten seconds. A running
-replication holds the lock that a migration needs. pvesh ends with 0 also if its task fails.
+replication holds the lock that a migration needs, and a new job begins within a minute.
+pvesh ends with 0 also if its task fails.
 """
 
 import re
@@ -45,8 +46,11 @@ unused() { grep -qxF "$1: $2" $file || return 0; has $at $2 || { free $node $2 &
 ha() { ha-manager set $1 --state $2 && sleep 30; }
 home() { check; mv $file /etc/pve/nodes/$node/$folder/; }
 discard() { pvesh delete $api && [ ! -e $file ] || no "still exists."; }
-copying() { pvesh get /nodes/$at/replication --guest $id --output-format json | grep -q '"pid"'; }
-migrate() { while copying; do sleep 5; done; pvesh create $api/migrate --target $node "$@"; }
+job() { pvesh get /nodes/$at/replication --guest $id --output-format json | grep -qE "$1"; }
+migrate() {
+  for try in {1..15}; do job '"last_try": *0[,}]' && sleep 5 || break; done
+  while job '"pid"'; do sleep 5; done; pvesh create $api/migrate --target $node "$@"
+}
 arrived() {
   for try in {1..60}; do
     while grep -qsx 'lock: migrate' /etc/pve/nodes/*/$folder/$id.conf; do sleep 5; done
