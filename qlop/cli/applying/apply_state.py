@@ -45,6 +45,8 @@ def judge(result: CycleResult, *, quiet_for: timedelta) -> ApplyState:
         return ApplyState.CONVERGED
     if any(_is_on_trial(subject) for subject in subjects):
         return ApplyState.WORKING  # A trial always ends: the change is kept or undone.
+    if may_wait and any(planned.awaits_checks for planned in result.plan.on_guests):
+        return ApplyState.WORKING  # The deletion of a snapshot waits for one more check.
     failures = final_failures(result)
     waiting = [
         subject
