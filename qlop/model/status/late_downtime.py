@@ -10,6 +10,7 @@ from datetime import UTC, date, datetime, time, timedelta
 from zoneinfo import ZoneInfo
 
 from qlop.model.desired.state import Desired
+from qlop.model.history.incident import Incident, IncidentKind
 from qlop.model.ids import ServiceName
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.service_uptime import ServiceState, ServiceUptime, uptime_name
@@ -52,6 +53,21 @@ class RecentCounts:
             for counted in self._counts:
                 if since < counted.ended_at and counted.began_at < until:
                     _count_as_down(uptime, counted, name)
+        for boot in status.incidents:
+            if boot.kind is IncidentKind.UNCLEAN_BOOT and status.at - boot.at <= CORRECTED_FOR:
+                self._count_boot(uptime, boot, status, desired)
+
+    def _count_boot(
+        self, uptime: ServiceUptime, boot: Incident, status: Status, desired: Desired
+    ) -> None:
+        """Count a reset that was over before qlop had judged the node. Its guests were unknown."""
+        own = (guest for guest in GuestRecords(status) if guest.node == boot.node)
+        names = {_counted_as(guest, desired) for guest in own}
+        for counted in self._counts:
+            if boot.at < counted.ended_at and counted.began_at < (boot.ended_at or boot.at):
+                for name in counted.not_up.get(ServiceState.UNKNOWN, ()):
+                    if name in names:
+                        _count_as_down(uptime, counted, name)
 
 
 def count_blackouts(uptime: ServiceUptime, status: Status, desired: Desired) -> None:
