@@ -36,6 +36,7 @@ PARTS = {
     "first_cycle": "the first cycle, against the same reads done bare",
     "git": "git push to commit in force, with a webhook",
     "health": "health checks of 3,000 guests every 10 s, and restarts of hung services",
+    "health_peer": "CPU time of 2,500 health checks, against Debian's blackbox exporter",
     "images": "unpacking and uploading a 4 GiB image, against `xz -dc | curl`",
     "makespan": "creating guests, in simulated time",
     "manifests": "memory of the largest manifests that are accepted",

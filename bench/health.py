@@ -64,14 +64,15 @@ class HealthFigures:
 def measure() -> dict[str, Any]:
     """Return the figures."""
     with _server() as port:
-        checks_per_s, cpu_share = asyncio.run(_checks(port))
+        watched = site((HttpCheck(port=port, interval=INTERVAL),), GUESTS)
+        checks_per_s, cpu_s = asyncio.run(run_checks(*watched, MEASURED_S))
     resident_mb = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
     delays, quick = _percentiles(()), _percentiles(QUICK)
     return asdict(
         HealthFigures(
             guests=GUESTS,
             checks_per_s=checks_per_s,
-            cpu_share=cpu_share,
+            cpu_share=cpu_s * GUESTS / INTERVAL.total_seconds(),
             resident_mb=resident_mb,
             restart_p50_s=delays[49],
             restart_p99_s=delays[98],
@@ -81,17 +82,16 @@ def measure() -> dict[str, Any]:
     )
 
 
-async def _checks(port: int) -> tuple[float, float]:
-    """Return how many checks run in a second, and the share of a core that they need."""
+async def run_checks(desired: Desired, observed: Observed, seconds: float) -> tuple[float, float]:
+    """Return how many checks the monitor runs in a second, and the CPU seconds of one."""
     prober = _CountingProber()
     monitor = HealthMonitor(_no_api(), prober, SystemClock())
-    desired, observed = _site(port)
     monitor.health(desired, observed)
     running = asyncio.create_task(monitor.run())
     await asyncio.sleep(INTERVAL.total_seconds() * 1.5)
     gc.collect()
     before, cpu, began = prober.count, time.process_time(), time.perf_counter()
-    while time.perf_counter() - began < MEASURED_S:
+    while time.perf_counter() - began < seconds:
         await asyncio.sleep(INTERVAL.total_seconds() / 2)
         monitor.health(desired, observed)
     took = time.perf_counter() - began
@@ -103,7 +103,7 @@ async def _checks(port: int) -> tuple[float, float]:
     health = monitor.health(desired, observed)
     bad = [vmid for vmid, found in health.items() if found.condition is not Condition.HEALTHY]
     assert not bad, f"{len(bad)} guests are not healthy"
-    return checks / took, used / checks * GUESTS / INTERVAL.total_seconds()
+    return checks / took, used / checks
 
 
 class _CountingProber(NetworkProber):
@@ -122,22 +122,23 @@ def _no_api() -> Any:
     return None
 
 
-def _site(port: int) -> tuple[Desired, Observed]:
-    """Return guests with one HTTP check each, all at addresses of this machine."""
+def site(
+    checks: tuple[NetworkCheck, ...], count: int, address: str = ""
+) -> tuple[Desired, Observed]:
+    """Return guests with these checks. Without ``address``, each has its own on this machine."""
     wants, guests = [], []
-    for number in range(1, GUESTS + 1):
+    for number in range(1, count + 1):
         vmid = 10000 + number
-        wants.append(_want(number))
+        wants.append(_want(number, address))
         guests.append(b.guest(vmid, config=b.config(b.mark("web", number, vmid))))
     desired = b.desired(*wants)
-    checks = (HttpCheck(port=port, interval=INTERVAL),)
     services = {name: replace(found, checks=checks) for name, found in desired.services.items()}
     return replace(desired, services=services), b.observed(*guests)
 
 
-def _want(number: int) -> DesiredGuest:
+def _want(number: int, address: str) -> DesiredGuest:
     high, low = divmod(number, 250)
-    address = f"127.1.{high}.{low + 1}/8"
+    address = f"{address}/8" if address else f"127.1.{high}.{low + 1}/8"
     return replace(
         b.desired_guest(
             index=number, name=f"web-{number}", options={"ipconfig0": {"ip": address}}

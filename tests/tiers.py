@@ -39,7 +39,7 @@ REAL_BUT_SAMPLED = ("laws/incidents/",)
 COSTLY = (
     "accept/", "contract/", "dates/", "guides/", "laws/", "moving_in/", "packaging/",
     "real_guests/", "e2e/test_dumps", "e2e/test_frozen_database", "e2e/test_killed", "e2e/test_prepare",
-    "page/test_screenshots", "pvesim/broken_rules/", "formats/", "shards/test_table",
+    "page/test_screenshots", "pvesim/broken_rules/", "formats/", "shards/test_table", "protocols/",
     "features/balancer/", "features/drain/", "features/dumps/", "features/firewall/",
     "features/gateways/", "features/images/", "features/load_tests/", "features/software/",
 )  # fmt: skip

@@ -60,6 +60,7 @@ SUITES = {
         "real-guests": ("real_guests/",),
         "packaging": ("packaging/",),
         "guides": ("guides/",),
+        "protocols": ("protocols/",),
         "dumps": ("features/dumps/",),
         "databases": ("features/dumps/zoo/", "moving_in/"),
         "gateways": ("features/balancer/", "features/firewall/", "features/gateways/"),

@@ -1,7 +1,7 @@
 """Run health checks inside a VM, for guests that only this VM can reach.
 
-The guest agent of the VM starts ``curl``. For both kinds of check, its report shows whether there
-was a connection, and the status of the answer.
+The guest agent of the VM starts ``curl``. Its report shows whether there was a connection, and
+the status of the answer. curl speaks few of the protocols, so a ``ProtocolCheck`` only connects.
 """
 
 from datetime import timedelta
@@ -9,21 +9,30 @@ from datetime import timedelta
 from typing_extensions import override
 
 from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply
+from qlop.model.guest.http_answers import PAGE_MAX, missing_text
 from qlop.model.ids import NodeName, VmId
 from qlop.ports import Clock, CommandResult, PortError, Prober, PveApi
 from qlop.pve.reads import guest_agent
 
 POLL = timedelta(seconds=0.5)
 
-_SCRIPT = """\
+_AS_GATEWAY = """\
 if [ -n "$1" ]; then
   card=$(ls /sys/class/net | grep -v '^lo$' | head -n 1)
   ip address replace "$1" dev "$card"
 fi
 shift
-exec curl "$@"
 """
 """Takes the address of the gateway, because guests answer to other networks only through it."""
+_SCRIPT = f'{_AS_GATEWAY}exec curl "$@"\n'
+_SEARCH = f"""{_AS_GATEWAY}\
+text=$1
+shift
+curl "$@" | head -c {PAGE_MAX} | tr '\\n' '\\001' | LC_ALL=C grep -qF -e "$text"
+"""
+"""Succeeds if the page has the text, and keeps the page in the VM. grep needs both in one line."""
+_REPORT = "%{http_code} %{time_connect}"
+_GREP_FINDS_NOTHING = 1
 
 
 class GuestProber(Prober):
@@ -39,9 +48,11 @@ class GuestProber(Prober):
 
     @override
     async def probe(self, address: str, check: NetworkCheck) -> Answer:
-        words = command(address, check)
+        script, words = _SCRIPT, command(address, check)
+        if text := _wanted_text(check):
+            script, words = _SEARCH, (text.replace("\n", "\x01"), *words)
         try:
-            ended = await self._run(("/bin/sh", "-c", _SCRIPT, "sh", self._gateway, *words), check)
+            ended = await self._run(("/bin/sh", "-c", script, "sh", self._gateway, *words), check)
         except PortError as error:
             text = f"guest {self._runner[1]} can't run the check: {error}"
             return Answer(reply=Reply.NOT_SENT, text=text)
@@ -84,6 +95,10 @@ def header_lines(check: NetworkCheck) -> str:
     return "".join(f"{name}: {value}\n" for name, value in headers)
 
 
+def _wanted_text(check: NetworkCheck) -> str:
+    return check.contains if isinstance(check, HttpCheck) else ""
+
+
 def command(address: str, check: NetworkCheck) -> tuple[str, ...]:
     """Return the options of ``curl`` for a check."""
     host = f"[{address}]" if ":" in address else address
@@ -92,11 +107,11 @@ def command(address: str, check: NetworkCheck) -> tuple[str, ...]:
         "--silent",
         "--show-error",
         "--output",
-        "/dev/null",
+        "-" if _wanted_text(check) else "/dev/null",
         "--max-time",
         limit,
     )
-    report = ("--write-out", "%{http_code} %{time_connect}")
+    report = ("--write-out", f"%{{stderr}}\\n{_REPORT}" if _wanted_text(check) else _REPORT)
     if not isinstance(check, HttpCheck):
         return (*common, *report, "--http0.9", f"http://{host}:{check.port}/")
     if check.headers:
@@ -111,8 +126,11 @@ def command(address: str, check: NetworkCheck) -> tuple[str, ...]:
 
 def answer_of(address: str, check: NetworkCheck, ended: CommandResult) -> Answer:
     """Return the result of a check from the report of ``curl``."""
-    status, _, connected = ended.output.strip().partition(" ")
-    reason = ended.errors.strip() or f"curl ended with status {ended.status}"
+    errors, report = ended.errors, ended.output
+    if _wanted_text(check):
+        errors, _, report = ended.errors.strip().rpartition("\n")
+    status, _, connected = report.strip().partition(" ")
+    reason = errors.strip() or f"curl ended with status {ended.status}"
     try:
         is_connected, code = float(connected) > 0, int(status)
     except ValueError:
@@ -121,7 +139,10 @@ def answer_of(address: str, check: NetworkCheck, ended: CommandResult) -> Answer
         return Answer(reply=Reply.SILENT, text=f"{address}:{check.port}: {reason}")
     if not isinstance(check, HttpCheck):
         return GOOD
-    if check.lowest <= code <= check.highest:
+    if not check.lowest <= code <= check.highest:
+        return Answer(reply=Reply.WRONG, text=f"{check.path} answers {code}" if code else reason)
+    if not check.contains or ended.status == 0:
         return GOOD
-    text = f"{check.path} answers {code}" if code else reason
-    return Answer(reply=Reply.WRONG, text=text)
+    if ended.status == _GREP_FINDS_NOTHING:
+        return Answer(reply=Reply.WRONG, text=missing_text(check))
+    return Answer(reply=Reply.NOT_SENT, text=f"the page could not be searched: {reason}")

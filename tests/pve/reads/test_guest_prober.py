@@ -1,12 +1,15 @@
 """Health checks that a program in another guest runs, with real connections."""
 
 import asyncio
+import contextlib
 from datetime import UTC, datetime, timedelta
 
 import pytest
 from typing_extensions import override
 
-from qlop.model.guest.health import Answer, HttpCheck, NetworkCheck, Reply, TcpCheck
+from qlop.model.guest.health import Answer, HttpCheck, NetworkCheck, ProtocolCheck, Reply, TcpCheck
+from qlop.model.guest.http_answers import PAGE_MAX
+from qlop.model.guest.protocols import Protocol
 from qlop.model.ids import NodeName, VmId
 from qlop.ports import Clock, ErrorKind, Json, PortError, PveApi, PveCall
 from qlop.pve.reads.guest_prober import GuestProber, command
@@ -117,3 +120,41 @@ def test_headers_reach_the_guest_but_not_the_process_list() -> None:
     assert asyncio.run(run()).reply is Reply.GOOD
     assert b"\r\nAuthorization: Bearer hush\r\n" in requests[0]
     assert "hush" not in " ".join(command(HOST, HttpCheck(port=80, headers=headers)))
+
+
+@pytest.mark.parametrize(
+    ("page", "text", "reply"),
+    [
+        pytest.param("<p>Selamat datang</p>", "Selamat datang", Reply.GOOD, id="found"),
+        pytest.param("hush", "Selamat datang", Reply.WRONG, id="missing"),
+        pytest.param("a -v $(x) .*", "-v $(x) .*", Reply.GOOD, id="text-stays-text"),
+        pytest.param("one\ntwo", "one\ntwo", Reply.GOOD, id="two-lines"),
+        pytest.param("one\nhush", "one\ntwo", Reply.WRONG, id="one-of-two-lines"),
+        pytest.param("end" + "x" * 2 * PAGE_MAX, "end", Reply.GOOD, id="long-page"),
+        pytest.param("x" * PAGE_MAX + "end", "end", Reply.WRONG, id="beyond-the-limit"),
+    ],
+)
+async def test_page_is_searched_inside_the_guest(page: str, text: str, reply: Reply) -> None:
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with contextlib.suppress(ConnectionError):
+            await answering(f"HTTP/1.0 200 OK\r\n\r\n{page}")(reader, writer)
+
+    async with serving(serve) as port:
+        answer = await ask(HttpCheck(port=port, contains=text))
+
+    assert answer.reply is reply
+    assert "hush" not in answer.text
+
+
+async def test_page_of_a_closed_port_is_silent() -> None:
+    async with serving(answering("")) as port:
+        pass
+
+    assert (await ask(HttpCheck(port=port, contains="x"))).reply is Reply.SILENT
+
+
+async def test_protocol_check_needs_only_a_connection() -> None:
+    async with serving(answering("")) as port:
+        answer = await ask(ProtocolCheck(protocol=Protocol.POSTGRES, port=port))
+
+    assert answer.reply is Reply.GOOD

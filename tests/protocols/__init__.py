@@ -1,0 +1,1 @@
+"""Health checks against the real servers of Debian."""
