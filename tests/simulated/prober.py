@@ -24,6 +24,7 @@ from qlop.model.guest.health import (
     Reply,
     TcpCheck,
 )
+from qlop.model.guest.http_answers import missing_text
 from qlop.ports import Clock, Prober, PveCall
 from tests.simulated.mirrors import SimMirrors
 
@@ -61,7 +62,7 @@ class SimProber(Prober):
         if isinstance(accepted, int):
             # The stories have one text for both errors.
             is_exact = guest is not None and units.has_protocols(world, guest)
-            why = os.strerror(accepted) if is_exact else "connection refused"
+            why = os.strerror(accepted).lower() if is_exact else "connection refused"
             return Answer(
                 reply=Reply.SILENT, text=f"{address}:{check.port}: {why}", errno=accepted
             )
@@ -72,8 +73,13 @@ class SimProber(Prober):
                 await asyncio.get_running_loop().create_future()
             await self._clock.sleep(timedelta(seconds=accepted.served.delay_s))
         elif _is_silent(accepted, check):
-            await self._clock.sleep(0.9 * check.timeout)
-            return Answer(reply=Reply.SILENT, text="no answer", has_connected=True)
+            await self._clock.sleep(0.96 * check.timeout)
+            text = (
+                f"accepts connections, but does not answer in {check.timeout.total_seconds():g} s"
+            )
+            return Answer(
+                reply=Reply.SILENT, text=f"{address}:{check.port} {text}", has_connected=True
+            )
         return _answer(accepted, check)
 
 
@@ -85,6 +91,8 @@ def _is_silent(accepted: Accepted, check: HttpCheck | ProtocolCheck) -> bool:
     """Return whether the server does not work, or waits for words that the client never sends."""
     if accepted.served.status is None or accepted.served.delay_s or accepted.protocol in _MUTE:
         return True
+    if _spoken(check) is Protocol.SSH and accepted.protocol in _GREETING:
+        return accepted.protocol is not Protocol.SSH  # Other lines may precede its banner.
     return _spoken(check) in _GREETING and accepted.protocol not in {*_GREETING, None}
 
 
@@ -104,7 +112,7 @@ def _answer(accepted: Accepted, check: HttpCheck | ProtocolCheck) -> Answer:
     elif not check.lowest <= status <= check.highest:
         fault = f"{check.path} answers {status}"
     elif check.contains not in (accepted.page if status == 200 else ""):
-        fault = f"{check.path} lacks the text"
+        fault = missing_text(check)
     return Answer(reply=Reply.WRONG if fault else Reply.GOOD, text=fault, certificate=certificate)
 
 
