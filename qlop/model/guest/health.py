@@ -15,6 +15,8 @@ from qlop.model.secrets.secret import SecretRef
 
 RUNNING = "running"
 """The name of the check that only reads the power. A hung VM passes it."""
+LASTING = timedelta(seconds=90)
+"""An ordinary reboot from inside a guest is over after this time."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -233,6 +235,8 @@ class CheckState:
     """It has ``reportOnly``, or its guest is unmanaged."""
     is_refused: bool = False
     """At its last attempt, the guest has refused the connection or has answered wrongly."""
+    is_lasting: bool = False
+    """It only reports, and each attempt has failed for at least ``LASTING``."""
     certificate: Certificate | None = None
     """The last certificate that the server has shown."""
 
@@ -274,6 +278,11 @@ class Health:
     def failed(self) -> list[CheckState]:
         """Return the checks that have failed."""
         return [state for state in self.checks if state.condition is Condition.UNHEALTHY]
+
+    @property
+    def failed_for(self) -> timedelta:
+        """Return for how long a check that only reports is known to have failed, at least."""
+        return LASTING if any(state.is_lasting for state in self.failed) else timedelta()
 
     @property
     def passing(self) -> list[CheckState]:

@@ -55,6 +55,7 @@ def network_outages(status: Status) -> list[Outage]:
             " Their users may be cut off, or only qlop.",
             remedy="Check the switch, the router and the firewall of this network.",
             since=min(one.health.since for one in silent if one.health),
+            failed_for=max(one.health.failed_for for one in silent if one.health),
         )
         for network, silent in sorted(guests.items())
     ]

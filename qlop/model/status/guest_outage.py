@@ -82,7 +82,7 @@ def _with_health(outage: Outage, health: Health) -> Outage:
     detail = health.message
     if health.condition is Condition.UNKNOWN:
         detail = f"It has failed a check, and its health is now unknown: {detail}"
-    return replace(outage, detail=detail, since=health.since)
+    return replace(outage, detail=detail, since=health.since, failed_for=health.failed_for)
 
 
 def _shows_life(health: Health | None) -> bool:

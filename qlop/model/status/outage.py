@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from enum import Enum
 
 from qlop.model.ids import NodeName
@@ -67,6 +67,8 @@ class Outage:
     remedy: str = ""
     node: NodeName | None = None
     since: datetime | None = None
+    failed_for: timedelta = timedelta()
+    """For so long its checks have failed at least. This is part of the delay of its message."""
     follows_plan: bool = False
     """The remedy is that of the guest's hold, or says what qlop is about to do."""
 

@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 from qlop.model.addresses.cards import Card, network_text
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import (
+    LASTING,
     AgentCheck,
     Answer,
     Certificate,
@@ -95,6 +96,12 @@ class CheckedGuest:
     certificates: dict[int, Certificate] = field(default_factory=dict)
     cut_off: dict[int, str] = field(default_factory=dict)
     """The checks whose last answer is from the time in which their network was lost."""
+    still_silent: set[int] = field(default_factory=set)
+    """Those of them with one more silence. It may be from the moment when the network returned."""
+    failing_since: dict[int, datetime] = field(default_factory=dict)
+    """The time of the first of the failures in a row."""
+    lasting: set[int] = field(default_factory=set)
+    """The checks that only report, and have failed for longer than a reboot takes."""
     answered: tuple[datetime, timedelta] | None = None
     """The time and the validity of the answer that expires first. None before any answer."""
 
@@ -134,6 +141,7 @@ class CheckedGuest:
         self.found = self.answers_at = ""
         self.answers.clear()
         self.cut_off.clear()
+        self.lasting.clear()
         self.passed.clear()
         known: list[CheckProgress | None] = [*self.progress] or [None for _ in self.checks]
         self.progress = [check_state.begin(now, before, acted_at) for before in known]
@@ -169,6 +177,23 @@ class CheckedGuest:
         asked = sum(not isinstance(check, RunningCheck) for check in self.checks)
         return 0 < asked == len(self.passed)
 
+    def lasting_at(self, number: int) -> datetime | None:
+        """Return when one more attempt tells a failed check that only reports from a reboot."""
+        progress = self.progress[number]
+        has_failed = progress.condition is Condition.UNHEALTHY and progress.bad > 0
+        if number < self.deciding or not has_failed or number in self.lasting:
+            return None
+        return self.failing_since[number] + LASTING
+
+    def note_duration(self, number: int, asked_at: datetime) -> None:
+        """Note for how long a check has failed, after its progress has got the answer."""
+        progress = self.progress[number]
+        if progress.bad <= 1:
+            self.failing_since[number] = progress.answered_at
+            self.lasting.discard(number)
+        elif (lasting_at := self.lasting_at(number)) and asked_at >= lasting_at:
+            self.lasting.add(number)
+
     def shown(self, number: int) -> tuple[object, ...]:
         """Return what a new answer to a check can change in the health."""
         progress, answer = self.progress[number], self.answers.get(number)
@@ -177,13 +202,17 @@ class CheckedGuest:
             (progress.declined_for, progress.silent_for),
             answer and (answer.reply, answer.is_refusal, answer.has_arrived),
             self.certificates.get(number),
+            number in self.lasting,
             number in self.cut_off and progress.answered_at,
         )
 
     def note_answer(self, number: int, answer: Answer) -> None:
         """Remember the last answer to a check."""
         self.answers[number] = answer
-        self.cut_off.pop(number, None)
+        if answer.has_arrived or number in self.still_silent:
+            self.cut_off.pop(number, None)
+        elif number in self.cut_off:
+            self.still_silent.add(number)
         if answer.certificate is not None:
             self.certificates[number] = answer.certificate
         if answer.reply is Reply.GOOD:
@@ -228,6 +257,7 @@ class CheckedGuest:
             is_refused=isinstance(check, NetworkCheck)
             and answer is not None
             and answer.is_refusal,
+            is_lasting=number in self.lasting,
             certificate=self.certificates.get(number),
         )
 

@@ -8,7 +8,7 @@ blocks a worker of PVE for three seconds.
 import asyncio
 import heapq
 import itertools
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NoReturn
@@ -21,7 +21,6 @@ from qlop.model.guest.checks_file import ChecksEntry
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import (
     Answer,
-    Check,
     Condition,
     Health,
     Reply,
@@ -29,9 +28,9 @@ from qlop.model.guest.health import (
 )
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import AnyIntended, Intended, Outcome
-from qlop.model.ids import VmId
+from qlop.model.ids import Upid, VmId
 from qlop.model.observed.listed_checks import guests_of
-from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.orders.renames import Renamings
 from qlop.observer.health import ask, check_state, reach
 from qlop.observer.health.checked_guest import CheckedGuest
@@ -56,6 +55,7 @@ _CHANGING = frozenset(
 )
 """After these actions the last health of a guest is outdated."""
 
+_STARTS = frozenset({"qmstart", "vzstart"})
 _POLL_S = 0.05
 
 
@@ -107,6 +107,7 @@ class HealthMonitor:
         self._whole: Mapping[VmId, Health] = {}
         self._entries: tuple[ChecksEntry, ...] = ()
         self._listed: Mapping[VmId, ChecksEntry] = {}
+        self._starts: set[Upid] = set()
         self._stale = False
         self._source: tuple[Desired, Mapping[VmId, ObservedGuest]] | None = None
         self._renames: Renamings = ()
@@ -149,10 +150,20 @@ class HealthMonitor:
         """Return an observation with the health of all guests, also of those in ``entries``."""
         if entries is not self._entries:
             self._entries, self._source = entries, None
+        self._note_starts(observed.tasks)
         health = self.health(desired, observed, renames)
         return replace(
             observed, health=health, reported_health=self._whole, listed_checks=self._listed
         )
+
+    def _note_starts(self, tasks: Sequence[ObservedTask]) -> None:
+        """Begin the checks that only report again. PVE HA starts a guest between two cycles."""
+        starts = {task.upid: task.vmid for task in tasks if task.verb in _STARTS and task.vmid}
+        for upid in starts.keys() - self._starts:
+            checked = self._guests.get(starts[upid])
+            if checked is not None and not checked.deciding:
+                self._begin(checked)
+        self._starts = set(starts)
 
     def _unmanaged(self, desired: Desired, observed: Observed) -> Mapping[VmId, ChecksEntry]:
         found = guests_of(self._entries, observed.guests)
@@ -302,7 +313,7 @@ class HealthMonitor:
         return None
 
     async def _check(self, checked: CheckedGuest, number: int, turn: int) -> None:
-        check = checked.checks[number]
+        check, asked_at = checked.checks[number], self._clock.now()
         try:
             answer = await self._runner.ask(checked, check)
         except asyncio.CancelledError:
@@ -310,8 +321,10 @@ class HealthMonitor:
             raise
         if self._guests.get(checked.vmid) is not checked or checked.turn != turn:
             return  # The guest was started or changed in the meantime, so this answer is too old.
-        self._note_answer(checked, number, check, answer)
+        self._note_answer(checked, number, asked_at, answer)
         pause = check_state.pause_after(check, checked.progress[number])
+        if answer.reply is not Reply.NOT_SENT and (lasting_at := checked.lasting_at(number)):
+            pause = min(pause, lasting_at - self._clock.now())
         due = self._clock.now() + max(pause, timedelta(milliseconds=100))
         heapq.heappush(self._due, (due, checked.vmid, number, turn))
         self._is_changed.set()
@@ -325,11 +338,11 @@ class HealthMonitor:
             self._on_change()
 
     def _note_answer(
-        self, checked: CheckedGuest, number: int, check: Check, answer: Answer
+        self, checked: CheckedGuest, number: int, asked_at: datetime, answer: Answer
     ) -> None:
-        before = checked.progress[number]
+        check, before = checked.checks[number], checked.progress[number]
         after = check_state.fold(check, before, answer, self._clock.now())
-        was_shown = checked.shown(number)
+        was_shown, was_lasting = checked.shown(number), number in checked.lasting
         decides = number < checked.deciding
         checked.progress[number] = after
         was_confirmed = checked.is_confirmed
@@ -338,6 +351,7 @@ class HealthMonitor:
             self._may_have_worked_at[checked.vmid] = self._clock.now()
         if answer.reply is not Reply.NOT_SENT:
             checked.note_answers()
+            checked.note_duration(number, asked_at)
         if answer.reply is Reply.SILENT:
             checked.found = ""  # The guest may have another address now.
         self._stale |= checked.shown(number) != was_shown
@@ -349,6 +363,7 @@ class HealthMonitor:
             self._on_change()
         elif (
             before.is_awaited
+            or (number in checked.lasting) != was_lasting
             or checked.is_confirmed != was_confirmed
             or (checked.is_rechecked and after.is_in_doubt != before.is_in_doubt)
         ):

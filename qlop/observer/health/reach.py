@@ -44,7 +44,7 @@ def without_any_answer(health: Health) -> Health:
 
 
 def note_lost_networks(guests: Collection[CheckedGuest]) -> None:
-    """Mark the checks in each network from which no packet returns. A new answer ends a mark."""
+    """Mark the checks in each network from which no packet returns. New answers end a mark."""
     reached: set[str] = set()
     silent: Mapping[str, list[tuple[CheckedGuest, int]]] = defaultdict(list)
     for guest in filter(_is_asked_directly, guests):
@@ -62,6 +62,7 @@ def note_lost_networks(guests: Collection[CheckedGuest]) -> None:
             continue
         for guest, number in checks:
             guest.cut_off[number] = network
+            guest.still_silent.discard(number)
 
 
 def with_networks(guest: CheckedGuest, health: Health) -> Health:
