@@ -29,6 +29,7 @@ ALWAYS = (
     "sandbox/",
     "laws/convergence/test_edits.py",
     "laws/availability/test_stops.py",
+    "laws/incidents/test_checks.py::test_pinned_plays_keep_the_law[watched]",
     "laws/blindness/test_commands.py::test_each_recovery_command_is_tried",
 )
 """The gate has all tests in these places."""

@@ -4,6 +4,7 @@ import argparse
 
 from tests.faults.accidents import hospital
 from tests.faults.accidents.month_report import Variant
+from tests.laws.incidents.applications import Apps
 from tests.laws.incidents.month import MODES
 
 INHERITED = "inherited"
@@ -21,6 +22,12 @@ def parse(description: str, days: float) -> argparse.Namespace:
     names = [variant.name.lower() for variant in Variant]
     parser.add_argument("--variants", nargs="+", choices=[*names, *MODES])
     parser.add_argument("--awake", action="store_true", help="inherited: skip no calm hours")
+    parser.add_argument(
+        "--applications",
+        choices=[apps.value for apps in Apps],
+        default=Apps.NONE.value,
+        help="inherited: give the guests applications, with or without `qlop discover`",
+    )
     options = parser.parse_args()
     if options.site == INHERITED:
         names = [*MODES]

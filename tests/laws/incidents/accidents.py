@@ -7,12 +7,12 @@ from pvesim.guests import power
 from tests.inherited.full_setup import Pair
 from tests.laws.incidents.oracle import REBOOT_S
 from tests.laws.incidents.stage import Stage
-from tests.laws.incidents.truth import Cause, Fault
+from tests.laws.incidents.truth import Fault
 
 Names = Sequence[str]
 
 _STOP_S = 4 * 60
-_HANG_S = 10 * 60
+HANG_S = 10 * 60
 _BOOT_S = 12 * 60
 _EXCUSE_S = 30 * 60
 """So soon must people know of a stop, a hang, a failed boot, and a hang behind a task or a lock."""
@@ -20,25 +20,27 @@ _EXCUSE_S = 30 * 60
 
 def _stop(stage: Stage, names: Names, verb: str) -> None:
     for name in names:
-        stage.truth.causes[name] = Cause(name=verb, within_s=_STOP_S)
+        stage.expect_outage(name, verb, _STOP_S)
         stage.do(f"guest {{}} {verb}", name)
         stage.truth.note_crash(name)
 
 
 def _hang(stage: Stage, names: Names, within_s: float, verb: str = "hang") -> None:
     for name in names:
-        is_visible = stage.has_check(name) or (stage.has_agent(name) and verb != "crash-app")
-        stage.truth.causes[name] = Cause(name=verb, within_s=within_s if is_visible else None)
+        is_visible = stage.has_check(name) or stage.has_agent(name)
+        if verb.endswith("-app"):
+            is_visible = stage.has_check_of_application(name)
+        stage.expect_outage(name, verb, within_s, is_visible=is_visible)
     stage.do(f"guest {{}} {verb}", *names)
 
 
 def _mend(stage: Stage, names: Names) -> None:
     """Follow the printed remedies. Without one, a person looks at the console."""
-    broken = [name for name in names if not stage.truth.works(name)]
+    broken = [name for name in names if not stage.truth.has_booted(name)]
     advised = [name for name in broken if stage.follow_remedy(Fault.OUTAGE, name)]
-    stage.wait_while(lambda: not all(map(stage.truth.works, advised)), 120)
+    stage.wait_while(lambda: not all(map(stage.truth.has_booted, advised)), 120)
     for name in broken:
-        if stage.truth.works(name):
+        if stage.truth.has_booted(name):
             continue
         if name in advised:
             stage.oracle.object("remedy", f"the printed command has not mended {name}")
@@ -81,7 +83,7 @@ def crash_often(stage: Stage, names: Names) -> None:
 
 
 def hang(stage: Stage, names: Names, verb: str = "hang") -> None:
-    _hang(stage, names, _HANG_S, verb)
+    _hang(stage, names, HANG_S, verb)
     stage.await_alarms()
     _mend(stage, names)
 
@@ -97,7 +99,7 @@ def hang_at_boot(stage: Stage, names: Names) -> None:
 
 def hang_again_after_reset(stage: Stage, names: Names) -> None:
     names = _vms(stage, names)
-    _hang(stage, names, _HANG_S)
+    _hang(stage, names, HANG_S)
     stage.await_alarms()
     for name in names:
         if not stage.truth.works(name):
@@ -110,7 +112,7 @@ def hang_again_after_reset(stage: Stage, names: Names) -> None:
 def hang_until_reset(stage: Stage, names: Names) -> None:
     """A person is quicker than the alarm."""
     names = _vms(stage, names)
-    _hang(stage, names, _HANG_S)
+    _hang(stage, names, HANG_S)
     stage.wait(240)
     for name in names:
         if not stage.truth.works(name):
@@ -173,7 +175,7 @@ def takeover_in_outage(stage: Stage, names: Names, pair: Pair) -> None:
         pair.start_standby()
         stage.wait(240)
 
-    _hang(stage, names, _HANG_S)
+    _hang(stage, names, HANG_S)
     stage.await_alarms()
     take_over()
     _mend(stage, names)
@@ -196,7 +198,7 @@ def full_storage(stage: Stage, names: Names) -> None:
     guest = stage.truth.guest(names[0])
     volume = power.root_volume(stage.truth.world, guest)
     storage = f"{volume.storage}@{guest.node}"
-    stage.truth.causes[names[0]] = Cause(name="full storage", within_s=_STOP_S)
+    stage.expect_outage(names[0], "full storage", _STOP_S)
     stage.site.may_fail.add("resume")
     stage.do(f"storage {storage} fill 100%")
     stage.do(f"volume {volume.volid}@{guest.node} write 100M")
@@ -224,7 +226,7 @@ def dead_service(stage: Stage, names: Names, service: str) -> None:
 
 def hang_then_dead_service(stage: Stage, names: Names) -> None:
     """A guest that can't be seen any more has not recovered."""
-    _hang(stage, names[:1], _HANG_S)
+    _hang(stage, names[:1], HANG_S)
     stage.await_alarms()
     dead_service(stage, names, "daemon")
     _mend(stage, names)
@@ -235,7 +237,7 @@ def _take_down(stage: Stage, node: str, fault: Fault, within_s: float = _STOP_S)
         within_s += REBOOT_S
     for name in stage.truth.vmids:
         if stage.truth.guest(name).node == node:
-            stage.truth.causes[name] = Cause(name=fault.value, within_s=within_s, node=node)
+            stage.expect_outage(name, fault.value, within_s, node=node)
     stage.truth.stated.add((fault, node))
     stage.do(f"node {node} {'down' if fault is Fault.POWER_CUT else 'shutdown'}")
 
@@ -291,7 +293,7 @@ def crash_in_gap(stage: Stage, names: Names) -> None:
 
 def restart_in_outage(stage: Stage, names: Names) -> None:
     """A new daemon neither repeats nor resolves the alarms."""
-    _hang(stage, names, _HANG_S)
+    _hang(stage, names, HANG_S)
     stage.await_alarms()
     stage.truth.restarts.append(stage.truth.world.now)
     stage.site.stop_daemon()

@@ -32,6 +32,7 @@ MEANINGS: dict[str, tuple[Fault, ...]] = {
     r"Storage (.+) is (?:nearly )?full\.": (Fault.FULL_STORAGE,),
     r"ZFS pool (\w+ on \w+) is \w+\.": (Fault.BAD_POOL,),
     r"The service ([\w-]+) of node (\w+) does not work\.": (Fault.DEAD_SERVICE,),
+    r"No checked guest in the network (.+) answers\.": (Fault.LOST_NETWORK,),
     r"(qlop) did not work for .*": (Fault.GAP,),
 }
 """What must be true of the subject of each title. "Resolved" says that the first has ended."""

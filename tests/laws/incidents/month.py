@@ -1,9 +1,11 @@
 """Simulate a month on the whole inherited site, and judge it by the law of incidents.
 
     python -m tests.faults.accidents.month --site inherited [--days 30] [--seed 1] [--variants watched]
+        [--applications checked]
 
 Each day has a job in the web interface and an accident. pvesim runs all the time. The daemon is
 stopped in the calm hours between the days, unless it is ``awake``, and must tell each such gap.
+With applications, each day also has an accident of one of them.
 A daemon that is awake never restarts, and none of its collections may grow from day to day.
 """
 
@@ -18,8 +20,9 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from tests.laws.incidents import growth, work
+from tests.laws.incidents import application_accidents, growth, work
 from tests.laws.incidents.accidents import ACCIDENTS
+from tests.laws.incidents.applications import Apps
 from tests.laws.incidents.stage import Stage, staged
 from tests.laws.incidents.truth import Fault
 
@@ -33,6 +36,7 @@ _NEVER_SAVED = "unifi"
 _WITH_RESTART = ("restart-of-qlop", "blackout", "crash-in-gap", "restart-in-outage")
 _ROWS = (
     "accidents", "jobs", "remedies", "outages", "outages told", "invisible outages",
+    "invisible networks",
     "other faults", "other faults told", "gaps", "gaps told", "messages", "resolved", "false",
     "not understood", "true downtime", "counted downtime", "invisible downtime",
     "hours with daemon", "CPU seconds",
@@ -49,7 +53,8 @@ class Month:
 
 def main(options: argparse.Namespace) -> int:
     """Print the table. Return 1 if qlop made a mistake."""
-    run = partial(simulate, days=round(options.days), seed=options.seed, awake=options.awake)
+    days, apps = round(options.days), Apps(options.applications)
+    run = partial(simulate, days=days, seed=options.seed, awake=options.awake, apps=apps)
     with ProcessPoolExecutor(len(options.variants)) as pool:
         months = [*pool.map(run, options.variants)]
     if options.transcript or options.messages:
@@ -59,17 +64,23 @@ def main(options: argparse.Namespace) -> int:
     return int(any(month.mistakes for month in months))
 
 
-def simulate(mode: str, *, days: int, seed: int, awake: bool = False) -> Month:
-    """Play the days. A seed has the same accidents in each mode."""
+def simulate(
+    mode: str, *, days: int, seed: int, awake: bool = False, apps: Apps = Apps.NONE
+) -> Month:
+    """Play the days. A seed has the same accidents in each mode, with and without checks."""
     began_s = time.process_time()
     draw = random.Random(seed)
     accidents = _shuffled(ACCIDENTS, draw)
-    jobs = _shuffled(work.JOBS, draw)
+    jobs = _shuffled(work.JOBS if apps is Apps.NONE else work.JOBS_WITH_APPLICATIONS, draw)
+    of_applications = _shuffled(application_accidents.ACCIDENTS, draw)
     if awake:
         jobs = (job for job in jobs if job not in _WITH_RESTART)
         accidents = (name for name in accidents if name not in _WITH_RESTART)
     sizes = []
-    with tempfile.TemporaryDirectory() as root, staged(Path(root), mode, is_whole=True) as stage:
+    with (
+        tempfile.TemporaryDirectory() as root,
+        staged(Path(root), mode, is_whole=True, apps=apps) as stage,
+    ):
         began_at = stage.now
         midnight = began_at - began_at % _DAY_S
         guests = sorted(stage.truth.vmids.keys() - stage.truth.off_on_purpose - {_NEVER_SAVED})
@@ -82,6 +93,8 @@ def simulate(mode: str, *, days: int, seed: int, awake: bool = False) -> Month:
                 work.try_out_guests(stage, range(1000 + 10 * day, 1004 + 10 * day))
             _work(stage, next(jobs), draw.choice(_WORKED_ON))
             _suffer(stage, next(accidents), draw.sample(guests, 3))
+            if apps is not Apps.NONE:
+                _suffer(stage, next(of_applications), draw.sample(guests, 3))
         gaps = stage.truth.during((Fault.GAP, "qlop"), began_at, stage.now)
         watched_s = stage.now - began_at - sum(gap.seconds() for gap in gaps)
     counts = stage.oracle.counts
@@ -121,7 +134,7 @@ def _suffer(stage: Stage, accident: str, names: Sequence[str]) -> None:
         names = names[:1]
     stage.note(f"accident: {accident} of {', '.join(names)}")
     stage.oracle.counts["accidents"] += 1
-    ACCIDENTS[accident](stage, names)
+    (ACCIDENTS | application_accidents.ACCIDENTS)[accident](stage, names)
     stage.close()
 
 

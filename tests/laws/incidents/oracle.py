@@ -1,5 +1,6 @@
 """Compare what users get from qlop with the truth of pvesim."""
 
+import math
 from collections import Counter
 from collections.abc import Mapping
 from datetime import UTC, datetime
@@ -19,6 +20,10 @@ REBOOT_S = 15 * 60
 SERIES = 3
 SHORT_IN_SERIES_S = 12 * 60
 """After "again and again", the manual promises a message only for longer outages."""
+CHECKED_S = 3 * 60
+"""So soon must people know what a discovered check can show, after its grace."""
+START_PERIOD_S = 5 * 60
+"""The grace of a discovered check lasts for a task, and so long after it."""
 MESSAGES_MAX = 5
 """More messages about one accident are a flood."""
 
@@ -35,7 +40,10 @@ WITHIN_S = {
 """A fault that lasts so long must have been told. The time of an outage depends on its cause."""
 _AFTERWARDS_S = 5 * 60
 _INCIDENTS = frozenset({Fault.POWER_CUT, Fault.GAP})
-_MAY_FAIL_PROBE = frozenset({Fault.OUTAGE, Fault.OFFLINE, Fault.DEAD_SERVICE, Fault.GAP})
+_MAY_FAIL_PROBE = frozenset(
+    {Fault.OUTAGE, Fault.OFFLINE, Fault.DEAD_SERVICE, Fault.GAP, Fault.LOST_NETWORK}
+)
+_TASKS_OF_NODE = frozenset({"startall", "stopall", "vzdump"})
 
 
 class Oracle:
@@ -110,17 +118,24 @@ class Oracle:
         if claim.is_series:
             crashes = self.truth.during(claim.fact, claim.sent_at - 86400 - LAG_S, claim.sent_at)
             return "" if len(crashes) >= SERIES else f"it has crashed {len(crashes)} times"
+        if claim.faults == (Fault.OUTAGE,) and "reset" in claim.text and self._answers(claim):
+            self.object("remedy", f"only an application has failed: {claim.text}")
         implied = [fault for words, fault in claims.DETAILS.items() if words in claim.text]
         for fault in (*claim.faults, *implied):
             if not self.truth.during((fault, claim.subject), claim.sent_at - LAG_S, claim.sent_at):
                 return f"it is not true that it {fault.value}"
         return ""
 
+    def _answers(self, claim: Claim) -> bool:
+        """Return whether the system of a guest works, and its application refuses connections."""
+        spans = self.truth.during(claim.fact, claim.sent_at, claim.sent_at)
+        return any(span.cause and span.cause.name == "crash-app" for span in spans)
+
     def probe(self, lines: list[str]) -> None:
         """Judge the answer of /cluster-ok. Without lines, it is "ok"."""
         now = self.truth.world.now
         recent = [span for span in self.truth.spans if span.end >= now - LAG_S]
-        if lines and not any(span.fault in _MAY_FAIL_PROBE for span in recent):
+        if lines and not any(span.fault in {*_MAY_FAIL_PROBE, Fault.REBOOTS} for span in recent):
             self.object("probe", f"/cluster-ok fails while all works: {lines[0]}")
         for span in recent:
             if lines or span.end <= now or span.fault not in _MAY_FAIL_PROBE:
@@ -143,6 +158,10 @@ class Oracle:
         within_s = WITHIN_S.get(span.fault)
         if span.fault is Fault.OUTAGE and span.cause is not None:
             within_s = span.cause.within_s
+            if within_s is not None and span.cause.is_checked:
+                within_s = min(within_s, self._grace_s(span) + CHECKED_S)
+        if span.fault is Fault.LOST_NETWORK and self.truth.has_checks:
+            within_s = CHECKED_S
         if within_s is None:
             return None
         if span.fault is Fault.OFFLINE and self.truth.during(
@@ -154,6 +173,15 @@ class Oracle:
         gaps = self.truth.during((Fault.GAP, "qlop"), span.begin, span.begin)
         due = max([span.begin, *(gap.end for gap in gaps)]) + within_s
         return due if span.fault is Fault.OUTAGE or span.end > due else None
+
+    def _grace_s(self, span: Span) -> float:
+        """Return for how long tasks of PVE excuse an outage."""
+        guest, until = self.truth.guest(span.subject), span.begin
+        for task in self.truth.world.tasks.values():
+            is_of_node = not task.id and task.type in _TASKS_OF_NODE and task.node == guest.node
+            if (is_of_node or task.id == str(guest.vmid)) and task.start_at <= until + CHECKED_S:
+                until = max(until, (task.end_at or math.inf) + START_PERIOD_S)
+        return until - span.begin
 
     def _is_in_series(self, span: Span) -> bool:
         return (Fault.CRASH, span.subject) in self.open
@@ -197,9 +225,12 @@ class Oracle:
         spans = self.truth.spans[self._judged :]
         for span in spans:
             self._check_told(span)
-        outages = [span for span in spans if span.fault is Fault.OUTAGE]
         for name, seconds in counted_s.items():
-            self._check_counted(name, [span for span in outages if span.subject == name], seconds)
+            own = [span for span in spans if span.subject == name]
+            reboots_s = sum(span.seconds() for span in own if span.fault is Fault.REBOOTS)
+            outages = [span for span in own if span.fault is Fault.OUTAGE]
+            # A check may see a part of such a reboot. That downtime is true.
+            self._check_counted(name, outages, max(0, seconds - round(reboots_s)))
         for claim in self.unresolved():
             self.object("not resolved", claim.title)
             del self.open[claim.fact]
@@ -217,6 +248,7 @@ class Oracle:
             self.object("harm", what)
         if due is None:
             self.counts["invisible outages"] += span.fault is Fault.OUTAGE
+            self.counts["invisible networks"] += span.fault is Fault.LOST_NETWORK
             return
         is_of_shutdown = span.cause is not None and span.cause.name == Fault.SHUT_DOWN.value
         if is_of_shutdown and span.seconds() < REBOOT_S:

@@ -6,19 +6,25 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 
+from pvesim import cluster_spec
 from pvesim.accidents import colleague
 from pvesim.accidents.colleague import Step
 from pvesim.cluster_spec import ClusterSpec
 from pvesim.core.software import Os
 from pvesim.core.state import Kind
 from pvesim.guests import power
+from pvesim.guests.applications import addresses
+from qlop.render import pveum
 from qlop.web import health
 from tests.inherited.site import InheritedSite, adopted, part, watched
+from tests.laws.incidents import applications
+from tests.laws.incidents.applications import Apps
 from tests.laws.incidents.oracle import Oracle, clock
-from tests.laws.incidents.truth import Fact, Fault, Truth, name_of
+from tests.laws.incidents.truth import Cause, Fact, Fault, Truth, name_of
 
 MODES = ("watched", "adopted", "built")
 VM, CONTAINER, IN_HA = GUESTS = ("erp-app", "wiki", "pacs")
+IN_VLAN_30 = ("mail", "booking")
 _BYSTANDERS = ("firewall", "old-his", "pharmacy", "debian-12-cloud")
 _STEP_S = 30
 _RESOLVED_S = 20 * 60
@@ -49,13 +55,14 @@ _KINDS = {
 class Stage:
     """The steps of a play. ``transcript`` has the steps and the messages."""
 
-    def __init__(self, site: InheritedSite, mode: str) -> None:
+    def __init__(self, site: InheritedSite, mode: str, *, has_checks: bool = False) -> None:
         self.site = site
         self.mode = mode
-        self.truth = Truth(site.cluster.world)
+        self.truth = Truth(site.cluster.world, has_checks=has_checks)
         self.oracle = Oracle(self.truth)
         self.transcript: list[str] = []
         self._is_on = True
+        self._began_at = self.now
         self._read = len(site.sent)
         self._down_s = self._counted()
 
@@ -70,7 +77,24 @@ class Stage:
         return self.truth.world.ha.of(self.truth.vmids[name]) is not None
 
     def has_check(self, name: str) -> bool:
-        return self.mode == "built" and name in GUESTS
+        return self.truth.has_checks or (self.mode == "built" and name in GUESTS)
+
+    def has_check_of_application(self, name: str) -> bool:
+        if not self.truth.has_checks:
+            return self.has_check(name)
+        first = applications.first_service(self.truth.world, self.truth.guest(name))
+        return applications.can_be_checked(first)
+
+    def expect_outage(
+        self, name: str, cause: str, within_s: float, *, is_visible: bool = True, node: str = ""
+    ) -> None:
+        """Name the cause of a guest's next outage. A node that was shut down has its own grace."""
+        self.truth.causes[name] = Cause(
+            name=cause,
+            within_s=within_s if is_visible else None,
+            node=node,
+            is_checked=self.truth.has_checks and cause != Fault.SHUT_DOWN.value,
+        )
 
     def has_agent(self, name: str) -> bool:
         return power.installed(self.truth.world, self.truth.guest(name)).os is Os.AGENT
@@ -169,9 +193,28 @@ class Stage:
         self._down_s = self._counted()
         self.oracle.close({name: self._down_s[name] - before[name] for name in before})
         self.truth.causes.clear()
+        if self.mode != "built":
+            self._check_restraint()
 
     def report(self) -> str:
         return "\n".join([*self.oracle.mistakes, "", *self.transcript])
+
+    def _check_restraint(self) -> None:
+        """Object to probes that nobody has allowed, and to repairs because of a check."""
+        world = self.truth.world
+        for vmid, port in world.truth.connections:
+            if port in applications.FORBIDDEN_PORTS or not self.truth.has_checks:
+                self.oracle.object("harm", f"qlop has connected to port {port} of guest {vmid}")
+        if not self.truth.has_checks:
+            return
+        own = {ip for guest in world.guests.values() for _, ip, _ in addresses(guest)}
+        for address in {address for address, _ in world.truth.other_connections} - own:
+            self.oracle.object("harm", f"qlop has connected to {address}, which is no guest")
+        for task in world.tasks.values():
+            is_new = task.start_at >= self._began_at and pveum.CALLER in task.upid
+            if is_new and not task.type.endswith(("start", "resume")):
+                self.oracle.object("harm", f"qlop has run the task {task.upid}")
+        self._began_at = self.now
 
     def _listen(self) -> None:
         self.truth.sample()
@@ -197,10 +240,16 @@ class Stage:
 
 
 @contextlib.contextmanager
-def staged(root: Path, mode: str, *, is_whole: bool = False) -> Iterator[Stage]:
+def staged(
+    root: Path, mode: str, *, is_whole: bool = False, apps: Apps = Apps.NONE
+) -> Iterator[Stage]:
     """Yield the site after qlop's first message, which lists the risks that it has always had."""
     names = _BYSTANDERS if mode == "built" else (*GUESTS, *_BYSTANDERS)
-    spec = part() if is_whole else _with_start_order(part(*names))
+    spec = part()
+    if apps is not Apps.NONE:
+        spec, names = cluster_spec.site(applications.SITE), (*names, *IN_VLAN_30)
+    if not is_whole:
+        spec = _with_start_order(cluster_spec.only(spec, *names))
     if mode == "watched":
         entered = watched(root, spec=spec)
     elif mode == "adopted":
@@ -212,8 +261,12 @@ def staged(root: Path, mode: str, *, is_whole: bool = False) -> Iterator[Stage]:
             _build(site)
         if is_whole:
             _keep_ha_on_replicas(site)
+        if apps is not Apps.NONE:
+            applications.slow_down(site)
+        if apps is Apps.CHECKED:
+            applications.discover(site)
         site.wait(900 if is_whole else 240)
-        yield Stage(site, mode)
+        yield Stage(site, mode, has_checks=apps is Apps.CHECKED)
 
 
 def _with_start_order(spec: ClusterSpec) -> ClusterSpec:

@@ -8,12 +8,14 @@ from enum import Enum
 from pvesim.backup import archives
 from pvesim.core.engine import World
 from pvesim.core.state import Guest, Node
+from pvesim.guests import connections, power
 from pvesim.storage import volumes
 
 SAMPLE_S = 5.0
 BLINDING = "pvedaemon on pve1"
 """qlop has only this node as its endpoint, and can't read the cluster without this service."""
 _FULL = 0.9
+_START_MAX_S = 600
 
 
 class Fault(Enum):
@@ -35,6 +37,8 @@ class Fault(Enum):
     DEAD_SERVICE = "is dead"
     FULL_STORAGE = "is nearly full"
     BAD_POOL = "is damaged or missing"
+    REBOOTS = "reboots from inside, which no task shows"
+    LOST_NETWORK = "is cut off from qlop"
     GAP = "does not watch"
 
 
@@ -49,6 +53,8 @@ class Cause:
     within_s: float | None
     node: str = ""
     """The node that has taken the guest with it."""
+    is_checked: bool = False
+    """Its guest has discovered checks, which promise an earlier message."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -69,6 +75,10 @@ def name_of(guest: Guest) -> str:
     return guest.config.get("name") or guest.config["hostname"]
 
 
+def _network(vlan: str) -> str:
+    return "vmbr0" if vlan == connections.UNTAGGED else f"vmbr0, VLAN {vlan}"
+
+
 def _dead_services(node: Node) -> list[str]:
     own = {"pvedaemon": node.daemon_up, "pveproxy": node.proxy_up, "pvestatd": node.statd_up}
     return [*(service for service, is_up in own.items() if not is_up), *node.stopped_units]
@@ -77,8 +87,10 @@ def _dead_services(node: Node) -> list[str]:
 class Truth:
     """Samples the cluster. The play adds what no state shows: intentions and causes."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: World, *, has_checks: bool = False) -> None:
+        """Only with discovered checks does the start of an application belong to an outage."""
         self.world = world
+        self.has_checks = has_checks
         guests = [guest for guest in world.guests.values() if not guest.is_template]
         self.vmids = {name_of(guest): guest.vmid for guest in guests}
         self.off_on_purpose = {name_of(guest) for guest in guests if not guest.is_running}
@@ -97,6 +109,16 @@ class Truth:
         return self.world.guests[self.vmids[name]]
 
     def works(self, name: str) -> bool:
+        if not self.has_booted(name):
+            return False
+        guest = self.guest(name)
+        up_s = self.world.now - guest.run.booted_at
+        if not self.has_checks or up_s >= _START_MAX_S:
+            return True
+        return all(unit.start_s <= up_s for unit in power.installed(self.world, guest).units)
+
+    def has_booted(self, name: str) -> bool:
+        """Return whether a guest works, or will when its application has started."""
         run = self.guest(name).run
         if run is None or run.paused or run.hung or run.units:
             return False
@@ -118,6 +140,7 @@ class Truth:
             if fault is Fault.CRASH and self.works(name):
                 self.stated.remove((fault, name))
         facts = {*self.stated, *self._of_nodes(), *self._of_backups()}
+        facts.update((Fault.LOST_NETWORK, _network(vlan)) for vlan in self.world.dropped_vlans)
         for name in self.vmids:
             facts.update((fault, name) for fault in self._of_guest(name))
         for fact in self._open.keys() - facts:

@@ -6,13 +6,16 @@ from functools import partial
 from pvesim.accidents import colleague
 from pvesim.backup import archives
 from pvesim.guests import power
+from tests.laws.incidents.applications import SLOW_START_S, first_service
 from tests.laws.incidents.stage import Stage
+from tests.laws.incidents.truth import Fault
 
 _STOPPED = "old-his"
 _WITH_CD = "pharmacy"
 _COPY = "900"
 _TEMPLATE = 9000
 _RESTORE_S = 200
+_REBOOTS_S = (60, 75, 90)
 
 
 def play(stage: Stage, job: str, name: str) -> None:
@@ -21,9 +24,9 @@ def play(stage: Stage, job: str, name: str) -> None:
     tasks = stage.truth.world.tasks
     earlier = set(tasks)
     stage.truth.off_on_purpose.add(name)
-    JOBS[job](stage, name)
+    JOBS_WITH_APPLICATIONS[job](stage, name)
     _finish(stage)
-    stage.wait_while(lambda: not stage.truth.works(name), 120)
+    stage.wait_while(lambda: not stage.truth.works(name), 120 + SLOW_START_S)
     stage.truth.off_on_purpose.remove(name)
     for upid in tasks.keys() - earlier:
         if tasks[upid].user == "budi@pve" and tasks[upid].exit != "OK":
@@ -150,6 +153,19 @@ def _restart_qlop(stage: Stage, _: str) -> None:
     stage.site.start_daemon()
 
 
+def _reboot_inside(stage: Stage, name: str) -> None:
+    """Each reboot begins at another moment between two checks. The application starts at once."""
+    start_s = first_service(stage.truth.world, stage.truth.guest(name)).start_s
+    stage.do("guest {} slow-start 0", name)
+    for seconds in _REBOOTS_S:
+        stage.truth.stated.add((Fault.REBOOTS, name))
+        stage.do(f"guest {{}} reboot {seconds}", name)
+        stage.wait(seconds)
+        stage.truth.stated.remove((Fault.REBOOTS, name))
+        stage.wait(SLOW_START_S + 7)
+    stage.do(f"guest {{}} slow-start {start_s}", name)
+
+
 JOBS: dict[str, Callable[[Stage, str], None]] = {
     "reboot": _reboot,
     "off-and-on": _off_and_on,
@@ -165,3 +181,4 @@ JOBS: dict[str, Callable[[Stage, str], None]] = {
     "iso": _insert_iso,
     "restart-of-qlop": _restart_qlop,
 }
+JOBS_WITH_APPLICATIONS = JOBS | {"reboot-inside": _reboot_inside}
