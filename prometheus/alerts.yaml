@@ -329,6 +329,17 @@ groups:
             Either all services are down, or qlop has no connection to their network. qlop restarts
             nothing. Open one of the services yourself, then run `qlop status`.
 
+      - alert: QlopNetworkLost
+        # Meanwhile, the silent guests have no series in qlop_guest_down.
+        expr: qlop_problem{code="network-lost"}
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: No checked guest in the {{ $labels.subject }} answers.
+          description: >-
+            Their users may be cut off, or only qlop. Check the switch, the router and the firewall
+            of this network. Run `qlop status` for the guests.
+
       - alert: QlopStorageInactive
         expr: qlop_storage_inactive
         for: 10m

@@ -400,7 +400,6 @@ class Daemon:
             uptime=self._uptime.counted if self._uptime else ServiceUptime(),
             pve_url=self._pve_url(),
             compare=comparison,
-            found_address=parts.health_monitor.found_address if parts else lambda _: "",
         )
 
     @cached_property

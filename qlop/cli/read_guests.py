@@ -17,6 +17,7 @@ from qlop.model.plan.questions import NONE, Questions
 from qlop.model.reading import Known
 from qlop.model.status.guest_names import AmbiguousNameError, Named, resolve
 from qlop.model.status.guest_record import awaits_adoption
+from qlop.pve.reads import reported_addresses
 from qlop.settings.settings import Settings
 from qlop.telemetry.machine import own_zone
 from qlop.wiring import for_commands
@@ -30,6 +31,7 @@ def read(
     check: Callable[[CycleResult], object] = lambda _: None,
     ask: Callable[[CycleResult], Questions] = lambda _: NONE,
     snapshots_of: Callable[[CycleResult], Collection[VmId]] = lambda _: (),
+    addresses_of: Callable[[CycleResult], Collection[VmId]] = lambda _: (),
     tree: SourceTree | None = None,
 ) -> CycleResult:
     """Return the state of the cluster. ``check`` and ``ask`` are those of ``read_more``.
@@ -55,6 +57,10 @@ def read(
 
             seen = await read_cluster.answered(seen, runner, again, check, ask)
             status = await snapshots.read_into(parts.api, seen.status, snapshots_of(seen))
+            if seen.source is not None and (vmids := addresses_of(seen)):
+                observed = seen.source.observed
+                found = await reported_addresses.read_some(parts.api, parts.clock, observed, vmids)
+                status = replace(status, usage=replace(status.usage, addresses=found))
             return replace(seen, status=status)
 
     return asyncio.run(read_all())
@@ -79,7 +85,7 @@ def read_named(settings: Settings, text: str) -> CycleResult:
         is_imported = awaits_adoption(seen.status.guest_named(meant.name))
         return is_imported or meant.unmanaged_vmid is not None
 
-    seen = read(settings, needs_risks=is_unmanaged, snapshots_of=vmids)
+    seen = read(settings, needs_risks=is_unmanaged, snapshots_of=vmids, addresses_of=vmids)
     if seen.status.only_watches and not seen.status.guests and seen.status.stalled:
         raise CommandError(seen.status.stalled)
     return seen

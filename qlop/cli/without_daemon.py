@@ -56,10 +56,10 @@ def view_of_files(config: Path | None, overrides: list[str] | None) -> View:
 
 def view_of_cluster(seen: "CycleResult", config: Path | None, overrides: list[str] | None) -> View:
     """Return a view that also has the cluster, as ``read_cluster`` has read it."""
-    files = view_of_files(config, overrides)
-    return replace(
-        files, now=seen.status.at, status=seen.status, source=seen.source, plan=seen.plan
-    )
+    from qlop.model.status.checked import without_open_reports
+
+    files, status = view_of_files(config, overrides), without_open_reports(seen.status)
+    return replace(files, now=status.at, status=status, source=seen.source, plan=seen.plan)
 
 
 def ask(

@@ -20,6 +20,7 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import Load, StorageUsage, Usage, VmDetails
 from qlop.model.reading import Known, Unknown
 from qlop.model.times.pauses import grown
+from qlop.observer.address_reader import AddressReader
 from qlop.ports import Clock, Json, PveApi, PveCall
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_usage
@@ -62,11 +63,12 @@ class _Reads:
 
 
 class UsageReader:
-    """The usage of the cluster. ``run`` adds the details of VMs and the growth of storages."""
+    """The usage of the cluster. ``run`` adds details of guests, and the growth of storages."""
 
     def __init__(self, api: PveApi, clock: Clock) -> None:
         self._api = api
         self._clock = clock
+        self._addresses = AddressReader(api, clock)
         self._last: tuple[ClusterName, Observed] | None = None
         self._reads: dict[VmId, _Reads] = {}
         self._details: dict[VmId, VmDetails] = {}
@@ -98,7 +100,8 @@ class UsageReader:
                 if not store.active and observed.is_online(store.node)
             ),
         )
-        observed = replace(observed, usage=usage)
+        addresses = self._addresses.follow(replace(observed, usage=usage))
+        observed = replace(observed, usage=replace(usage, addresses=addresses))
         self._last = (cluster, observed) if observed.complete else None
         return observed
 
@@ -120,6 +123,7 @@ class UsageReader:
         """Read the figures that are due, as long as the whole cluster is known. Never returns."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._read_others())
+            group.create_task(self._addresses.run())
             await self._read_managed()
 
     async def _read_others(self) -> NoReturn:

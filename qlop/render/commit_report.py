@@ -7,17 +7,20 @@ from datetime import datetime, timedelta
 from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
+from qlop.model.addresses.own_addresses import GuestAddress
 from qlop.model.desired.commit import SHORT_ID_LENGTH, Commit
 from qlop.model.guest.impact import Impact
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.downtime import interruptions
 from qlop.model.history.records import Intended, JournalRecord, Outcome
 from qlop.model.ids import ActionId, GuestName, ServiceName
+from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.times.local_time import utc_text, with_local_times
 from qlop.model.verdict import held_in
 from qlop.render import history
 from qlop.render.commit import commit_text
+from qlop.render.guest_addresses import current_text
 from qlop.render.history import Attempt
 from qlop.render.status_tables import power_text
 from qlop.text.duration import duration_text
@@ -32,6 +35,7 @@ DETAILS_LENGTH_MAX = 30_000
 _SHUT_DOWN = "shut down by this commit"
 _DISCONNECTED = "open connections were broken"
 
+_CREATING = frozenset({Verb.CREATE, Verb.CLONE, Verb.RESTORE})
 _NOT_CAUSED = (expect.HEALING, expect.ORDER)
 """Actions with one of these have another reason than the manifests."""
 
@@ -51,6 +55,8 @@ class GuestReport:
     """The commit has shut the guest down, and has not started it again."""
     was_disconnected: bool = False
     """A change has broken the connections of the running guest. qlop can't measure for how long."""
+    addresses: tuple[GuestAddress, ...] = ()
+    """The addresses of a guest that the commit has created."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,7 +101,8 @@ def report(
     )
     subjects = status.subjects if status is not None else ()
     waiting = {} if done_at else {one.name: one for one in subjects if one.service in services}
-    guests = _guests(attempts, _downtimes(later, caused, done_at), waiting, subjects)
+    present = [*map(GuestRecords(status).of, subjects)] if status is not None else []
+    guests = _guests(attempts, _downtimes(later, caused, done_at), waiting, present)
     return CommitReport(
         commit=active.commit,
         active_at=active.at,
@@ -145,7 +152,7 @@ def _guests(
     attempts: Sequence[Attempt],
     downtimes: dict[GuestName, timedelta],
     waiting: dict[GuestName, SubjectStatus],
-    subjects: Sequence[SubjectStatus],
+    records: Sequence[GuestRecord],
 ) -> tuple[GuestReport, ...]:
     """Return all guests that were changed, or that are not complete."""
     problems = {name: _problem(subject) for name, subject in waiting.items()}
@@ -153,7 +160,7 @@ def _guests(
     for name, entry in last.items():
         if entry.finished is not None and entry.finished.outcome is Outcome.FAILED:
             problems[GuestName(name)] = f"{entry.intended.summary}: {entry.finished.message}"
-    states = {subject.name: power_text(subject) for subject in subjects}
+    present = {record.name: record for record in records}
     done = [
         entry.intended
         for entry in attempts
@@ -166,15 +173,17 @@ def _guests(
         if one.verb is Verb.SHUTDOWN or TRAITS[one.verb].brings_up
     }
     disconnected = {one.subject for one in done if one.impact is Impact.DISCONNECT}
+    created = {one.subject for one in done if one.verb in _CREATING} & present.keys()
     names = {*map(GuestName, last), *(name for name, problem in problems.items() if problem)}
     return tuple(
         GuestReport(
             name=name,
             downtime=downtimes.get(name, timedelta()),
             problem=problems.get(name, ""),
-            state=states.get(name, ""),
+            state=power_text(present[name]) if name in present else "",
             was_shut_down=shut_down.get(name, False) and name not in downtimes,
             was_disconnected=name in disconnected,
+            addresses=present[name].addresses if name in created else (),
         )
         for name in sorted(names)
     )
@@ -207,7 +216,7 @@ def report_lines(found: CommitReport) -> list[Line]:
     rows = [
         (
             Span(guest.name, Tone.STRONG),
-            Span(guest.state),
+            Span(_state_text(guest)),
             Span(
                 f"down for {duration_text(guest.downtime)}"
                 if guest.downtime
@@ -221,12 +230,22 @@ def report_lines(found: CommitReport) -> list[Line]:
     return lines if rows else [*lines, line("No guest was changed.")]
 
 
+def _state_text(guest: GuestReport) -> str:
+    addresses = current_text(guest.addresses)
+    return f"{guest.state}, at {addresses}" if addresses else guest.state
+
+
 def report_markdown(found: CommitReport) -> str:
     """Return the report for a comment in a pull request."""
     title = f"### Result of commit {found.commit.short_id}"
     lines = [title, "", f"**{escaped(headline(found))}**", ""]
     rows = [
-        (escaped(guest.name), _downtime_text(guest), escaped(guest.state), escaped(guest.problem))
+        (
+            escaped(guest.name),
+            _downtime_text(guest),
+            escaped(_state_text(guest)),
+            escaped(guest.problem),
+        )
         for guest in found.guests
     ]
     if rows:
@@ -281,6 +300,7 @@ def report_document(found: CommitReport) -> Document:
                 "was_shut_down": guest.was_shut_down,
                 "was_disconnected": guest.was_disconnected,
                 "problem": guest.problem,
+                "addresses": json_value(guest.addresses),
             }
             for guest in found.guests
         ],

@@ -7,7 +7,6 @@ from typing import assert_never
 from qlop.features.backups.show.backups import backup_row
 from qlop.features.survive.show.outlook import outlook_document, outlook_lines
 from qlop.model.evidence import Evidence
-from qlop.model.guest.health import Condition, Health
 from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.messages.text import after_colon
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -20,13 +19,12 @@ from qlop.model.subject import (
 )
 from qlop.model.units import format_size, format_span
 from qlop.model.verdict import Act, Converged, Held
-from qlop.render import guest_record
+from qlop.render import guest_addresses, guest_checks, guest_record
 from qlop.render.action import action_text
 from qlop.render.explain_manifest import manifest_fields
 from qlop.render.explanation import ENTRIES_SHOWN, Explanation
 from qlop.render.history import entry_lines, history_document
 from qlop.render.plan import NEED_WORDS, action_lines, verdict_document
-from qlop.render.status_tables import CONDITION_WORDS
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, json_value
 from qlop.text.labelled import labelled
@@ -61,7 +59,8 @@ def explanation_lines(
         _section("Patching", [line("    ", found.patching)] if found.patching else []),
         _manifest_lines(found),
         _observed_lines(found),
-        _section("Health", _health_rows(found.health, now=now)),
+        _section("Addresses", guest_addresses.address_lines(record, now) if record else []),
+        _section("Health", _health_lines(found, now)),
         *(_record_sections(record, now) if record else ()),
         _section(
             "When qlop last read the facts behind this status", evidence_lines(found.evidence, now)
@@ -181,25 +180,15 @@ def _record_sections(guest: GuestRecord, now: datetime) -> list[list[Line]]:
     ]
 
 
-_TONES = {
-    Condition.HEALTHY: Tone.GOOD,
-    Condition.UNHEALTHY: Tone.BAD,
-    Condition.UNKNOWN: Tone.WARN,
-}
-
-
-def _health_rows(health: Health | None, *, now: datetime) -> list[Line]:
-    checks = health.checks if health is not None else ()
-    rows = [
-        (
-            Span(state.check),
-            Span(CONDITION_WORDS[state.condition], _TONES[state.condition]),
-            Span(f"for {age_text(now - state.since)}", Tone.DIM),
-            Span(state.message),
-        )
-        for state in checks
-    ]
-    return table(rows, indent="    ")
+def _health_lines(found: Explanation, now: datetime) -> list[Line]:
+    guest = found.record
+    if guest is None:
+        return guest_checks.health_lines(found.health, [], now)
+    lines = guest_checks.health_lines(found.health, guest_checks.without_result(guest), now)
+    if found.discover:
+        what = "No check shows whether an application works." if lines else "No health checks."
+        lines.append(line(f"    {what} To find some: `{found.discover}`."))
+    return lines
 
 
 def _config_fields(have: ObservedGuest) -> Mapping[str, str]:

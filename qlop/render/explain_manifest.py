@@ -14,7 +14,6 @@ from qlop.model.features.healing import HealingRule
 from qlop.model.guest import manifest_keys, variables
 from qlop.model.guest.build_mark import template_of
 from qlop.model.guest.guest import GuestKind, Properties
-from qlop.model.guest.health import check_text
 from qlop.model.guest.option import base_of, render_properties
 from qlop.model.guest.owner_mark import OwnerMark, is_ours
 from qlop.model.messages.text import short
@@ -23,6 +22,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.units import format_size, format_span
 from qlop.render.change_policy import change_policy_text, mode_word, window_text
+from qlop.render.guest_checks import declared_text
 from qlop.text.json_value import MASK, SECRET_KEYS
 
 VALUE_LENGTH_MAX = 200
@@ -55,7 +55,7 @@ def rule_fields(want: DesiredGuest, service: DesiredService | None) -> dict[str,
         "windows": ", ".join(map(window_text, want.windows)),
         "placement": _placement_text(want.placement),
         "depends on": ", ".join(sorted(service.depends_on)) if service else "",
-        "checks": ", ".join(map(check_text, service.checks)) if service else "",
+        "checks": declared_text(service) if service else "",
         "healing": "; ".join(map(_healing_text, service.healing)) if service else "",
     }
 

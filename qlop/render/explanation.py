@@ -39,6 +39,7 @@ from qlop.model.subject import (
 )
 from qlop.model.verdict import Converged, SubjectVerdict
 from qlop.render.explain_manifest import built_from_text
+from qlop.render.guest_checks import discover_command, shown_health
 from qlop.render.history import Entry, entries
 from qlop.render.problems.find import problems_of
 
@@ -67,6 +68,8 @@ class Explanation:
     survive: tuple[SurviveStatus, ...] = ()
     record: GuestRecord | None = None
     """None for an object or a template."""
+    discover: str = ""
+    """The command that may find the first check of an application."""
     evidence: tuple[Evidence, ...] = ()
     judged_at: datetime | None = None
     is_late: bool = False
@@ -124,7 +127,7 @@ def _as_in(status: Status, found: Explanation) -> Explanation:
     """Return an explanation with only those green words that the status has, and their facts."""
     records = GuestRecords(status)
     if found.verdict is None and found.have is not None:
-        return replace(found, record=records.with_vmid(found.have.vmid))
+        return _with_record(status, found, records.with_vmid(found.have.vmid))
     shown = next((one for one in status.everything if one.name == found.name), None)
     if shown is None or found.verdict is None:
         return found
@@ -135,13 +138,22 @@ def _as_in(status: Status, found: Explanation) -> Explanation:
     if not isinstance(shown, SubjectStatus):
         return found
     return replace(
-        found,
+        _with_record(status, found, records.of(shown)),
         patching=patching.guest_text(status.patching, found.name) or found.patching,
-        health=shown.health or found.health,
         survive=tuple(one for one in status.survive if one.guest == found.name),
-        record=records.of(shown),
         evidence=tuple(evidence_of(status, shown)),
         judged_at=status.at,
+    )
+
+
+def _with_record(status: Status, found: Explanation, guest: GuestRecord | None) -> Explanation:
+    if guest is None:
+        return found
+    return replace(
+        found,
+        record=guest,
+        health=shown_health(guest) or found.health,
+        discover=discover_command(status, guest),
     )
 
 

@@ -1,12 +1,14 @@
 """Show the record of a guest, as text and for JSON."""
 
 from qlop.model.guest.guest import Power
+from qlop.model.guest.health import check_text
 from qlop.model.status import trouble_text
 from qlop.model.status.guest_record import GuestRecord, State
 from qlop.model.status.outage import Cause, Outage
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import rounded_size
 from qlop.model.verdict import Held, held_in
+from qlop.render.guest_checks import shown_health
 from qlop.render.problems import snapshots
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line, table
@@ -98,7 +100,9 @@ def record_document(guest: GuestRecord) -> Document:
         "node": guest.node,
         "service": guest.declared.service if guest.declared else None,
         "state": guest.state.value,
-        "health": json_value(guest.health),
+        "health": json_value(shown_health(guest)),
+        "checks": [*map(check_text, guest.checks)],
+        "addresses": json_value(guest.addresses),
         "outage": json_value(guest.outage),
         "backup": json_value(guest.backup),
         "file_systems": json_value(guest.file_systems or None),

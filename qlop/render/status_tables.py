@@ -6,7 +6,6 @@ from datetime import datetime
 from typing import assert_never
 
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.needs import Need, need_of
@@ -16,15 +15,11 @@ from qlop.model.status.status import NodeStatus, ObjectStatus, Status, SubjectSt
 from qlop.model.status.waits import need_in
 from qlop.model.units import GIB, counted
 from qlop.model.verdict import Act, Converged, Held, Hold, held_in
+from qlop.render.guest_addresses import first_span, legend_lines
+from qlop.render.guest_checks import CONDITION_WORDS
 from qlop.text.duration import age_text
 from qlop.text.line import Line, Span, Tone, line
 from qlop.text.wrap import narrow_table
-
-CONDITION_WORDS = {
-    Condition.HEALTHY: "healthy",
-    Condition.UNHEALTHY: "unhealthy",
-    Condition.UNKNOWN: "health unknown",
-}
 
 _NEEDS = {
     Need.PERSON: Span("needs you", Tone.WARN),
@@ -84,50 +79,54 @@ def _memory_text(node: NodeStatus) -> str:
 
 
 def guests_lines(status: Status) -> list[Line]:
-    """Return a row per guest: its VMID, node and power, and whether it matches its manifest."""
+    """Return a row per guest: its place, address and power, and whether it matches its manifest."""
     records, labels = GuestRecords(status), labels_of(status)
-    rows = [
-        line(
-            labels.beside_vmid(guest.name),
-            str(guest.vmid or "-"),
-            guest.node or "-",
-            _state_span(records.of(guest), power_text(guest)),
-            *verdict_spans(status, guest),
+    rows, shown = [], []
+    for guest in status.subjects:
+        record = records.of(guest)
+        shown.append(record.addresses)
+        rows.append(
+            line(
+                labels.beside_vmid(guest.name),
+                str(guest.vmid or "-"),
+                guest.node or "-",
+                first_span(shown[-1]),
+                _state_span(record),
+                *verdict_spans(status, guest),
+            )
         )
-        for guest in status.subjects
-    ]
-    head = _head("name", "VMID", "node", "state", "manifest")
-    return narrow_table([head, *rows]) if rows else []
+    head = _head("name", "VMID", "node", "address", "state", "manifest")
+    return [*narrow_table([head, *rows]), *legend_lines(shown)] if rows else []
 
 
-def _state_span(guest: GuestRecord, power: str) -> Span:
+def _state_span(guest: GuestRecord) -> Span:
     """Return the power of a guest, and what that hides: a hung VM runs, and a crashed one is off."""
-    has_health = guest.declared is not None and guest.declared.health is not None
+    power = power_text(guest)
     if guest.state is State.DOWN:
         is_said = guest.outage is not None and guest.outage.cause is Cause.UNHEALTHY
         return Span(power if is_said else f"{power}, down", Tone.BAD)
-    if guest.state is State.UNKNOWN and guest.power is Power.RUNNING and not has_health:
+    if guest.state is State.UNKNOWN and guest.power is Power.RUNNING and guest.health is None:
         return Span(f"{power}, health unknown")
     return Span(power)
 
 
 def others_lines(status: Status, guests: Sequence[Unmanaged], now: datetime) -> list[Line]:
-    """Return a row per guest without a manifest, with its state and its newest backup."""
+    """Return a row per guest without a manifest, with its address, state and newest backup."""
     records = GuestRecords(status)
-    rows = []
+    rows, shown = [], []
     for guest in guests:
         record = records.with_vmid(guest.vmid)
         is_template = guest.vmid in status.guests and status.guests[guest.vmid].template
         state, backup = Span("template" if is_template else "unknown"), ""
         if record is not None:
-            power = record.power or Power.UNKNOWN
-            state = _state_span(record, power.value) if status.is_read else Span("unknown")
+            state = _state_span(record) if status.is_read else Span("unknown")
             backup = _backup_age(record, now + status.cluster_ahead)
+        shown.append(record.addresses if record is not None else ())
         why = Span("" if status.only_watches else guest.why, Tone.DIM)
-        name = guest.name or "unnamed"
-        rows.append(line(str(guest.vmid), name, guest.kind.noun, guest.node, state, backup, why))
-    head = _head("VMID", "name", "type", "node", "state", "backup")
-    return narrow_table([head, *rows]) if rows else []
+        place = str(guest.vmid), guest.name or "unnamed", guest.kind.noun, guest.node
+        rows.append(line(*place, first_span(shown[-1]), state, backup, why))
+    head = _head("VMID", "name", "type", "node", "address", "state", "backup")
+    return [*narrow_table([head, *rows]), *legend_lines(shown)] if rows else []
 
 
 def _backup_age(guest: GuestRecord, now: datetime) -> str:
@@ -169,16 +168,17 @@ def unmanaged_lines(unmanaged: Sequence[Unmanaged]) -> list[Line]:
     )
 
 
-def power_text(subject: SubjectStatus) -> str:
+def power_text(guest: GuestRecord) -> str:
     """Return the power of a guest, and its health if it has checks: ``running, unhealthy``.
 
     ``absent`` means that the guest is known not to exist.
     """
-    if subject.power is not None:
-        health = subject.health
-        condition = f", {CONDITION_WORDS[health.condition]}" if health is not None else ""
-        return f"{subject.power.value}{condition}"
-    return "not seen" if is_unseen(subject) else "absent"
+    if guest.power is None:
+        return "not seen" if guest.declared and is_unseen(guest.declared) else "absent"
+    is_of_manifest = guest.declared is not None and guest.declared.health is not None
+    if guest.health is None or not (is_of_manifest or guest.power is Power.RUNNING):
+        return guest.power.value
+    return f"{guest.power.value}, {CONDITION_WORDS[guest.health.condition]}"
 
 
 def is_unseen(subject: SubjectStatus) -> bool:

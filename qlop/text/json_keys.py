@@ -94,7 +94,9 @@ JSON_KEYS = {
     "Change": "field old new impact",
     "ChangePolicy": "none hot reboot disconnect downtime data_loss fields",
     "CheckRequest": "dump began_at into",
-    "CheckState": "check condition since message",
+    "Certificate": "begins_at ends_at",
+    "CheckState": "check condition since message only_reports certificate",
+    "CheckedGuests": "running application only_system no_result to_discover",
     "Client": "address known_as port connections last",
     "CloneSource": "template full storage is_built follows version",
     "ClusterRow": "name ring state messages reported_at commit subject has_passed ready page_url",
@@ -130,6 +132,7 @@ JSON_KEYS = {
     "GuestProgress": "stage message exists restoring_since is_error is_back need",
     "HandChange": """field before after at noticed_at by state ended_at is_secret is_certain
         unseen_since approval approved_for is_written""",
+    "GuestAddress": "address card source is_current reported_at",
     "Health": "condition since message checks",
     "Held": "reason message remedy until repeats_request",
     "ImageSource": "volume image",

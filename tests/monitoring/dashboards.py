@@ -288,7 +288,10 @@ GUEST = dashboard(
     [
         STATE,
         number(
-            "Health checks", faults("1 - min(qlop_guest_healthy{})"), BAD, words=("pass", "fail")
+            "Health checks",
+            faults("1 - min(qlop_guest_checks_pass{})"),
+            BAD,
+            words=("pass", "fail"),
         ),
         number(
             "Manifest", seen("1 - min(qlop_guest_ready{})"), NOTABLE, words=("matches", "differs")

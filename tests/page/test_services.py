@@ -68,13 +68,11 @@ def test_renamed_service_keeps_its_uptime():
     assert services.service_view(view, situation(view), "lis")["uptime"] == before
 
 
-def test_guest_has_its_addresses_and_a_link_to_pve():
-    view = replace(VIEW, found_address=lambda _: "10.0.0.9")
-    container = replace(view.status.guest_named("lab-1"), kind=GuestKind.CONTAINER)
+def test_guest_has_a_link_to_pve():
+    container = replace(VIEW.status.guest_named("lab-1"), kind=GuestKind.CONTAINER)
 
-    found = guests.guest_view(view, situation(), situation().records.of(container))["guest"]
+    found = guests.guest_view(VIEW, situation(), situation().records.of(container))["guest"]
 
-    assert found["addresses"] == ["10.10.20.11", "10.0.0.9"]
     assert found["pve_url"] == "https://pve1.test:8006/#v1:0:=lxc%2F10000"
 
 

@@ -120,7 +120,7 @@ def test_guest_and_node_that_were_not_seen_are_not_shown_as_absent() -> None:
     )
 
     assert "pve2  not seen" in text
-    assert "apm - - not seen waits" in " ".join(text.split())
+    assert "apm - - - not seen waits" in " ".join(text.split())
     assert "OFFLINE" not in text
     assert "absent" not in text
 
@@ -514,7 +514,7 @@ def test_unhealthy_guests_come_first() -> None:
     text = line.plain(status.status_lines(sick, now=worlds.NOW, stale_after=STALE, is_whole=True))
 
     assert "lis not healthy for 3m: no answer" in " ".join(text.split())
-    assert "lis    10009  pve1  running, unhealthy  matches" in text
+    assert "lis 10009 pve1 - running, unhealthy matches" in " ".join(text.split())
     assert text.index("not healthy") < text.index("Nodes")
 
 

@@ -133,6 +133,11 @@ def _ended_protections(base: Desired, desired: Desired) -> Iterator[Finding]:
     for what in before:
         if names := sorted((before[what] - now[what]) & desired.services.keys()):
             yield Finding.warning("protection-ends", f"The {what} of {names_text(names)} end.")
+    reporting = (one for one in desired.services.values() if one.all_checks and not one.checks)
+    deciding = {one.name for one in base.services.values() if one.checks}
+    if names := sorted(deciding & {one.name for one in reporting}):
+        text = f"The health checks of {names_text(names)} will only report. They stop no rollout."
+        yield Finding.warning("protection-ends", text)
 
 
 def _protections(desired: Desired) -> dict[str, set[ServiceName]]:
@@ -140,7 +145,7 @@ def _protections(desired: Desired) -> dict[str, set[ServiceName]]:
     return {
         "backups": {one.name for one in services if one.backup},
         "database dumps": {desired.guests[one.guest].service for one in desired.dumps},
-        "health checks": {one.name for one in services if one.checks},
+        "health checks": {one.name for one in services if one.all_checks},
     }
 
 

@@ -71,6 +71,8 @@ class StatusBuilder:
             subjects=with_progress(subjects, progress),
             objects=with_progress(status.objects(source.history, source.observed, plan), progress),
             guests=observed.guests,
+            desired=source.desired,
+            listed_checks=observed.listed_checks,
             unmanaged=plan.unmanaged,
             unknown=plan.unknown,
             findings=plan.findings,

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from math import isclose
 
+from qlop.model.addresses.address_report import AddressReport
 from qlop.model.ids import NodeName, StorageId, VmId
 
 DAY_S = 86_400
@@ -125,6 +126,8 @@ class Usage:
 
     guests: Mapping[VmId, Load] = field(default_factory=dict)
     details: Mapping[VmId, VmDetails] = field(default_factory=dict)
+    addresses: Mapping[VmId, AddressReport] = field(default_factory=dict)
+    """The last report of each guest, also of a stopped one. Views read ``GuestRecords`` instead."""
     nodes: Mapping[NodeName, Load] = field(default_factory=dict)
     storages: tuple[StorageUsage, ...] = ()
     inactive_storages: tuple[tuple[StorageId, NodeName], ...] = ()

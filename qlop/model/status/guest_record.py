@@ -1,15 +1,17 @@
 """Give one record for each guest of the cluster, whoever manages it. All views read it."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import Enum
 from functools import cached_property
 
+from qlop.model.addresses.own_addresses import GuestAddress, own_addresses
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import BackupStatus
 from qlop.model.features.oversight import TroubledGuest
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.guest.health import Health
+from qlop.model.guest.health import Check, Health
 from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.labels import Labels
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
@@ -38,7 +40,7 @@ class State(Enum):
 
 
 class _ForViews:
-    """The backups and labels of a status. Only a view needs them by name, and no cycle does."""
+    """The parts of a status that only a view needs for each guest, and no cycle."""
 
     def __init__(self, status: Status) -> None:
         self._status = status
@@ -51,6 +53,25 @@ class _ForViews:
     @cached_property
     def labels(self) -> Labels:
         return labels_of(self._status)
+
+    def addresses(self, guest: "GuestRecord") -> tuple[GuestAddress, ...]:
+        status, vmid = self._status, guest.vmid
+        entry = status.listed_checks.get(vmid) if vmid else None
+        report = status.usage.addresses.get(vmid) if vmid else None
+        listed = entry.address if entry else ""
+        found = own_addresses(guest.in_pve, self._want(guest), report, status.at, listed=listed)
+        return found if status.is_read else tuple(replace(one, is_current=False) for one in found)
+
+    def checks(self, guest: "GuestRecord") -> tuple[Check, ...]:
+        entry = self._status.listed_checks.get(guest.vmid) if guest.vmid else None
+        if entry is not None and entry.checks:
+            return entry.checks
+        desired, want = self._status.desired, self._want(guest)
+        return desired.services[want.service].all_checks if desired and want else ()
+
+    def _want(self, guest: "GuestRecord") -> DesiredGuest | None:
+        desired = self._status.desired
+        return desired.guests.get(guest.declared.name) if desired and guest.declared else None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -87,6 +108,16 @@ class GuestRecord:
         if self.vmid is not None and self.vmid in self._for_views.backups_by_vmid:
             return self._for_views.backups_by_vmid[self.vmid]
         return self._for_views.backups_by_name.get(self.name)
+
+    @property
+    def addresses(self) -> tuple[GuestAddress, ...]:
+        """Return the fixed, stated and reported addresses of the guest, the current ones first."""
+        return self._for_views.addresses(self)
+
+    @property
+    def checks(self) -> tuple[Check, ...]:
+        """Return the health checks of the guest, from the file of checks or from its manifest."""
+        return self._for_views.checks(self)
 
     @property
     def power(self) -> Power | None:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
 from qlop.model.desired.commit import Commit
-from qlop.model.desired.state import Exporter
+from qlop.model.desired.state import Desired, Exporter
 from qlop.model.evidence import Facts
 from qlop.model.features.backups import BackupStatus
 from qlop.model.features.drain import NodeDrain, NodeFailure
@@ -19,6 +19,7 @@ from qlop.model.features.risks import RiskReport
 from qlop.model.features.software import PatchRound
 from qlop.model.features.survive import SurviveStatus
 from qlop.model.guest.build_mark import is_temporary
+from qlop.model.guest.checks_file import ChecksEntry
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.by_hand import Watched
@@ -273,6 +274,11 @@ class Status:
     """What a daemon has seen of all guests and of ZFS pools. None in a command."""
     guests: Mapping[VmId, ObservedGuest] = field(default_factory=dict, compare=False, repr=False)
     """All guests as PVE lists them. Views read ``GuestRecords`` instead."""
+    desired: Desired | None = field(default=None, compare=False, repr=False)
+    listed_checks: Mapping[VmId, ChecksEntry] = field(
+        default_factory=dict, compare=False, repr=False
+    )
+    """These two have the checks and the stated addresses. Views read ``GuestRecords`` instead."""
     snapshots: Mapping[VmId, tuple[ObservedSnapshot, ...]] = field(
         default_factory=dict, compare=False, repr=False
     )

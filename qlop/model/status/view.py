@@ -87,8 +87,6 @@ class View:
     """None if no daemon counts it."""
     pve_url: str = ""
     """The web interface of PVE, on an endpoint that answers if there is one."""
-    found_address: Callable[[VmId], str] = lambda _: ""
-    """Returns the address of a guest with DHCP, if its health checks have needed it."""
     compare: Callable[[View, SubjectStatus], object] = lambda _view, _guest: None
     """Returns the manifest of a guest beside its values in PVE. This needs the planner's rules."""
 

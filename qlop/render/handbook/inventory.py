@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from qlop.model.desired.state import NodeHardware
 from qlop.model.guest.guest import Disk, GuestKind
+from qlop.model.guest.health import check_text
 from qlop.model.ids import NodeName
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.state import ObservedGuest
@@ -37,6 +38,7 @@ def page(facts: Facts) -> Iterator[str]:
     )
     if others := sorted(facts.desired.guests.keys() - facts.managed.keys()):
         yield f"**No managed guest was found for: {', '.join(others)}.** `qlop status` says why."
+    yield from _listed_checks(facts)
     if guests := [guest for guest in facts.records if guest.in_pve is not None]:
         yield "## Space, locks and snapshots"
         yield cells.table(
@@ -51,6 +53,19 @@ def page(facts: Facts) -> Iterator[str]:
                 for guest in guests
             ),
         )
+
+
+def _listed_checks(facts: Facts) -> Iterator[str]:
+    """Yield the checks of unmanaged guests. Those of the others are in their runbooks."""
+    rows = [
+        (cells.guest(facts.observed.guests[vmid]), cells.text(", ".join(map(check_text, checks))))
+        for vmid, entry in sorted(facts.observed.listed_checks.items())
+        if (checks := entry.checks)
+    ]
+    if rows:
+        yield "## Health checks of unmanaged guests"
+        yield "These checks only report. qlop never restarts a guest because of them."
+        yield cells.table(("Guest", "Health checks"), rows)
 
 
 def disks(have: ObservedGuest) -> str:

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 
 from qlop.model.desired.state import DesiredService
-from qlop.model.guest.health import check_text
 from qlop.model.ids import GuestName
 from qlop.model.status.outage import restore_command
 from qlop.render.change_policy import window_text
+from qlop.render.guest_checks import declared_text
 from qlop.render.handbook import cells, dependencies, inventory, network, recovery
 from qlop.render.handbook.facts import Facts
 
@@ -22,7 +22,7 @@ def page(facts: Facts, service: DesiredService) -> Iterator[str]:
         "A failure also affects": cells.services(
             facts, dependencies.affected_by(facts, service.name)
         ),
-        "Health checks": cells.declared(", ".join(map(check_text, service.checks))),
+        "Health checks": cells.declared(declared_text(service)),
         "Maintenance windows": cells.text(", ".join(map(window_text, windows))),
         "Software": cells.text(service.provision.title if service.provision else ""),
         "Updates of packages": cells.text(", ".join(map(window_text, updates))),

@@ -2,19 +2,15 @@
 
 import re
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from ipaddress import ip_address
 from typing import TypeVar
 
 from qlop.features.backups.show.backups import HARMLESS
 from qlop.features.survive.show.outlook import outlook_document
-from qlop.model.addresses.guest_addresses import desired_addresses, known_addresses
 from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.risks import RiskKind
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.ids import GuestName
 from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.messages.text import short
 from qlop.model.orders.orders import Accept, BreakGlass, Freeze, Order, Revoke, Suspend
@@ -25,7 +21,7 @@ from qlop.model.status.status import SubjectStatus
 from qlop.model.status.view import View
 from qlop.model.status.waits import need_in
 from qlop.model.verdict import Converged, Held, held_in
-from qlop.render import history
+from qlop.render import guest_checks, history
 from qlop.render.guest_record import state_note
 from qlop.render.order import subject_of
 from qlop.render.page import answers, guest_buttons, uptime
@@ -89,6 +85,7 @@ def guest_list(situation: Situation, guests: Sequence[RatedGuest], wanted: Filte
                 guest.vmid,
                 guest.declared and guest.declared.service,
                 guest.node,
+                *(one.address for one in guest.addresses),
                 _reason(situation, guest),
             )
         )
@@ -131,7 +128,7 @@ def guest_view(view: View, situation: Situation, guest: GuestRecord) -> Fields:
             "service": declared.service if declared else None,
             "may_restart": declared is not None and guest.power is Power.RUNNING,
             "answers": answers.of_guest(situation, guest),
-            "addresses": _addresses(view, guest),
+            "addresses": guest.addresses,
             "pve_url": _pve_url(view, guest),
             "snapshot": guest_buttons.snapshot_target(guest),
             "reset": guest_buttons.reset_target(situation, guest.name),
@@ -140,7 +137,11 @@ def guest_view(view: View, situation: Situation, guest: GuestRecord) -> Fields:
         "outage": guest.outage if guest.state is State.DOWN else None,
         "verdict": _verdict_card(declared) if declared else None,
         "comparison": view.compare(view, declared) if declared else None,
-        "health": declared.health if declared else None,
+        "health": guest_checks.shown_health(guest),
+        "checks": {
+            "without_result": guest_checks.without_result(guest),
+            "command": guest_checks.discover_command(status, guest),
+        },
         "backup": guest.backup,
         "snapshots": guest.snapshots,
         "lock": {"name": guest.lock, "stuck_since": guest.stuck_since},
@@ -160,18 +161,6 @@ def _verdict_card(guest: SubjectStatus) -> Fields:
     held = held_in(guest.verdict)
     remedy = held.remedy if held is not None and not held.repeats_request else ""
     return {"messages": _messages(guest), "remedy": remedy}
-
-
-def _addresses(view: View, guest: GuestRecord) -> list[str]:
-    """Return the IP addresses of a guest. A missing guest has those of its manifest."""
-    source, found = view.source, []
-    have = source.observed.guests.get(guest.vmid) if source and guest.vmid else None
-    want = source.desired.guests.get(GuestName(guest.name)) if source else None
-    claims = known_addresses(want, have) if have is not None else desired_addresses(want)
-    for text in (*(claim[0] for claim in claims), view.found_address(have.vmid) if have else ""):
-        with suppress(ValueError):  # A MAC address, or none.
-            found.append(str(ip_address(text)))
-    return [*dict.fromkeys(found)]
 
 
 def _pve_url(view: View, record: GuestRecord) -> str:
@@ -226,6 +215,7 @@ def guest_row(situation: Situation, guest: GuestRecord) -> Fields:
         "label": situation.labels.beside_vmid(guest.name) if declared else guest.short_name,
         "vmid": declared.vmid if declared else guest.vmid,
         "node": guest.node,
+        "address": _address_cell(guest),
         "state": situation.state_of(guest),
         "verdict": _verdict(situation, declared) if declared else None,
         "hold": held.reason if held else None,
@@ -235,6 +225,13 @@ def guest_row(situation: Situation, guest: GuestRecord) -> Fields:
         "is_off": guest.power in {None, Power.STOPPED},
         "backup": backup_cell(situation, backup) if backup or guest.power is not None else None,
     }
+
+
+def _address_cell(guest: GuestRecord) -> Fields | None:
+    if not (addresses := guest.addresses):
+        return None
+    first, *others = addresses
+    return {"address": first.address, "is_current": first.is_current, "more": len(others)}
 
 
 def backup_cell(situation: Situation, backup: BackupStatus | None) -> Fields:
@@ -287,7 +284,7 @@ def _reason(situation: Situation, guest: GuestRecord) -> str:
     declared, backup = guest.declared, guest.backup
     texts = (
         *(_messages(declared) if declared else ()),
-        declared.health.message if declared and declared.health else "",
+        health.message if (health := guest_checks.shown_health(guest)) else "",
         problem.message if (problem := situation.needing_person.get(guest.name)) else "",
         backup.message if backup is not None and backup.state not in HARMLESS else "",
         state_note(guest) if situation.is_current else "",

@@ -55,6 +55,7 @@ def headline(situation: Situation) -> Fields:
         "nodes_down": down["node"],
         "services_down": down["PVE service"],
         "storages_down": down["storage"],
+        "networks_down": down["network"],
         "guests_down": down["guest"] + down["route"],
     }
 

@@ -15,7 +15,9 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.text import sentence
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.orders.orders import Accept
+from qlop.model.status.checked import checked_guests
 from qlop.model.status.down import outages
+from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Proof
 from qlop.model.status.renamed_guests import labels_of
@@ -26,6 +28,7 @@ from qlop.model.verdict import SubjectVerdict
 from qlop.render import status_tables as tables
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.finding import finding_document, finding_lines
+from qlop.render.guest_checks import shown_health
 from qlop.render.guest_record import record_document
 from qlop.render.order import order_document, order_lines, order_text, with_end
 from qlop.render.plan import approval_document, matching_text, verdict_document
@@ -169,6 +172,7 @@ def briefing_document(
         broken = (problem for problem in situation.problems if problem.proof is Proof.PROTECTION)
         if more := [problem.outage for problem in broken if problem.fails_probe]:
             document["down"] = json_value([*outages(status), *more])
+    document["checked_guests"] = json_value(checked_guests(status, situation.records))
     document["all_guests"] = [*map(record_document, situation.records)]
     return {**document, "problems": problems, "briefing": json_value(briefing)}
 
@@ -191,6 +195,7 @@ def parse_unmanaged(document: Plain) -> tuple[Unmanaged, ...]:
 
 def status_document(status: Status) -> Document:
     """Return the status for JSON."""
+    records = GuestRecords(status)
     return {
         "at": json_value(status.at),
         "cycle": status.cycle,
@@ -207,7 +212,7 @@ def status_document(status: Status) -> Document:
         "down": json_value(outages(status)),
         "zone": status.zone,
         "nodes": json_value(status.nodes),
-        "guests": [_subject_document(subject) for subject in status.subjects],
+        "guests": [_subject_document(subject, records.of(subject)) for subject in status.subjects],
         "objects": [_object_document(item) for item in status.objects],
         "dumps": [summary_document(dump) for dump in status.dumps],
         "unmanaged": json_value(status.unmanaged),
@@ -230,7 +235,7 @@ def status_document(status: Status) -> Document:
     }
 
 
-def _subject_document(subject: SubjectStatus) -> Document:
+def _subject_document(subject: SubjectStatus, record: GuestRecord) -> Document:
     verdict = SubjectVerdict(
         subject=subject.name,
         vmid=subject.vmid,
@@ -244,7 +249,8 @@ def _subject_document(subject: SubjectStatus) -> Document:
         "orphan": subject.orphan,
         "node": subject.node,
         "power": json_value(subject.power),
-        "health": json_value(subject.health),
+        "health": json_value(subject.health or shown_health(record)),
+        "addresses": json_value(record.addresses),
         "inflight": _inflight_document(subject),
         **{key: value for key, value in verdict_document(verdict).items() if key != "subject"},
     }

@@ -3,13 +3,14 @@
 from collections.abc import Iterator
 
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition
+from qlop.model.guest.health import Condition, Health
 from qlop.model.status.down import subjects_down, unseen_guests
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.needs import Need
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.status.waits import need_in
 from qlop.model.verdict import Act, Held, Hold, held_in
+from qlop.render.guest_checks import shown_health
 from qlop.text.gauge import GUEST, Series, StatusGauge, counting, of_guests, single, timestamp
 
 
@@ -18,7 +19,8 @@ def _down(status: Status) -> Series:
     if down is None:
         return
     for guest in status.subjects:
-        is_silent = guest.health is not None and guest.health.is_cut_off
+        health = guest.health or (status.other_health.get(guest.vmid) if guest.vmid else None)
+        is_silent = health is not None and health.is_cut_off
         if guest.name in down or not (is_silent or guest.name in status.unseen):
             yield (guest.name, guest.service), guest.name in down
 
@@ -57,6 +59,20 @@ def _newest_backups(status: Status) -> Series:
     for guest in GuestRecords(status):
         if guest.backup is not None and guest.backup.newest_at is not None:
             yield _own_labels(guest), timestamp(guest.backup.newest_at)
+
+
+def _checked(status: Status) -> Iterator[tuple[GuestRecord, Health]]:
+    records = GuestRecords(status)
+    managed = (records.of(guest) for guest in status.subjects if guest.health is not None)
+    for guest in (*managed, *filter(None, map(records.with_vmid, status.other_health))):
+        if (health := shown_health(guest)) is not None:
+            yield guest, health
+
+
+def _checks_pass(status: Status) -> Series:
+    for guest, health in _checked(status):
+        if health.condition is not Condition.UNKNOWN:
+            yield _own_labels(guest), health.is_good
 
 
 def _labels(guest: GuestRecord) -> tuple[str, str]:
@@ -122,7 +138,7 @@ GAUGES = (
     ),
     counting(
         "guests_health",
-        "Guests with health checks, by health.",
+        "Managed guests with health checks, by health.",
         lambda status: (guest.health.condition for guest in status.subjects if guest.health),
         condition=Condition,
     ),
@@ -171,6 +187,12 @@ GAUGES = (
         _newest_backups,
     ),
     StatusGauge(
+        "guest_checks_pass",
+        "As `qlop_guest_healthy`, for each guest in `qlop_guest_state` that has health checks.",
+        GUEST,
+        _checks_pass,
+    ),
+    StatusGauge(
         "guest_down",
         "1 while the guest should work and does not, except for planned interruptions; no series"
         " while this is unknown.",
@@ -191,7 +213,8 @@ GAUGES = (
     ),
     StatusGauge(
         "unmanaged_guest_down",
-        "1 while a guest without a manifest has crashed or hangs; no series while this is unknown.",
+        "1 while a guest without a manifest has crashed, hangs or fails a health check; no series"
+        " while this is unknown.",
         ("guest", "vmid"),
         _unmanaged_down,
     ),

@@ -1,10 +1,10 @@
-// Show one guest: its outage, verdict, health, backup, snapshots, uptime, plots and last changes.
+// Show one guest: its outage, verdict, health, checks, backup, snapshots, uptime, plots and last changes.
 
 import { Answers, besideAnswers } from "./answers.js";
 import { Comparison } from "./comparison.js";
 import { Badge, Fact, Message, Meter, Reason, Remedy, Section, Spans, html, serviceLink } from "./elements.js";
 import { size, t, time } from "./format.js";
-import { backupAge } from "./guest_list.js";
+import { addressText, backupAge } from "./guest_list.js";
 import { TimedSnapshots, WorkButton } from "./guest_work.js";
 import { Approvals, OrderButton, Orders } from "./orders.js";
 import { Patch } from "./patch.js";
@@ -17,13 +17,13 @@ import { Component } from "./vendor/preact.js";
 export function Guest({ guest, outage, verdict, health, backup, snapshots, lock, uptime, survive, disks, comparison, patch, approvals, orders, last_event: lastEvent }) {
   if (!guest) return html`<h1>${t("Guest not found")}</h1><p><a href="#/">${t("Show all guests")}</a></p>`;
   const { name, vmid, node, service } = guest;
-  const facts = [vmid && `VMID ${vmid}`, node && `${t("Node")} ${node}`, ...guest.addresses];
+  const facts = [vmid && `VMID ${vmid}`, node && `${t("Node")} ${node}`];
   return html`
     <div class="title">
       <div>
         <div class="name"><h1>${guest.label}</h1><${Badge} of=${guest.state} /></div>
         <p class="minor">
-          ${service ? html`${t("Service")} <a href=${serviceLink(service)}>${service}</a>` : t("Not managed by qlop")}${facts.filter(Boolean).map((fact) => ` · ${fact}`)}
+          ${service ? html`${t("Service")} <a href=${serviceLink(service)}>${service}</a>` : t("Not managed by qlop")}${facts.filter(Boolean).map((fact) => ` · ${fact}`)}${guest.addresses.map((one) => html`${" · "}${addressText(one)}`)}
         </p>
         ${outage ? outageLines(outage, verdict, health) : !verdict && guest.why && html`<p><${Message} text=${guest.why} /></p>`}
       </div>
@@ -36,7 +36,7 @@ export function Guest({ guest, outage, verdict, health, backup, snapshots, lock,
       </div>
     </div>
     <div class="grid">
-      ${verdict && verdictCard(guest, verdict, outage)}${verdict && healthCard(health)}${backupCard(guest, backup)}
+      ${verdict && verdictCard(guest, verdict, outage)}${(verdict || node) && healthCard(health, checks)}${backupCard(guest, backup)}
       ${node && snapshotCard(snapshots)}${lock.name && lockCard(lock)}${survive && surviveCard(survive, outage)}
     </div>
     <${Approvals} list=${approvals} />
@@ -84,14 +84,21 @@ function verdictCard(guest, { messages, remedy }, outage) {
   `);
 }
 
-function healthCard(health) {
-  if (!health) return card(t("Health"), "dim", t("Not checked"));
+function healthCard(health, { without_result: waiting, command }) {
+  const rest = html`
+    ${waiting.map((check) => html`<p><code>${check}</code> <span class="minor">${t("No result")}</span></p>`)}
+    ${command && html`<p class="minor">${t("No check shows whether an application works. To find checks:")} <code>${command}</code></p>`}
+  `;
+  if (!health) return card(t("Health"), "dim", t("Not checked"), rest);
   const words = { healthy: ["good", t("Healthy")], unhealthy: ["bad", t("Unhealthy")], unknown: ["dim", t("Unknown")] };
   return card(t("Health"), ...words[health.condition], html`
     <p class="minor">${t("since {time}", { time: time(health.since) })}</p>
-    ${health.checks.map(({ check, condition, message }) => html`<p>
+    ${health.checks.map(({ check, condition, message, only_reports: onlyReports, certificate }) => html`<p>
       <code>${check}</code> ${message ? html`<${Message} text=${message} />` : words[condition][1]}
+      ${onlyReports && html`<span class="minor"> · ${t("only reports")}</span>`}
+      ${certificate && html`<span class="minor"> · ${t("certificate valid until {time}", { time: time(certificate.ends_at) })}</span>`}
     </p>`)}
+    ${rest}
   `);
 }
 

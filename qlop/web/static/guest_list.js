@@ -53,7 +53,7 @@ export function guestTable(list, head = ([, title]) => html`<th>${title}</th>`) 
 
 function filters(query, nodes) {
   return html`<div class="filters" role="search" tabindex="-1">
-    ${searchField(t("Search by name, VMID or reason"))}
+    ${searchField(t("Search by name, VMID, address or reason"))}
     <select aria-label=${t("Node")} value=${query.get("node") ?? ""} onChange=${(event) => filter({ node: event.target.value })}>
       <option value="">${t("All nodes")}</option>
       ${nodes.map(({ name }) => html`<option key=${name} value=${name}>${name}</option>`)}
@@ -69,7 +69,7 @@ function filters(query, nodes) {
 
 function row(guest) {
   return html`<tr key=${guest.name}>
-    <th scope="row"><a href=${guestLink(guest.name)}>${guest.label}</a></th>
+    <th scope="row"><a href=${guestLink(guest.name)}>${guest.label}</a>${guest.address && html`<div class="minor">${addressText(guest.address)}</div>`}</th>
     <td class="vmid minor">${guest.vmid}</td>
     <td class="state"><${Badge} of=${guest.state} /></td>
     <td class="where">${guest.node}</td>
@@ -78,6 +78,12 @@ function row(guest) {
     <td class="backup" data-label=${t("Backup")}>${guest.backup && backupAge(guest.backup)}</td>
     <td class="why">${!guest.verdict && !state.site.only_watches && html`<span class="minor">${t("Not managed by qlop")}: </span>`}${guest.why && html`<${Reason} hold=${guest.hold} text=${guest.why} />`}</td>
   </tr>`;
+}
+
+// An address that may not be in use now is in parentheses.
+export function addressText({ address, is_current: isFresh, more }) {
+  const isInUse = isFresh && isCurrent();
+  return html`<span class="address" title=${isInUse ? null : t("This address may not be in use now.")}>${isInUse ? address : `(${address})`}${more > 0 && ` +${more}`}</span>`;
 }
 
 export function backupAge({ at, is_read: isRead, alert, problem }) {

@@ -92,6 +92,8 @@ function topicOf(topic) {
     space: t("Disk space"),
     dump: t("Database dumps"),
     health: t("Health"),
+    applications: t("Applications"),
+    "certificate-ends": t("Certificate"),
     drift: t("Differs"),
     drain: t("In maintenance"),
     order: t("Order"),

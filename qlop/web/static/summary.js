@@ -24,6 +24,7 @@ export function headline() {
     site.nodes_down && t("{count} node is offline|{count} nodes are offline", { count: site.nodes_down }),
     site.services_down && t("{count} service of PVE does not work|{count} services of PVE do not work", { count: site.services_down }),
     site.storages_down && t("{count} storage does not work|{count} storages do not work", { count: site.storages_down }),
+    site.networks_down && t("{count} network does not answer|{count} networks do not answer", { count: site.networks_down }),
     site.guests_down && t("{count} guest is down|{count} guests are down", { count: site.guests_down }),
   ].filter(Boolean);
   if (down.length) return bad(down.join(", "));
@@ -41,6 +42,7 @@ export function outageTitle({ cause, subject, node }) {
     "cluster-unreadable": t("The state of the cluster is unknown"),
     "no-quorum": t("The cluster has no quorum"),
     "no-guest-answers": t("No guest answers its health checks"),
+    "network-lost": t("No checked guest in the network {name} answers", { name: subject?.replace(/^network /, "") }),
     "node-offline": t("Node {node} is offline", { node }),
     "node-service": t("A service of PVE on {node} does not work", { node }),
     "on-offline-node": t("Node {node} is offline", { node }),

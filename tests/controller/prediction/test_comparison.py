@@ -116,6 +116,7 @@ async def test_daemon_reads_the_pools_for_a_review(review, refused):
     [
         ("backup: {schedule: '02:30', storage: nas, keep: {last: 2}}", "backups"),
         ("health: [{running: true}]", "health checks"),
+        ("health: [{tcp: {port: 80}, reportOnly: true}]", "health checks"),
     ],
 )
 async def test_end_of_a_protection_is_named(line, what):

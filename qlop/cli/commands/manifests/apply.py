@@ -2,40 +2,29 @@
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
-from functools import partial
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from qlop.cli import options, own_cycles, terminal
-from qlop.cli.applying import apply_state, plan_file
+from qlop.cli.applying import apply_state, new_guests, plan_file
 from qlop.cli.applying.apply_state import ApplyState
 from qlop.cli.applying.plan_file import PlanFilter, SavedPlan
 from qlop.cli.progress import Progress
 from qlop.cli.read_cluster import observe
 from qlop.controller.cycle import CycleResult
-from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.state import ArchiveSource, CloneSource, DesiredGuest
-from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.ids import GuestName, NodeName, VmId
+from qlop.model.ids import GuestName
 from qlop.model.messages.finding import Severity
-from qlop.model.reading import Known
 from qlop.model.status.event import Event
 from qlop.model.status.waits import need_in
 from qlop.model.verdict import held_in
-from qlop.ports import PveApi
-from qlop.pve.calls import read_calls
-from qlop.pve.http.client import ProxmoxerApi
-from qlop.pve.parsers.parse_agent import parse_addresses
-from qlop.pve.reads import api_reads
 from qlop.render.finding import findings_lines
 from qlop.render.plan import NEED_WORDS
 from qlop.render.status.status import status_document
-from qlop.settings.connections import ApiSettings
 from qlop.settings.settings import Settings
 from qlop.text.line import Line, Span, Tone, line
 from qlop.wiring import for_commands
@@ -101,11 +90,13 @@ def apply(
             }
         )
     else:
+        new = new_guests.running(result.last, result.were_absent) if result.last else []
+        terminal.show(map(line, new_guests.known_lines(new)))
         terminal.show(result_lines(result))
-        if result.last and (guests := running_guests(result.last, result.were_absent)):
+        if guests := new_guests.awaited(new):
             terminal.show_note("Waiting until the new guests have booted. Ctrl-C ends only this.")
             with contextlib.suppress(KeyboardInterrupt):
-                terminal.show(map(line, asyncio.run(describe_new_guests(settings.api, guests))))
+                terminal.show(map(line, asyncio.run(new_guests.describe(settings.api, guests))))
     return EXIT_CODES[result.state]
 
 
@@ -229,55 +220,3 @@ def result_lines(result: ApplyResult) -> list[Line]:
     lines += [line(f"not in the plan, so not done: {text}") for text in result.left_out]
     tone = Tone.GOOD if result.state is ApplyState.CONVERGED else Tone.WARN
     return [*lines, line(Span(terminal.tally(status.ready, status.wanted), tone))]
-
-
-# Tell how to reach the guests that ``apply`` has created from a built template or a download.
-
-GUESTS_MAX = 10
-WAIT_S = 90
-PAUSE_S = 1
-
-NewGuest = tuple[DesiredGuest, NodeName, VmId]
-
-
-def running_guests(last: CycleResult, were_absent: Collection[GuestName]) -> list[NewGuest]:
-    """Return the first new guests that run, and that can tell their address."""
-    wanted = last.source.desired.guests if last.source is not None else {}
-    return [
-        (wanted[one.name], one.node, one.vmid)
-        for one in last.status.subjects
-        if one.name in were_absent and one.name in wanted and _can_tell(wanted[one.name])
-        if one.power is Power.RUNNING and one.node is not None and one.vmid is not None
-    ][:GUESTS_MAX]
-
-
-def _can_tell(want: DesiredGuest) -> bool:
-    source = want.source
-    if isinstance(source, CloneSource):
-        return source.is_built
-    return isinstance(source, ArchiveSource) and source.image is not None and bool(want.nics)
-
-
-async def describe_new_guests(settings: ApiSettings, guests: Collection[NewGuest]) -> list[str]:
-    """Return a line for each guest. Wait until it has booted, and reports an address."""
-    with contextlib.closing(ProxmoxerApi(settings)) as api:
-        return await asyncio.gather(*(_describe(api, *guest) for guest in guests))
-
-
-async def _describe(api: PveApi, want: DesiredGuest, node: NodeName, vmid: VmId) -> str:
-    call = read_calls.guest_interfaces(want.kind, node, vmid)
-    head = f"{want.name} runs ({vmid} on {node})"
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(WAIT_S):
-            while True:
-                found = await api_reads.ask(api, call, partial(parse_addresses, want.kind))
-                if isinstance(found, Known) and found.value:
-                    return f"{head}. {_login(want, static_address(want) or found.value[0])}"
-                await asyncio.sleep(PAUSE_S)
-    return f"{head}, but has reported no address in {WAIT_S} s. Check its console and its network."
-
-
-def _login(want: DesiredGuest, address: str) -> str:
-    user = want.options.get("ciuser") if want.kind is GuestKind.VM else "root"
-    has_key = "sshkeys" in want.options or "ssh-public-keys" in want.create_options
-    return f"To log in: ssh {user}@{address}" if user and has_key else f"Its address: {address}"

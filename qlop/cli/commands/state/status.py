@@ -108,8 +108,7 @@ def _status_now(
     result = read_cluster.read_status(
         options.settings_of(config, overrides), with_snapshots=is_whole or as_json
     )
-    found = result.status
-    if any(one.health and one.health.condition is Condition.UNKNOWN for one in found.subjects):
+    if any(health.condition is Condition.UNKNOWN for health in result.status.healths):
         terminal.show_note("this command does not wait for health checks; the daemon runs them")
     view = without_daemon.view_of_cluster(result, config, overrides)
     reply = without_daemon.ask(status_query.briefing, view, since, is_whole=is_whole)

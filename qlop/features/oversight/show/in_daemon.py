@@ -5,7 +5,9 @@ from typing import Final
 
 from qlop.model.features.oversight import MISSING_POOL, DamagedPool, Unseen, pool_key
 from qlop.model.features.protections.hardware import PoolDamage
+from qlop.model.guest.guest import Power
 from qlop.model.messages.text import names_text
+from qlop.model.reading import Known
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import NOTE, Delay, Problem, Problems, Proof
 from qlop.model.status.status import Status
@@ -18,16 +20,27 @@ _UNSEEN: Final = {
     ),
     Unseen.AGENTS: (
         "whether VMs hang",
-        "The token lacks VM.GuestAgent.Audit, which exists from PVE 9: docs/watch.md#limits",
+        (
+            "A health check shows that, and `qlop discover` finds checks. For the guest agent, the"
+            " token lacks VM.GuestAgent.Audit, which exists from PVE 9: docs/watch.md#limits"
+        ),
     ),
     Unseen.WITHOUT_AGENT: (
         "whether guests without an agent hang",
-        "For containers, and for VMs without a guest agent, qlop sees only whether they run.",
+        (
+            "For containers, and for VMs without a guest agent, qlop sees only whether they run,"
+            " unless they have health checks. Only a check shows that an application fails inside"
+            " a running guest. To find checks, run `qlop discover`."
+        ),
     ),
     Unseen.POOLS: (
         "the health of all ZFS pools",
         "A node does not list its pools. Look at Disks > ZFS of each node in PVE.",
     ),
+}
+_BESIDE_CHECKS: Final = {
+    Unseen.AGENTS: "whether VMs without a health check hang",
+    Unseen.WITHOUT_AGENT: "whether guests without an agent or a health check hang",
 }
 
 
@@ -39,7 +52,7 @@ def problems(status: Status) -> Problems:
     for pool in report.pools:
         yield _damaged(pool, status.protections.pool_damage.get(pool.subject, PoolDamage()))
     for one in _unseen(status):
-        what, why = _UNSEEN[one]
+        what, why = _what(status, one), _UNSEEN[one][1]
         yield Problem(
             key=f"{NOTE}{one.value}",
             code="not-watched",
@@ -70,11 +83,29 @@ def problems(status: Status) -> Problems:
 
 def unseen_text(status: Status) -> str:
     """Return what qlop can't see in one sentence, empty if there is nothing."""
-    limits = [_UNSEEN[one][0] for one in _unseen(status)]
+    limits = [_what(status, one) for one in _unseen(status) if not _is_covered(status, one)]
     if names := _without_sizes(status):
         limits.append(_unseen_space(names))
     found = "; ".join(limits)
     return found and f"qlop can't see: {found}."
+
+
+def _what(status: Status, limit: Unseen) -> str:
+    if status.other_health and limit in _BESIDE_CHECKS:
+        return _BESIDE_CHECKS[limit]
+    return _UNSEEN[limit][0]
+
+
+def _is_covered(status: Status, limit: Unseen) -> bool:
+    """Return whether each running guest that a limit is about has health checks."""
+    if not (status.other_health and limit in _BESIDE_CHECKS):
+        return False
+    return all(
+        vmid in status.other_health
+        for vmid, guest in status.guests.items()
+        if guest.power is Power.RUNNING and isinstance(guest.config, Known)
+        if guest.config.value.runs_with_agent == (limit is Unseen.AGENTS)
+    )
 
 
 def _without_sizes(status: Status) -> list[str]:

@@ -9,6 +9,8 @@ from qlop.features.risks.show import node_loss
 from qlop.features.risks.show.labelled import labelled_report
 from qlop.model.features.risks import GuestAtRisk, Loss, RiskKind, RiskReport
 from qlop.model.messages.text import first_names, names_text, sentence, short
+from qlop.model.status.checked import checked_guests
+from qlop.model.status.guest_record import GuestRecords
 from qlop.model.status.outage import CLUSTER
 from qlop.model.status.problem import Problem
 from qlop.model.status.renamed_guests import labels_of
@@ -39,7 +41,8 @@ _NAMES_MAX = 12
 class Safety:
     """A line of the answer.
 
-    ``topic`` is ``backups``, ``restore``, ``failure``, ``loss``, ``other`` or ``accepted``.
+    ``topic`` is ``backups``, ``restore``, ``applications``, ``failure``, ``loss``, ``other`` or
+    ``accepted``.
     """
 
     topic: str
@@ -57,11 +60,11 @@ def safety_of(
         for problem in problems
         if problem.accepted
     ]
-    report, tested = status.risks, _restore_tests(status, now)
+    report, tested = status.risks, (_restore_tests(status, now), *_applications(status))
     if report is None or report.unread:
         why = f" {sentence(report.unread[:1].upper() + report.unread[1:])}" if report else ""
         text = f"Backups and the failure of a node: not read.{why}"
-        return Safety(topic="backups", text=text, tone=Tone.WARN), tested, *_accepted(accepted)
+        return Safety(topic="backups", text=text, tone=Tone.WARN), *tested, *_accepted(accepted)
     elsewhere = [one for one in accepted if one.risk == RiskKind.NO_RECENT_BACKUP.value]
     without = report.guests_with(RiskKind.NO_RECENT_BACKUP)
     report = labelled_report(report, labels)
@@ -77,7 +80,21 @@ def safety_of(
         accepted = [one for one in accepted if one.risk != RiskKind.NO_RECENT_BACKUP.value]
     failure = (*_failure(report), *_loss(report))
     others = (*_protections(status), *_others(status, report), *_old_snapshots(status, now))
-    return backups, tested, *failure, *others, *_accepted(accepted)
+    return backups, *tested, *failure, *others, *_accepted(accepted)
+
+
+def _applications(status: Status) -> Iterator[Safety]:
+    """Yield for how many running guests an application is checked. A low number is no fault."""
+    found = checked_guests(status, GuestRecords(status))
+    if found is None or not found.running:
+        return
+    parts = (
+        f"Applications checked: {found.application} of {found.running}.",
+        f"Only the system: {found.only_system}." if found.only_system else "",
+        f"No result: {found.no_result}." if found.no_result else "",
+        "For more: `qlop discover`" if found.to_discover else "",
+    )
+    yield Safety(topic="applications", text=" ".join(filter(None, parts)), tone=Tone.PLAIN)
 
 
 def _old_snapshots(status: Status, now: datetime) -> Iterator[Safety]:

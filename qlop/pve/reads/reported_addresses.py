@@ -1,0 +1,69 @@
+"""Read the addresses that a running guest reports. This asks PVE, and sends no probe."""
+
+import asyncio
+from collections.abc import Collection
+from dataclasses import replace
+from functools import partial
+
+from qlop.model.addresses.address_report import AddressReport, CardAddress
+from qlop.model.addresses.cards import cards_of, on_cards
+from qlop.model.guest.guest import GuestKind, Power, Properties
+from qlop.model.ids import VmId
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.reading import Known
+from qlop.ports import Clock, PveApi
+from qlop.pve.calls import read_calls
+from qlop.pve.parsers.parse_agent import parse_reported_addresses
+from qlop.pve.reads import api_reads
+
+TIMEOUT_S = 5.0
+"""PVE waits three seconds for an agent."""
+PER_CARD_MAX = 8
+"""A guest can report any number of addresses."""
+AT_ONCE_MAX = 3
+"""A command asks only so many guests, because a node has three workers."""
+
+
+def can_report(guest: ObservedGuest, observed: Observed) -> bool:
+    """Return whether a question can bring an address that PVE's configuration lacks."""
+    if guest.power is not Power.RUNNING or not isinstance(guest.config, Known):
+        return False
+    config = guest.config.value
+    if guest.kind is GuestKind.VM:
+        return bool(config.nics) and config.runs_with_agent and observed.may_ask_agent(guest.vmid)
+    nics = config.nics.values()
+    return not all(_is_fixed(nic.properties) for nic in nics)
+
+
+def _is_fixed(card: Properties) -> bool:
+    """Return whether PVE sets all addresses of a container's card."""
+    values = [card[key] for key in ("ip", "ip6") if key in card]
+    return bool(values) and all("/" in value for value in values)
+
+
+async def read_report(api: PveApi, clock: Clock, guest: ObservedGuest) -> AddressReport | None:
+    """Return the addresses on the cards of a guest, None if it does not answer."""
+    call = replace(
+        read_calls.guest_interfaces(guest.kind, guest.node, guest.vmid), asks_outside=True
+    )
+    parse = partial(parse_reported_addresses, guest.kind)
+    found = await api_reads.ask(api, call, parse, TIMEOUT_S)
+    if not isinstance(found, Known):
+        return None
+    plain = [one for one in found.value if "%" not in one.address]  # Any text may follow it.
+    own = (
+        CardAddress(address=address, mac=card.mac)
+        for card in cards_of(guest)
+        for address in on_cards([card], plain)[:PER_CARD_MAX]
+    )
+    return AddressReport(addresses=tuple(own), at=clock.now())
+
+
+async def read_some(
+    api: PveApi, clock: Clock, observed: Observed, vmids: Collection[VmId]
+) -> dict[VmId, AddressReport]:
+    """Return the reports of the first guests that can be asked, for a command without a daemon."""
+    guests = (observed.guests[vmid] for vmid in sorted(vmids) if vmid in observed.guests)
+    asked = [one for one in guests if can_report(one, observed) and not one.lock][:AT_ONCE_MAX]
+    reports = await asyncio.gather(*(read_report(api, clock, guest) for guest in asked))
+    return {guest.vmid: report for guest, report in zip(asked, reports, strict=True) if report}
