@@ -173,7 +173,8 @@ def test_report_of_a_new_container_has_its_address_from_dhcp(tmp_path):
         site.push("Add notes")
         site.wait(180)
 
-        assert f"running, at {address_of(site, 'notes')}" in said(site, "qlop report")
+        report = said(site, f"qlop report {site.view().status.commit.id}")
+        assert f"running, at {address_of(site, 'notes')}" in report
 
 
 NEW = """\

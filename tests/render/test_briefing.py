@@ -68,7 +68,7 @@ def part(text, title):
 
 
 @pytest.mark.parametrize("count", [25, 300])
-@pytest.mark.parametrize("deeds", [0, 3, 298])
+@pytest.mark.parametrize("deeds", [0, 1, 298])
 def test_calm_status_fits_on_one_screen(count, deeds):
     status = monday(count, deeds=deeds)
     head = {"at": NOW, "by": "ani", "reason": "Veeam", "until": NO_END, "risk": "no-recent-backup"}
@@ -81,7 +81,7 @@ def test_calm_status_fits_on_one_screen(count, deeds):
     assert (len(text.splitlines()) <= 23, too_long(text)) == (True, []), text
     assert "app-0 stays off until 2026-03-02 07:59 UTC" in part(text, "WAITS")
     assert f"DONE ({len(status.deeds)}) in the last 24 hours" in text
-    assert (" more: `qlop status --all`" in text) == (deeds > 3)
+    assert (" more: `qlop status --all`" in text) == (deeds > 1)
     assert f'Backups: {count - 5} of {count - 1}. Accepted risks: app-{count - 4} "Veeam"' in text
     assert text_of(status, is_whole=True).count("`qlop history app-") == len(status.deeds)
 
