@@ -53,6 +53,8 @@ class Settings(Section):
     """The simulator's `socket` for health checks, and qlop's `address` there. In a variable, write JSON. `qlop sim` and `qlop demo` set this."""
     simulated_mirror: str = Field(default="", pattern=r"^(http://127\.0\.0\.1:[0-9]+)?$")
     """Address of the simulator's mirror. qlop then reads checksums and images only from there. `qlop sim` and `qlop demo` set this."""
+    simulated_guests_are_real: bool = False
+    """Let checks for a simulated cluster use the network of this machine. Only for real guests of pvesim, in a closed network."""
     desired_state: Path = paths.DESIRED_STATE
     """Directory of the manifests. Not used if `git.url` is set."""
     git: GitSettings | None = None

@@ -6,8 +6,10 @@ from collections.abc import Mapping
 from contextlib import suppress
 from hashlib import sha256
 
+from qlop.model.reading import Known, Unknown
+from qlop.state import edited_copy
 from qlop.state.store import FORGOTTEN, StateStore
-from qlop.state.table import COPIED, Copy, Kind
+from qlop.state.table import COPIED, EDITED, Copy, Kind
 from qlop.system import atomic_file
 
 
@@ -17,6 +19,8 @@ class StateCopy:
     def __init__(self, store: StateStore) -> None:
         self._store = store
         self._packed: dict[Kind, str] = {}
+        self._shared: dict[Kind, bytes] = {}
+        """The last version of each edited file that both daemons had."""
         self._has_followed = False
         self.received: dict[str, str] = {}
         """The digest of each file that the other daemon has sent since this one was last active."""
@@ -40,9 +44,18 @@ class StateCopy:
         for kind in COPIED:
             if kind not in self._packed:
                 content = self._store.intact(self._store.path(kind))
-                self._packed[kind] = base64.b64encode(zlib.compress(content, 1)).decode()
+                self._packed[kind] = _packed(content)
             if received.get(kind.name) != _digest(self._packed[kind]):
                 files[kind.name] = self._packed[kind]
+        for kind in EDITED:
+            reading = self._store.content(self._store.path(kind))
+            if isinstance(reading, Unknown):
+                continue
+            content = reading.value if isinstance(reading, Known) else b""
+            if received.get(kind.name) == _digest(packed := _packed(content)):
+                self._shared[kind] = content
+            else:
+                files[kind.name] = packed
         return files
 
     def receive(self, files: Mapping[str, str] | None) -> None:
@@ -53,8 +66,14 @@ class StateCopy:
             self._forget_own()
         for kind in COPIED:
             if files and kind.name in files:
-                self._store.write(kind, zlib.decompress(base64.b64decode(files[kind.name])))
+                self._store.write(kind, _unpacked(files[kind.name]))
                 self.received[kind.name] = _digest(files[kind.name])
+        for kind in EDITED:
+            if files and kind.name in files:
+                content = _unpacked(files[kind.name])
+                if edited_copy.replace(self._store, kind, content, self._shared.get(kind)):
+                    self._shared[kind] = content
+                    self.received[kind.name] = _digest(files[kind.name])
 
     def _forget_own(self) -> None:
         """Give up the own files, because the other daemon has seen more since."""
@@ -73,6 +92,14 @@ class StateCopy:
         if content and not earlier.exists():
             with suppress(OSError):  # The copy can't replace the file on this disk either.
                 atomic_file.write(earlier, content)
+
+
+def _packed(content: bytes) -> str:
+    return base64.b64encode(zlib.compress(content, 1)).decode()
+
+
+def _unpacked(packed: str) -> bytes:
+    return zlib.decompress(base64.b64decode(packed))
 
 
 def _digest(packed: str) -> str:

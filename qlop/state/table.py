@@ -3,6 +3,8 @@
 from dataclasses import dataclass
 from enum import Enum
 
+from qlop.model.guest.checks_file import CHECKS_FILE
+
 WATCHER_PREFIX = "watcher-"
 EARLIER_SUFFIX = ".earlier"
 
@@ -13,6 +15,7 @@ class Copy(Enum):
     NONE = "no"
     REPLACES = "yes"
     JOINS = "yes, and it keeps its own earlier entries"
+    KEEPS_EDITS = "yes, and it keeps a copy of its own edits"
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +49,7 @@ UPTIME = Kind("uptime.json", "the uptime of services", Copy.JOINS, has_watcher_f
 COPIES = Kind("copies.json", "the ages of the replicas of guests with `survive`")
 PATCHING = Kind("patching.json", "the last round of patching")
 GATEWAYS = Kind("gateways.json", "which events of gateways are in the audit trail")
+CHECKS = Kind(CHECKS_FILE, "the [checks of unmanaged guests](discover.md)", Copy.KEEPS_EDITS)
 HARDWARE = Kind("watcher-hardware.json", "the disks of watched guests", Copy.NONE)
 MAINTENANCE = Kind(
     "maintenance.json", "the progress of `qlop maintain` on this machine", Copy.NONE
@@ -63,10 +67,13 @@ ALL = (
     COPIES,
     PATCHING,
     GATEWAYS,
+    CHECKS,
     HARDWARE,
     MAINTENANCE,
 )
-COPIED = tuple(kind for kind in ALL if kind.copy is not Copy.NONE)
+COPIED = tuple(kind for kind in ALL if kind.copy in {Copy.REPLACES, Copy.JOINS})
+EDITED = tuple(kind for kind in ALL if kind.copy is Copy.KEEPS_EDITS)
+"""People edit these files, so they can change at any time."""
 
 
 def all_names() -> list[str]:

@@ -10,8 +10,8 @@ from qlop.web.bodies import document_answer, sent_json, text_answer
 from qlop.web.page import FindCaller
 
 
-def route(control: Control, find_caller: FindCaller) -> web.RouteDef:
-    """Return the route. Like each POST, it is only for operators."""
+def routes(control: Control, find_caller: FindCaller) -> list[web.RouteDef]:
+    """Return the routes. Like each POST, they are only for operators."""
 
     async def answer(request: web.Request) -> web.Response:
         caller = await find_caller(request)
@@ -25,4 +25,4 @@ def route(control: Control, find_caller: FindCaller) -> web.RouteDef:
             return document_answer(request, {"error": str(error), "remedy": error.remedy}, [])
         return document_answer(request, *found)
 
-    return web.post("/discover", answer)
+    return [web.post("/discover", answer), web.post("/page/discover", answer)]

@@ -136,7 +136,7 @@ def _application(
             ).routes({**queries.ROUTES, **routes}),
             *GuestRequests(control, find_caller).routes(),
             *KeepRequests(control=control, find_caller=find_caller, is_local=is_local).routes(),
-            discover_requests.route(control, find_caller),
+            *discover_requests.routes(control, find_caller),
             *monitoring.routes(control.view),
             assistant.route(control, find_caller),
         ]
@@ -152,9 +152,7 @@ def _guard(find_caller: page.FindCaller) -> Callable[..., Awaitable[web.StreamRe
         if caller is Refusal.TOKEN_NEEDED and not page.is_public(request):
             response = text_answer("A token is required: Authorization: Bearer TOKEN\n", 401)
             # With Basic, a browser asks for the token. The page has its own form.
-            scheme = (
-                "Bearer" if request.path.startswith(("/page/", "/keep", "/discover")) else "Basic"
-            )
+            scheme = "Bearer" if request.path.startswith(("/page/", "/keep")) else "Basic"
             response.headers["WWW-Authenticate"] = f'{scheme} realm="qlop", charset="UTF-8"'
         elif caller is Refusal.FORBIDDEN:
             response = text_answer(

@@ -26,8 +26,8 @@ from qlop.model.plan import relocation
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.status import Status
 from qlop.observer.cluster.crash_watch import CrashWatch
+from qlop.observer.health.confined import ConfinedProber
 from qlop.observer.health.monitor import HealthMonitor
-from qlop.observer.health.network import NetworkProber
 from qlop.observer.observer import Observer
 from qlop.ports import PathProber, PortError
 from qlop.pve.http.client import ProxmoxerApi
@@ -69,7 +69,7 @@ class Components:
     """Reads the journal, oldest record first."""
     copy_of_fold: Callable[[], HistoryFold]
     shell: "SshShell | None"
-    prober: NetworkProber
+    prober: ConfinedProber
     health_monitor: HealthMonitor
     book: SqliteOrderBook
     state: StateStore

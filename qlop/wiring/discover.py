@@ -54,11 +54,12 @@ def in_daemon(
 
 def for_command(settings: Settings, seen: CycleResult) -> Steps:
     """Return steps that use the cluster as the command has read it, and edit no manifest."""
+    prober = reading.network_prober(settings)
 
     @asynccontextmanager
     async def site() -> AsyncIterator[Site]:
-        prober = reading.network_prober(settings)
         with reading.open_api(settings, None, only_get=True) as api:
+            api.on_simulator = prober.note_simulator
             yield _site(seen, api, prober, SystemClock())
         await prober.close()
 

@@ -35,6 +35,7 @@ from qlop.model.history.selection import (
 from qlop.model.ids import VmId
 from qlop.model.plan.questions import Questions
 from qlop.model.status.event import Event
+from qlop.observer.health.confined import ConfinedProber
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.health.network import NetworkProber
 from qlop.observer.observer import Observer
@@ -77,9 +78,9 @@ def open_api(
         yield api
 
 
-def network_prober(settings: Settings) -> NetworkProber:
+def network_prober(settings: Settings) -> ConfinedProber:
     """Return the prober for the network of the guests, which may be simulated."""
-    return NetworkProber(settings.simulated_network)
+    return ConfinedProber(NetworkProber(settings.simulated_network), settings)
 
 
 def assemble(
@@ -105,6 +106,7 @@ def assemble(
     agents = BootingAgents(watched(api), clock, ledger.history, read_again)
     observer = Observer(agents, clock, shell=shell, logins=_logins(api, settings))
     prober = network_prober(settings)
+    api.on_simulator = prober.note_simulator
     secrets = SecretStore(settings.secrets)
     health_monitor = HealthMonitor(
         api,

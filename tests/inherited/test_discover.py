@@ -1,21 +1,160 @@
-"""``qlop discover`` on the inherited site."""
+"""``qlop discover`` probes only what a person has seen, and its checks notice a hung application."""
+
+import json
+import subprocess
 
 import pytest
+import yaml
 
 from pvesim import cluster_spec
-from tests.inherited.site import adopted
+from tests.guides import blocks
+from tests.inherited.site import InheritedSite, adopted, set_up, watched
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+HARMED = {104, 631, 2575, 9100, 11112}
 
 
 def apps(*names: str) -> cluster_spec.ClusterSpec:
     return cluster_spec.only(cluster_spec.site("inherited-apps"), *names)
 
 
-def test_managed_guests_get_checks_with_one_commit(tmp_path):
-    with adopted(tmp_path, spec=apps("lis", "erp-app", "billing"), keeps=True) as site:
-        print(site.type("qlop discover --yes"))
-        print(site.type("qlop discover billing --address 10.10.20.108", "yes"))
-        print(site.in_git("billing.yaml"))
-        print(site.type("qlop discover --yes"))
-        assert "port: 8080" in site.in_git("erp-app.yaml")
+def connections(site: InheritedSite) -> dict[tuple[int, int], int]:
+    truth = site.cluster.world.truth
+    assert not truth.other_connections
+    return dict(truth.connections)
+
+
+def probed(site: InheritedSite) -> set[int]:
+    return {vmid for vmid, _ in connections(site)}
+
+
+def checks_file(site: InheritedSite):
+    return site.root / "state/checks.yaml"
+
+
+def entries(site: InheritedSite) -> dict[int, dict]:
+    return {one["vmid"]: one for one in yaml.safe_load(checks_file(site).read_text())["guests"]}
+
+
+def test_watcher_asks_twice_and_then_tells_a_hung_application(tmp_path):
+    names = ("erp-db", "lis", "pacs", "billing", "intranet", "print", "test")
+    with watched(tmp_path, spec=apps(*names)) as site:
+        shown = site.type("qlop discover", "no", fails=True)
+        site.type("qlop discover --json", fails=True)
+        assert "10.10.20.103" in shown
+        assert "qlop discover 108 --address ADDRESS" in shown
+        assert connections(site) == {}
+
+        site.type("qlop discover --yes --dry-run --leave-out print")
+        assert probed(site) == {103, 106, 107, 114}
+        assert not checks_file(site).exists()
+
+        shown = site.type("qlop discover --yes --leave-out pacs")
+        site.type("qlop discover billing --address 10.10.20.108", "yes")
+        site.wait(120)
+        assert "no application is checked: lis (106), print (122)" in shown
+        assert connections(site)[106, 3306] == 2
+        assert connections(site)[107, 22] == 1
+        assert not HARMED & {port for _, port in connections(site)}
+        assert entries(site)[107]["discover"] is False
+        assert entries(site)[108]["address"] == "10.10.20.108"
+        assert site.titles("DOWN") == []
+
+        before = checks_file(site).read_text()
+        assert json.loads(site.type("qlop discover --yes --json"))["proposals"] == []
+        assert checks_file(site).read_text() == before
+
+        site.do("guest 103 hang-app", wait_s=180)
+        assert site.told("postgres :5432")
+
+
+def test_unsafe_addresses_are_not_probed(tmp_path):
+    with watched(tmp_path, spec=apps("erp-app", "billing", "intranet", "wiki", "files")) as site:
+        node = site.cluster.world.nodes["pve1"].ip
+        for address in ("127.0.0.1", "169.254.0.9", node, "10.10.20.104", "10.10.20.121"):
+            site.type(f"qlop discover billing --yes --address {address}")
+        site.type("qlop discover erp-app --yes --address 10.10.20.77")
+        site.type("qlop discover intranet --yes --address 172.17.0.1")
+        site.type("qlop discover wiki --yes --address 10.10.20.77", fails=True)
+        site.type("qlop discover billing --yes --address 10.10.20.0/24-99", fails=True)
+        card = site.guest("files").config["net0"]
+        site.in_gui("files", "PUT", "/config", net0=f"{card},link_down=1")
+        site.wait(120)
+        site.type("qlop discover files --yes")
+
+        assert connections(site) == {}
+
+
+def test_file_keeps_comments_and_is_not_touched_with_errors(tmp_path):
+    own = """\
+# Ani's checks
+guests:
+# Budi has deleted this VM.
+- {vmid: 104, name: crm, id: 'uuid:1', health: [{tcp: {port: 81}}]}
+- vmid: 121   # the wiki
+  health:
+  - http: {port: 80, contains: apache2}  # its title
+"""
+    with set_up(tmp_path, apps("erp-app", "wiki"), reads_only=True) as site:  # without a daemon
+        checks_file(site).parent.mkdir(exist_ok=True)
+        checks_file(site).write_text(own.replace("port: 80", "prot: 80"))
+        assert "checks.yaml:7" in site.type("qlop discover --yes", fails=True)
+        assert connections(site) == {}
+
+        checks_file(site).write_text(own)
+        site.type("qlop discover 104 wiki --yes")
+
+        text = checks_file(site).read_text()
+        assert all(one in text for one in ("# Ani's checks", "# the wiki", "# its title"))
+        assert "  - {protocol: ssh, interval: 30s, startPeriod: 5m}\n" in text
+        assert "crm" not in text
+        assert entries(site)[104]["name"] == "erp-app"
+        assert (121, 80) not in connections(site)
+
+
+def test_checks_from_before_the_import_and_before_the_adoption_go_on_after_it(tmp_path):
+    (example,) = (one.text for one in blocks.of_page("discover.md") if one.language == "yaml")
+    with set_up(tmp_path, apps("billing", "pacs", "erp-db")) as site:
+        checks_file(site).parent.mkdir(exist_ok=True)
+        checks_file(site).write_text(example)
+        site.type("qlop import --all --cluster hospital --out .")
+        site.start_daemon()
+        site.type("qlop discover --yes")
+        site.type("qlop adopt --all")
+        site.wait(60)
+
+        billing = site.manifest("billing").read_text()
+        assert "address: 10.10.20.108/24" in billing
+        assert "- {protocol: rdp, interval: 30s, startPeriod: 5m, reportOnly: true}" in billing
+        site.do("guest 103 hang-app")
+        site.do("guest 108 crash-app", wait_s=480)
+        assert site.told("postgres :5432")
+        assert site.told("rdp :3389")
+        assert 107 not in probed(site)
+
+
+def test_managed_guests_get_one_commit_and_keep_inherited_checks(tmp_path):
+    with adopted(tmp_path, spec=apps("erp-app", "billing", "wiki"), keeps=True) as site:
+        assert connections(site) == {}
+        site.add("cluster", "defaults: {health: [{running: true}]}")
+        site.add("wiki", "health: [{tcp: {port: 80}}]")
+        site.type("qlop discover --yes")
+        site.type("qlop discover billing --yes --address 10.10.20.108")
+        site.wait(120)
+
+        log = ["git", "-C", site.root / "cluster.git", "log", "-2", "--format=%s"]
+        assert subprocess.check_output(log, text=True).splitlines() == [
+            "Add health checks to billing",
+            "Add health checks to erp-app, wiki",
+        ]
+        inherited, *new = yaml.safe_load(site.in_git("erp-app.yaml"))["spec"]["health"]
+        assert inherited == {"running": True}
+        assert [one.get("http") for one in new if one["reportOnly"]] == [
+            None,
+            {"port": 443, "scheme": "https", "verify": False},
+            {"port": 8080},
+        ]
+        assert len(yaml.safe_load(site.in_git("wiki.yaml"))["spec"]["health"]) == 2
+        assert connections(site)[108, 3389] > 2
+        assert [site.tasks(name) for name in ("erp-app", "billing")] == [[], []]

@@ -96,8 +96,9 @@ def set_up(machine: Machine, script: str, node: Callable[[list[str]], str]) -> N
         terminal.type("y\n")
         terminal.wait_for("Paste the push URL")
         terminal.type("\n")
-        terminal.wait_for("Open the page")
-        terminal.type("\n")
+        for question in ("Open the page", "Look for applications"):
+            terminal.wait_for(question)
+            terminal.type("\n")
         assert terminal.exit_code() == 0, terminal.text + machine.log()
     assert not machine.path("/etc/systemd/system/qlop.service").exists(), "it would hide upgrades"
 

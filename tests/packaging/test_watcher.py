@@ -61,6 +61,7 @@ def test_setup_starts_a_watcher_and_later_replaces_it(machine, node, received):
                 "as a watcher?": "y",
                 "Paste the push URL": "",
                 "Open the page": "y",
+                "Look for applications": "n",
             },
         )
         assert terminal.exit_code() == 0, terminal.text + machine.log()
@@ -76,6 +77,7 @@ def test_setup_starts_a_watcher_and_later_replaces_it(machine, node, received):
         terminal.type("y\n")
         answer(terminal, {"Write manifests": "y", "Install and start the service": "y"})
         answer(terminal, {"Let qlop keep changes": "n", "Paste the push URL": ""})
+        answer(terminal, {"Look for applications": "n"})
         assert terminal.exit_code() == 0, terminal.text + machine.log()
 
     machine.run("qlop adopt --all")

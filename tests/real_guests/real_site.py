@@ -47,6 +47,7 @@ def real_site(
         contextlib.ExitStack() as after_server,
         served.serve_site(home, spec or served.spec(), speed=speed) as site,
     ):
+        site.environment["QLOP_SIMULATED_GUESTS_ARE_REAL"] = "true"
         guests = RealGuests(site.cluster.world, network, chosen)
         after_server.callback(guests.close)
         yield RealSite(site=site, network=network, guests=guests)

@@ -56,3 +56,18 @@ def test_uptime_from_before_the_first_copy_returns_with_its_machine(stores):
     assert days[date(2027, 1, 1)].not_up == {}
     assert [*days[date(2027, 1, 2)].not_up.values()] == [{"old": 60}]
     assert UptimeFile(stores[1]).counted.days == days
+
+
+def test_standby_gets_the_checks_and_keeps_only_its_own_edits(stores):
+    active, standby = map(StateCopy, stores)
+    here, there = (store.path(table.CHECKS) for store in stores)
+    there.write_text("# edited on the standby")
+
+    for text in ("# first", "# second"):
+        here.write_text(text)
+        standby.receive(active.missing_in(standby.received))
+        assert there.read_text() == text
+
+    assert active.missing_in(standby.received) == {}
+    kept = there.parent.glob("checks.yaml.earlier-*")
+    assert [path.read_text() for path in kept] == ["# edited on the standby"]

@@ -8,6 +8,7 @@ from qlop.cli.doctor import (
     backups,
     cluster,
     connection,
+    discovery,
     drain,
     dumps,
     early_warnings,
@@ -105,6 +106,7 @@ def _machine_results(settings: Settings) -> list[CheckResult]:
         *machine.check_service(settings),
         *page.check(settings),
         *machine.check_space(settings),
+        *discovery.check(settings),
         reporting.check_outside_monitor(settings),
         *reporting.check_trail(settings.log.audit_socket),
     ]

@@ -9,12 +9,17 @@ from pathlib import Path
 from qlop.controller.importing import import_selection
 from qlop.controller.importing.import_selection import Choice
 from qlop.manifest.export import write_manifests
+from qlop.manifest.export.health_items import item_of
 from qlop.manifest.export.write_manifests import Manifest, Skipped
 from qlop.manifest.load import load
 from qlop.manifest.yaml.paths import value_at
+from qlop.model.addresses.cards import cards_of
+from qlop.model.addresses.stated_address import stated_address
 from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.guest.added_checks import AddedChecks
+from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import History
-from qlop.model.ids import ClusterName, GuestName
+from qlop.model.ids import ClusterName, GuestName, VmId
 from qlop.model.observed.state import Observed
 from qlop.model.orders.active_orders import Orders
 from qlop.model.plan.plan import PlanInput
@@ -68,7 +73,9 @@ def imported(
     wanted, skipped = import_selection.select(
         load(tree), observed, history, choice, orders or Orders()
     )
-    exported = write_manifests.export(wanted, tree, profiles=profiles, asks_by_hand=True)
+    exported = write_manifests.export(
+        wanted, tree, profiles=profiles, asks_by_hand=True, checks=_listed_checks(observed)
+    )
     texts = {f"qlop-import/{new.service}.yaml": new.text for new in exported.manifests}
     desired = load(tree.with_files(texts), exported.loaded).desired
     previews: Mapping[GuestName, AdoptionPreview] = {}
@@ -84,6 +91,18 @@ def imported(
         skipped=tuple(sorted((*skipped, *exported.skipped), key=lambda left: left.guest.vmid)),
         cluster=cluster_text,
     )
+
+
+def _listed_checks(observed: Observed) -> dict[VmId, AddedChecks]:
+    """Return what unmanaged guests have in the file of checks. These checks go on only reporting."""
+    found = {}
+    for vmid, entry in observed.listed_checks.items():
+        guest, stated = observed.guests[vmid], None
+        if entry.address and guest.kind is GuestKind.VM and (cards := cards_of(guest)):
+            stated = stated_address(entry.address, cards, observed.guests.values())
+        items = tuple(item_of(check, report_only=True) for check in entry.checks)
+        found[vmid] = AddedChecks(service=guest.name, items=items, stated=stated)
+    return found
 
 
 def files_of(found: Import, grouping: Grouping) -> dict[Path, str]:

@@ -117,8 +117,7 @@ def _with_address(spec: Mapping[str, Yaml], slots: list[str], stated: StatedAddr
         raise EditError("The VM has `cloudInit`, so an `address` would change its network.")
     if stated.slot not in slots:
         raise EditError(f"Its manifest lacks {stated.slot} in `networks`.")
-    key = "address6" if ":" in stated.address else "address"
-    put = Edit(Verb.PUT, (slots.index(stated.slot), key), stated.with_prefix)
+    put = Edit(Verb.PUT, (slots.index(stated.slot), stated.key), stated.with_prefix)
     return _list(put.applied(spec["networks"]))
 
 

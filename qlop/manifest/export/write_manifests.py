@@ -10,8 +10,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from qlop.manifest.export import inherit
+from qlop.manifest.export.health_items import on_one_line
 from qlop.manifest.export.spec import ExportedSpec, export_spec, ordered
-from qlop.manifest.export.text import document_text
+from qlop.manifest.export.text import OneLine, document_text
 from qlop.manifest.inherit.merge import Base
 from qlop.manifest.inherit.resolve import Resolver
 from qlop.manifest.load import Loaded, load
@@ -20,9 +21,10 @@ from qlop.manifest.schema.values.pve_limits import LABEL_LENGTH_MAX, LABEL_PATTE
 from qlop.manifest.yaml.paths import value_at, without
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
 from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.guest.added_checks import AddedChecks
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.source_file import DEFAULT_STORAGE
-from qlop.model.ids import ClusterName, GuestName
+from qlop.model.ids import ClusterName, GuestName, VmId
 from qlop.model.messages.finding import Finding, Severity
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known
@@ -102,6 +104,8 @@ class _Draft:
         own = shorten(without(own, self.not_overridden), self.guest.kind)
         if self.asks_by_hand and value_at({**self.base.spec}, ("changes", "byHand")) is None:
             own["changes"] = {"byHand": "ask"}
+        if isinstance(health := own.get("health"), list):
+            own["health"] = [OneLine(one) if isinstance(one, dict) else one for one in health]
         if self.profiles:
             own["profiles"] = [*self.profiles]
         return ordered(own)
@@ -118,6 +122,25 @@ class _Draft:
         is_new = path not in self.not_overridden and value_at(self.own(), path) is not None
         self.not_overridden.add(path)
         return is_new
+
+    def add(self, added: AddedChecks) -> None:
+        """Take the checks and the address that the guest has in the file of checks."""
+        if added.items:
+            inherited = self.base.spec.get("health")  # An own list would replace this one.
+            before = inherited if isinstance(inherited, list) else []
+            self.full["health"] = [*before, *on_one_line(added.items)]
+        stated, networks = added.stated, self.full.get("networks")
+        if stated is None or not isinstance(networks, list):
+            return
+        if "cloudInit" in self.full or "cloudInit" in self.base.spec:
+            self.left_out.append(f"the address {stated.address}, which cloud-init would set")
+            return
+        self.full["networks"] = [
+            {**one, stated.key: stated.with_prefix}
+            if isinstance(one, dict) and one.get("slot") == stated.slot
+            else one
+            for one in networks
+        ]
 
     def leave_out_login(self) -> None:
         """Remove notes that seem to contain a login. Nobody reads 25 new files line by line."""
@@ -170,13 +193,14 @@ def export(
     *,
     profiles: Sequence[str] = (),
     asks_by_hand: bool = False,
+    checks: Mapping[VmId, AddedChecks] | None = None,
 ) -> Exported:
     """Return manifests for ``guests``, to be added to ``tree``.
 
     ``tree`` must have no errors. The manifests inherit from the cluster's defaults and from
     ``profiles``, and have only the settings that differ. The names are those of the guests,
     changed if they are not valid in DNS or not unique. With ``asks_by_hand`` they get
-    ``changes.byHand: ask``, unless they inherit a value for it.
+    ``changes.byHand: ask``, unless they inherit a value for it. ``checks`` go into ``health``.
     """
     loaded = load(tree)
     entries = entries_of(loaded)
@@ -209,6 +233,8 @@ def export(
             asks_by_hand=asks_by_hand,
         )
         drafts[name].leave_out_login()
+        if checks and guest.vmid in checks:
+            drafts[name].add(checks[guest.vmid])
     loaded = _remove_errors(drafts, tree, loaded, skipped)
     return Exported(
         manifests=tuple(

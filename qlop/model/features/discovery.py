@@ -49,6 +49,8 @@ class Target:
 
     guests: tuple[Identity, ...]
     service: str = ""
+    awaited_by: str = ""
+    """The service of a guest that is imported, but not adopted. Its manifest gets the checks too."""
     places: tuple[Place, ...] = ()
     existing: tuple[Check, ...] = ()
     carried: tuple[NetworkCheck, ...] = ()
@@ -83,6 +85,8 @@ class Remark:
     remedy: str = ""
     is_expected: bool = False
     """Nobody misses a check here: the guest is stopped, or a person has left it out."""
+    takes_address: bool = False
+    """A stated address would help."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -17,6 +17,11 @@ class StatedAddress:
         """Return the address as a manifest has it."""
         return f"{self.address}/{self.prefix}"
 
+    @property
+    def key(self) -> str:
+        """Return its key in an item of ``networks``."""
+        return "address6" if ":" in self.address else "address"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AddedChecks:

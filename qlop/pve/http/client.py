@@ -99,6 +99,8 @@ class ProxmoxerApi(PveApi):
         self._on_call = on_call
         self.on_date: Callable[[str, datetime], None] | None = None
         """Receives the endpoint of each answer, and the time of the answer by its clock."""
+        self.on_simulator: Callable[[], None] = lambda: None
+        """Is called for each answer with the header of pvesim."""
         self._jitter = jitter
         self._monotonic = monotonic
         self._trial: asyncio.Event | None = None
@@ -429,6 +431,8 @@ class ProxmoxerApi(PveApi):
                 attempt.status = answer.status
                 if isinstance(result, PortError):
                     attempt.error = result
+        if isinstance(answer, HttpAnswer) and "x-pvesim" in answer.headers:
+            self.on_simulator()
         if self.on_date is not None and isinstance(answer, HttpAnswer) and answer.date is not None:
             self.on_date(authority, answer.date)
         if self._on_call is not None:

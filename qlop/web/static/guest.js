@@ -2,6 +2,7 @@
 
 import { Answers, besideAnswers } from "./answers.js";
 import { Comparison } from "./comparison.js";
+import { DiscoverButton } from "./discover.js";
 import { Badge, Fact, Message, Meter, Reason, Remedy, Section, Spans, html, serviceLink } from "./elements.js";
 import { size, t, time } from "./format.js";
 import { addressText, backupAge } from "./guest_list.js";
@@ -32,6 +33,7 @@ export function Guest({ guest, outage, verdict, health, backup, snapshots, lock,
         <${Answers} of=${guest.answers} />
         ${guest.may_restart && html`<${OrderButton} kind="restart" target=${name} vmid=${vmid} />`}
         ${verdict && html`<${OrderButton} kind="suspend" target=${name} />`}
+        <${DiscoverButton} guest=${guest} />
         <${WorkButton} step="take" target=${guest.snapshot} /><${WorkButton} step="reset" target=${guest.reset} />
       </div>
     </div>

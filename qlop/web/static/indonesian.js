@@ -13,6 +13,13 @@ export default {
   "{ready} guests match": "{ready} guest sesuai",
   "Reported {when}": "Dilaporkan {when}",
 
+  // Finding applications
+  "Find applications": "Cari aplikasi",
+  "Connect": "Hubungkan",
+  "Write the checks": "Tulis pemeriksaan",
+  "Address of the VM": "Alamat VM",
+  "Use this address": "Gunakan alamat ini",
+
   // The frame
   "Overview": "Ringkasan",
   "Plan": "Rencana",

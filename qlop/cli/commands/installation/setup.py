@@ -24,6 +24,7 @@ from qlop.cli.setup import (
     https,
     keeping,
     messages,
+    offer_checks,
     outside_monitor,
     repository,
     sections,
@@ -207,6 +208,8 @@ def setup(
             areas += (CheckedArea(name="images", results=results),)
     terminal.say("")
     doctor.show(areas)
+    if not cluster.is_empty and (connection.read_only or _has_manifests(config)):
+        offer_checks.offer((), may_ask=steps.starts and not steps.yes, config=config)
     _show_next_step(cluster, connection, config)
     return doctor.exit_code(areas)
 
@@ -375,10 +378,14 @@ def _write_settings(config: Path, cluster: Cluster, token_id: str) -> None:
         )
 
 
+def _has_manifests(config: Path) -> bool:
+    return bool(git_url(config)) or any(desired_state(config).rglob("*.y*ml"))
+
+
 def _offer_import(config: Path, cluster: Cluster, dialog: Dialog) -> None:
     """Write manifests for all guests, if there are none and a person wants it."""
     root = desired_state(config)
-    if git_url(config) or any(root.rglob("*.y*ml")):
+    if _has_manifests(config):
         return
     question = f"Write manifests for all guests to {root}? The guests stay unchanged."
     if not dialog.confirm(question):

@@ -9,6 +9,7 @@ from qlop.cli import arguments, fresh_manifests, options, order_options, read_cl
 from qlop.cli.order_options import EndOptions, OrderOptions
 from qlop.cli.ownership import leave, new_manifests, run_adoption
 from qlop.cli.ownership.run_adoption import MarkOrder
+from qlop.cli.setup import offer_checks
 from qlop.cli.terminal import CommandError
 from qlop.command_rules import adopting
 from qlop.command_rules.adopting import ORDERED_FOR, Guest
@@ -61,12 +62,12 @@ def adopt(
     settings = options.settings_of(given.config, given.overrides)
     fresh_manifests.refresh(settings.socket_file)
     names = [] if everything else names or []
-    chosen, new, cache = _adoptable(settings, names)
+    chosen, new, checked, cache = _adoptable(settings, names)
     if new:
         new_manifests.write(settings.socket_file, new, given.reason, dry_run=dry_run)
     if new and not dry_run:
         vmids = [*(one.vmid for one in chosen), *new]
-        chosen, new, cache = _adoptable(settings, [*map(str, vmids)])
+        chosen, new, checked, cache = _adoptable(settings, [*map(str, vmids)])
         if new:
             raise CommandError("the new manifests are not in force yet", "run this command again")
     if as_json:
@@ -86,6 +87,10 @@ def adopt(
     order_options.deliver(orders, given)
     guests = {preview.vmid: preview.name for preview in fitting}
     waiting = await_marks(settings, guests, orders[0], cache, ("adopting", "adopted"))
+    if unchecked := [str(vmid) for vmid in guests if vmid not in waiting | checked]:
+        offer_checks.offer(
+            unchecked, may_ask=not as_json, config=given.config, overrides=given.overrides
+        )
     return options.ERROR if waiting else outcome
 
 
@@ -168,13 +173,14 @@ def await_marks(
 
 def _adoptable(
     settings: Settings, names: Sequence[str]
-) -> tuple[list[AdoptionPreview], dict[VmId, str], ObserverCache]:
-    """Return the named guests with a manifest, those without one, and all data that was read."""
+) -> tuple[list[AdoptionPreview], dict[VmId, str], set[VmId], ObserverCache]:
+    """Return the named guests with a manifest, those without one, those with checks, and all data."""
     seen, cache = read_cluster.read(settings)
     source, _ = read_cluster.complete(seen, cache)
     previews = adopt_guest.adoption_previews(source)
     chosen, rest = adopting.choose(previews.values(), _resolved(seen, previews.values(), names))
-    return chosen, adopting.without_manifest(source, rest, previews), cache
+    checked = {one.vmid for one in chosen if source.desired.services[one.service].all_checks}
+    return chosen, adopting.without_manifest(source, rest, previews), checked, cache
 
 
 def _resolved(seen: CycleResult, guests: Iterable[Guest], names: Sequence[str]) -> list[str]:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 from typing import Annotated
@@ -19,6 +20,7 @@ from qlop.controller.importing.import_selection import Choice
 from qlop.controller.keep.choice import managed_guest
 from qlop.controller.keep.live_guest import LiveGuest
 from qlop.controller.prediction.preview import problem_of
+from qlop.features.discovery.run.listed import loaded_from
 from qlop.manifest.export import write_manifests
 from qlop.manifest.load import load
 from qlop.model.desired.manifest_files import SourceTree
@@ -30,6 +32,7 @@ from qlop.model.ids import ClusterName, NodeName, PoolId, VmId
 from qlop.model.messages.finding import Finding, Severity
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import first_names
+from qlop.model.observed.listed_checks import guests_of
 from qlop.model.observed.state import Observed
 from qlop.model.orders.active_orders import Orders
 from qlop.model.reading import Known
@@ -192,7 +195,7 @@ def import_guests(
     with status_line.showing(lambda: "writing and checking the manifests"):
         found = import_files.imported(
             tree,
-            observed,
+            _with_listed_checks(observed, settings),
             history,
             choice,
             profiles=tuple(profile or ()),
@@ -215,6 +218,22 @@ def import_guests(
         return options.ERROR
     is_complete = not unknown and all(skipped.is_needless for skipped in found.skipped)
     return options.CONVERGED if is_complete else options.HELD
+
+
+def _with_listed_checks(observed: Observed, settings: Settings) -> Observed:
+    """Return the cluster with the entries of the file of checks, which the manifests take along."""
+    path = settings.checks_file
+    try:
+        entries = loaded_from(path).entries
+    except (FileNotFoundError, NotADirectoryError):
+        entries = ()
+    except OSError:
+        entries = None
+    if entries is None:
+        terminal.show_note(
+            f"{path} has errors or is unreadable, so the manifests lack its checks."
+        )
+    return replace(observed, listed_checks=guests_of(entries or (), observed.guests))
 
 
 def _check_one_name(name: str | None, more: Sequence[str]) -> None:

@@ -1,13 +1,13 @@
 """Decide which addresses of a guest are probed: those that the monitor would use, if they are safe."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from ipaddress import ip_address, ip_interface
 
 from qlop.features.discovery.plan.candidates import Candidate
-from qlop.model.addresses.cards import Card, ReportedAddress, may_be_probed, on_cards
-from qlop.model.addresses.guest_addresses import address_in_effect
+from qlop.model.addresses.cards import ReportedAddress, may_be_probed, on_cards
+from qlop.model.addresses.stated_address import stated_address
 from qlop.model.features.discovery import Place, Remark
 from qlop.model.guest import agent_limits
 from qlop.model.guest.added_checks import StatedAddress
@@ -18,7 +18,6 @@ from qlop.model.messages.text import short
 from qlop.model.reading import Known, Unknown
 
 Reported = Known[tuple[ReportedAddress, ...]] | Unknown
-_USUAL_PREFIX = {4: 24, 6: 64}
 _REASON_MAX = 200
 
 
@@ -57,7 +56,7 @@ class SiteAddresses:
             CommandError: if the text is no address, or PVE gives the guest its address.
         """
         try:
-            given = ip_interface(text)
+            ip_interface(text)
         except ValueError:
             raise CommandError(f"{text!r} is not a valid address.", "Write 192.0.2.10") from None
         if "%" in text:
@@ -68,22 +67,7 @@ class SiteAddresses:
             )
             raise CommandError(message, f"Run: qlop discover {one.guest.vmid}")
 
-        slot, prefix = one.connected[0].slot, _USUAL_PREFIX[given.version]
-        for card in one.connected:
-            for other in map(ip_interface, self._fixed_in(card)):
-                if given.ip in other.network:
-                    slot, prefix = card.slot, other.network.prefixlen
-        prefix = given.network.prefixlen if "/" in text else prefix
-        return StatedAddress(slot=slot, address=str(given.ip), prefix=prefix)
-
-    def _fixed_in(self, card: Card) -> Iterator[str]:
-        """Yield the fixed addresses in the network of a card, with their prefixes."""
-        for one in self.guests.values():
-            config = one.guest.config
-            for other in one.cards:
-                if other.fixed and other.network == card.network and isinstance(config, Known):
-                    values = address_in_effect(one.guest.kind, config.value, other.slot)
-                    yield from (text for text in values.values() if f"{other.fixed}/" in text)
+        return stated_address(text, one.connected, (each.guest for each in self.guests.values()))
 
     def _reported(self, one: Candidate) -> tuple[ReportedAddress, ...]:
         reading = self.reported.get(one.guest.vmid)
@@ -152,7 +136,10 @@ class SiteAddresses:
         elif one.guest.kind is GuestKind.VM:
             remedy = "Start the guest agent, or write a fixed `address` in `networks`."
         return Remark(
-            label=one.identity.label, reason=f"No address is known. {reason}", remedy=remedy
+            label=one.identity.label,
+            reason=f"No address is known. {reason}",
+            remedy=remedy,
+            takes_address=one.takes_address,
         )
 
 

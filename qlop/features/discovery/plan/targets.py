@@ -6,7 +6,7 @@ from dataclasses import replace
 from qlop.features.discovery.plan.addresses import SiteAddresses
 from qlop.features.discovery.plan.candidates import Candidate
 from qlop.features.discovery.plan.ports import NEVER_TRIED, WELL_KNOWN
-from qlop.model.desired.state import Desired
+from qlop.model.desired.state import Desired, ExistingSource
 from qlop.model.features.discovery import Remark, Scope, Target
 from qlop.model.guest.checks_file import ChecksEntry
 from qlop.model.guest.health import Check, NetworkCheck, QueryCheck, TcpCheck
@@ -83,7 +83,7 @@ def _target(
     found = [site.places(one, stated.address if stated else "") for one in group]
     remarks = [remark for _, own in found for remark in own]
     shared = set.intersection(*({place.card for place in places} for places, _ in found))
-    if not shared:
+    if not shared or (address and "" not in shared):
         return target, remarks + _for_replicas(target)
     if "" not in shared or (stated and stated.address == group[0].fixed):
         stated = None
@@ -95,7 +95,14 @@ def _with_checks(group: Sequence[Candidate], desired: Desired) -> Target:
     first, guests = group[0], tuple(one.identity for one in group)
     listed = first.entry.checks if first.entry else ()
     if first.want is None:
-        return Target(guests=guests, existing=listed)
+        wanted = (one for one in desired.guests.values() if one.vmid == first.guest.vmid)
+        services = (
+            desired.services[one.service]
+            for one in wanted
+            if isinstance(one.source, ExistingSource)
+        )
+        awaited_by = next((one.name for one in services if len(one.guests) == 1), "")
+        return Target(guests=guests, existing=listed, awaited_by=awaited_by)
     existing = desired.services[first.want.service].all_checks
     taken = _ports(existing) | NEVER_TRIED
     carried = (one for one in listed if one.port not in taken and not isinstance(one, TcpCheck))

@@ -4,7 +4,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from qlop.manifest.checks_file import load_checks
+from qlop.manifest.checks_file import LoadedChecks, load_checks
 from qlop.manifest.export import checks_text
 from qlop.manifest.export.edit import EditError
 from qlop.manifest.yaml.positions import Yaml
@@ -20,6 +20,24 @@ from qlop.model.observed.state import ObservedGuest
 
 _ATTEMPTS = 5
 _UNTOUCHED = "Correct the file. qlop has not changed it."
+
+
+def loaded_from(path: Path) -> LoadedChecks:
+    """Return the entries of a file, or its errors.
+
+    Raises:
+        OSError: if it is missing, or can't be read.
+    """
+    return _loaded(path, _read(path))
+
+
+def _read(path: Path) -> bytes:
+    with path.open("rb") as stream:
+        return stream.read(MAX_FILE_BYTES + 1)
+
+
+def _loaded(path: Path, content: bytes) -> LoadedChecks:
+    return load_checks(SourceFile(path=str(path), content=content, size_bytes=len(content)))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,8 +102,7 @@ class ListedChecks:
 
     def _content(self) -> bytes | None:
         try:
-            with self.path.open("rb") as stream:
-                return stream.read(MAX_FILE_BYTES + 1)
+            return _read(self.path)
         except FileNotFoundError:
             return None
         except OSError as error:
@@ -93,8 +110,7 @@ class ListedChecks:
             raise CommandError(message, "Check the owner of the file, or use sudo.") from None
 
     def _parsed(self, content: bytes) -> tuple[ChecksEntry, ...]:
-        file = SourceFile(path=str(self.path), content=content, size_bytes=len(content))
-        loaded = load_checks(file)
+        loaded = _loaded(self.path, content)
         if loaded.entries is None:
             error = next(one for one in loaded.findings if one.severity is Severity.ERROR)
             hint = f" ({error.hint})" if error.hint else ""

@@ -141,7 +141,7 @@ class Steps:
         listed = tuple(one.label for one in dict.fromkeys((*changes, *replaced)))
         written = Written(file=str(self.file.path), listed=listed)
 
-        added = tuple(_added(one) for one in taken if one.target.service)
+        added = tuple(_added(one) for one in taken if one.target.service or one.target.awaited_by)
         added = tuple(one for one in added if one.items or one.stated)
         if not (added and manifests and self.add_to_manifests):
             return replace(written, unwritten=added)
@@ -220,4 +220,7 @@ def _entry_values(proposal: Proposal, guests: Mapping[VmId, Candidate]) -> dict[
 
 def _added(proposal: Proposal) -> AddedChecks:
     items = tuple(item_of(check, report_only=True) for check in proposal.checks)
-    return AddedChecks(service=proposal.target.service, items=items, stated=proposal.target.stated)
+    target = proposal.target
+    return AddedChecks(
+        service=target.service or target.awaited_by, items=items, stated=target.stated
+    )

@@ -101,6 +101,7 @@ def _remarks(remarks: Iterable[Remark]) -> Plain:
             "reason": one.reason,
             "remedy": one.remedy,
             "expected": one.is_expected,
+            "takes_address": one.takes_address,
         }
         for one in remarks
     ]

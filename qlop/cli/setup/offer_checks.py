@@ -1,0 +1,44 @@
+"""Offer ``qlop discover`` at the end of another command. That command keeps its exit code."""
+
+import contextlib
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+import typer
+
+from qlop.cli import daemon_client, options, terminal
+from qlop.cli.commands.features import discovery
+from qlop.cli.setup.dialog import Dialog
+from qlop.cli.terminal import CommandError
+from qlop.ports import PortError
+
+QUESTION = "Look for applications to check? qlop first shows the addresses, and asks again."
+
+
+def offer(
+    names: Sequence[str], *, may_ask: bool, config: Path | None, overrides: list[str] | None = None
+) -> None:
+    """Ask a person at a terminal, if a daemon would run the checks. Otherwise print one line."""
+    dialog = Dialog(says_yes=False)
+    if may_ask and dialog.can_ask and sys.stdout.isatty() and _has_daemon(config, overrides):
+        with contextlib.suppress(typer.Abort):  # An older script has no more answers.
+            if dialog.confirm(QUESTION, default=False):
+                _discover(names, config, overrides)
+                return
+    command = options.command_text("discover", config)
+    terminal.show_note(f"To check whether the applications in your guests answer: {command}")
+
+
+def _has_daemon(config: Path | None, overrides: list[str] | None) -> bool:
+    return daemon_client.ask(options.socket_of(config, overrides), "time-zone") is not None
+
+
+def _discover(names: Sequence[str], config: Path | None, overrides: list[str] | None) -> None:
+    how = discovery.DiscoverOptions(config=config, overrides=overrides)
+    try:
+        discovery.discover([*names], how=how)
+    except CommandError as error:
+        terminal.show_error(str(error), error.remedy)
+    except PortError as error:
+        terminal.show_error(str(error))
