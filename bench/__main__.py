@@ -28,6 +28,7 @@ PARTS = {
     "balancer_drain": "a server leaves and joins the load balancer",
     "commands": "everyday commands, against proxctl and a bare Python",
     "crash": "a crash to the first action, and idle calls, in simulated time",
+    "discover": "`qlop discover` for 25 guests whose ports drop all packets",
     "dispatch": "save of a manifest to first mutation sent",
     "doctor": "`qlop doctor`, against one read of the cluster",
     "dumps": "dumping a database, against the bare pipe",

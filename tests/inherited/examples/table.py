@@ -17,6 +17,10 @@ SETTINGS = (
 """Parts of ``qlop.yaml``. They name other machines, so they are only loaded."""
 
 ELSEWHERE = {
+    "discover.md#where-the-checks-go": (
+        "tests/inherited/test_discover.py",
+        "test_checks_from_before_the_import_and_before_the_adoption_go_on_after_it",
+    ),
     "recipes.md#a-pipeline": (
         "tests/guides/test_recipes.py",
         "test_pipeline_passes_a_change_and_fails_an_error_or_a_refusal",
