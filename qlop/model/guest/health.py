@@ -235,8 +235,8 @@ class CheckState:
     """It has ``reportOnly``, or its guest is unmanaged."""
     is_refused: bool = False
     """At its last attempt, the guest has refused the connection or has answered wrongly."""
-    is_lasting: bool = False
-    """It only reports, and each attempt has failed for at least ``LASTING``."""
+    failing_since: datetime | None = None
+    """Its first failure, if it only reports, and each attempt has failed for ``LASTING``."""
     certificate: Certificate | None = None
     """The last certificate that the server has shown."""
 
@@ -282,7 +282,7 @@ class Health:
     @property
     def failed_for(self) -> timedelta:
         """Return for how long a check that only reports is known to have failed, at least."""
-        return LASTING if any(state.is_lasting for state in self.failed) else timedelta()
+        return LASTING if any(state.failing_since for state in self.failed) else timedelta()
 
     @property
     def passing(self) -> list[CheckState]:

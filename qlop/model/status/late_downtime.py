@@ -96,6 +96,10 @@ def _outages(status: Status) -> Iterator[tuple[GuestRecord, datetime, datetime]]
         guest = records.with_vmid(troubled.vmid)
         if guest is not None and guest.state is State.DOWN:
             yield guest, troubled.since, status.at
+    for guest in records.unusual:
+        if guest.state is State.DOWN and guest.health is not None:
+            starts = (state.failing_since for state in guest.health.failed)
+            yield from ((guest, since, status.at) for since in starts if since)
     for crash in status.seen.crashes:
         until = crash.ended_at or status.at
         if status.at - until <= CORRECTED_FOR and (guest := records.with_vmid(crash.vmid)):

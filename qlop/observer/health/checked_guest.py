@@ -257,7 +257,7 @@ class CheckedGuest:
             is_refused=isinstance(check, NetworkCheck)
             and answer is not None
             and answer.is_refusal,
-            is_lasting=number in self.lasting,
+            failing_since=self.failing_since[number] if number in self.lasting else None,
             certificate=self.certificates.get(number),
         )
 
