@@ -149,7 +149,8 @@ class Oracle:
         if span.fault is not Fault.OUTAGE:
             return False
         run = self.truth.guest(span.subject).run
-        return run is not None and run.booted_at + BOOT_S > self.truth.world.now
+        boot_s = BOOT_S + self.truth.start_s(span.subject)
+        return run is not None and run.booted_at + boot_s > self.truth.world.now
 
     def due_at(self, span: Span) -> float | None:
         """Return when people must know of a fault, None if they need not."""
@@ -270,6 +271,9 @@ class Oracle:
             if any(span.begin <= at <= span.end for at in self.truth.restarts):
                 # A new daemon counts the time until its own first verdict as unknown.
                 hidden_s = min(seconds, hidden_s + ERROR_S)
+            if span.cause is not None and span.cause.node:
+                # After the boot of a node, the time in the grace of a check counts as unknown.
+                hidden_s = min(seconds, hidden_s + self.truth.start_s(name))
             unseen_s += hidden_s
             true_s += seconds - hidden_s
         self.counts["true downtime"] += round(true_s)

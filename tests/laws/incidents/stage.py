@@ -202,8 +202,8 @@ class Stage:
     def _check_restraint(self) -> None:
         """Object to probes that nobody has allowed, and to repairs because of a check."""
         world = self.truth.world
-        for vmid, port in world.truth.connections:
-            if port in applications.FORBIDDEN_PORTS or not self.truth.has_checks:
+        for (vmid, port), count in world.truth.connections.items():
+            if count > applications.CONNECTIONS_MAX.get(port, count) or not self.truth.has_checks:
                 self.oracle.object("harm", f"qlop has connected to port {port} of guest {vmid}")
         if not self.truth.has_checks:
             return
@@ -253,7 +253,7 @@ def staged(
     if mode == "watched":
         entered = watched(root, spec=spec)
     elif mode == "adopted":
-        entered = adopted(root, spec=spec)
+        entered = adopted(root, spec=spec, keeps=apps is not Apps.NONE)
     else:
         entered = adopted(root, spec=spec, privileges=["HA"])
     with entered as site:

@@ -37,6 +37,7 @@ class Fault(Enum):
     DEAD_SERVICE = "is dead"
     FULL_STORAGE = "is nearly full"
     BAD_POOL = "is damaged or missing"
+    FAILED_OVER = "was started from its replica"
     REBOOTS = "reboots from inside, which no task shows"
     LOST_NETWORK = "is cut off from qlop"
     GAP = "does not watch"
@@ -111,11 +112,14 @@ class Truth:
     def works(self, name: str) -> bool:
         if not self.has_booted(name):
             return False
-        guest = self.guest(name)
-        up_s = self.world.now - guest.run.booted_at
-        if not self.has_checks or up_s >= _START_MAX_S:
-            return True
-        return all(unit.start_s <= up_s for unit in power.installed(self.world, guest).units)
+        up_s = self.world.now - self.guest(name).run.booted_at
+        return up_s >= _START_MAX_S or up_s >= self.start_s(name)
+
+    def start_s(self, name: str) -> float:
+        """Return for how long an outage goes on after the boot of a guest."""
+        if not self.has_checks:
+            return 0
+        return max(unit.start_s for unit in power.installed(self.world, self.guest(name)).units)
 
     def has_booted(self, name: str) -> bool:
         """Return whether a guest works, or will when its application has started."""
@@ -166,6 +170,8 @@ class Truth:
                 yield Fault.LEFT_OFF
         elif guest.run.load.get("disk", 0) >= _FULL:
             yield Fault.FULL_GUEST
+        if any(failover.vmid == guest.vmid for failover in self.world.truth.failovers):
+            yield Fault.FAILED_OVER
         if not node.up:
             yield Fault.STRANDED
         if not node.up or _dead_services(node) or not self.world.nodes["pve1"].daemon_up:
