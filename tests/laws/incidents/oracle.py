@@ -77,7 +77,7 @@ class Oracle:
             self.claims.append(claim)
             if claim.is_end:
                 objection = self._against_end(claim)
-            elif claim.is_news:
+            elif claim.is_news and claim.faults != (Fault.FAILED_OVER,):  # That fact never ends.
                 objection = self._against_news(claim)
             else:
                 objection = self._against_alarm(claim)
