@@ -101,8 +101,8 @@ async def run_checks(desired: Desired, observed: Observed, seconds: float) -> tu
     await asyncio.gather(running, return_exceptions=True)
     await prober.close()
     health = monitor.health(desired, observed)
-    bad = [vmid for vmid, found in health.items() if found.condition is not Condition.HEALTHY]
-    assert not bad, f"{len(bad)} guests are not healthy"
+    bad = [found.message for found in health.values() if found.condition is not Condition.HEALTHY]
+    assert not bad, f"{len(bad)} guests are not healthy: {bad[0]}"
     return checks / took, used / checks
 
 

@@ -29,7 +29,7 @@ CHECKS = 2500
 RATIO_MAX = 2.0
 ALL_KINDS = ("tcp", "http", "contains", "https", "tls", "ssh", "smtp", "imap", "redis", "dns")
 """The exporter reads lines, so it can't speak the other protocols."""
-MIXES = {"ten kinds": (ALL_KINDS, CHECKS), "http": (("http",), CHECKS), "https": (("https",), 500)}
+MIXES = {"ten kinds": (ALL_KINDS, 1000), "http": (("http",), CHECKS), "https": (("https",), 500)}
 """The kinds, and the checks in ten seconds. More handshakes would overload a small machine, so
 the time of these is scaled to ``CHECKS``."""
 _SECONDS = health.INTERVAL.total_seconds()

@@ -181,7 +181,7 @@ async def test_frozen_server_is_told_before_the_limit_of_the_caller(check, monke
     [
         (b"220-mail\r\n", Reply.GOOD, ""),
         (b"220 mail\r\n", Reply.GOOD, ""),
-        (b"220", Reply.SILENT, "10.0.0.5:25 accepts connections, but does not answer in 5 s"),
+        (b"220", Reply.SILENT, "10.0.0.5:25 does not finish its answer in 5 s"),
     ],
 )
 async def test_slow_server_holds_no_check_beyond_its_limit(first, reply, text, monkeypatch):

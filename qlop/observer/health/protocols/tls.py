@@ -63,7 +63,7 @@ class Tls:
             raise FailedError(f"fails the TLS handshake: {reason}") from None
         except ValueError:
             raise FailedError(f"can't be asked for the invalid name {quoted(host)}") from None
-        except ConnectionError:
+        except (ConnectionError, EOFError):
             raise FailedError("closes the connection in the TLS handshake") from None
 
     def _certificate(self, content: bytes) -> Certificate | None:
