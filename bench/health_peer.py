@@ -1,6 +1,6 @@
 """Compare the CPU time of health checks with that of Debian's blackbox exporter.
 
-Both send the same checks to the same servers, 2,500 in ten seconds, and verify the certificates.
+Both send the same checks to the same servers, at the same pace, and verify the certificates.
 The time of qlop includes its monitor, which schedules and judges the checks. The time of the
 exporter includes its answers to the scrapes, but no Prometheus.
 """
@@ -31,7 +31,7 @@ ALL_KINDS = ("tcp", "http", "contains", "https", "tls", "ssh", "smtp", "imap", "
 """The exporter reads lines, so it can't speak the other protocols."""
 MIXES = {"ten kinds": (ALL_KINDS, 1000), "http": (("http",), CHECKS), "https": (("https",), 500)}
 """The kinds, and the checks in ten seconds. More handshakes would overload a small machine, so
-the time of these is scaled to ``CHECKS``."""
+each time is scaled to ``CHECKS``."""
 _SECONDS = health.INTERVAL.total_seconds()
 
 
