@@ -14,6 +14,7 @@ from qlop.web.tokens import line_of
 from tests.features.oversight.test_facts import GUESTS
 from tests.features.oversight.watch_desk import watch_desk
 from tests.features.risks.office import spec_of
+from tests.inherited import test_checked_views as checked
 from tests.inherited.site import watched
 from tests.page.browser import visiting
 from tests.page.fixed_daemon import serving
@@ -79,6 +80,35 @@ def test_watched_guest_has_a_row_and_a_page(browser: Browser, tmp_path: Path) ->
         changes = page.get_by_role("region", name="Last changes").get_by_role("listitem")
         expect(changes).to_contain_text(["crashed", "snapshot"])
         assert orders.count() == 0
+        visit.check_accessibility()
+
+
+def lost_network(root: Path) -> View:
+    with watched(root, spec=checked.with_apps("mail", "booking", "wiki", "old-his")) as site:
+        by_name = {"mail": checked.TLS, "booking": checked.SSH, "wiki": checked.HTTP}
+        checked.list_checks(site, **{name: {"health": [one]} for name, one in by_name.items()})
+        site.do("guest 110 certificate 10 90", wait_s=90)
+        site.do("vlan 30 drop", wait_s=150)
+        return replace(site.view(), orders=tuple)
+
+
+def test_page_shows_addresses_checks_and_a_lost_network(browser: Browser, tmp_path: Path) -> None:
+    with ThreadPoolExecutor(1) as thread:
+        view = thread.submit(lost_network, tmp_path).result()
+    with serving(Obedient(seen=view)) as url, visiting(browser, url) as visit:
+        page = visit.page
+        expect(page.get_by_role("heading", level=1)).to_have_text("1 network does not answer")
+        expect(page.locator(".summary h2")).to_contain_text("the network vmbr0, VLAN 30 answers")
+        expect(page.get_by_role("region", name="Safe?")).to_contain_text("checked: 1 of 3")
+        expect(page.get_by_role("row", name="wiki").first).to_contain_text("10.10.20.121")
+        visit.check_accessibility()
+
+        page.locator("tbody").get_by_role("link", name="mail").click()
+
+        card = page.get_by_role("region", name="Health")
+        expect(card).to_contain_text(
+            re.compile("only reports.*certificate valid until", re.DOTALL)
+        )
         visit.check_accessibility()
 
 

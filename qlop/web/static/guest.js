@@ -15,7 +15,7 @@ import { outageTitle } from "./summary.js";
 import { Uptime } from "./uptime.js";
 import { Component } from "./vendor/preact.js";
 
-export function Guest({ guest, outage, verdict, health, backup, snapshots, lock, uptime, survive, disks, comparison, patch, approvals, orders, last_event: lastEvent }) {
+export function Guest({ guest, outage, verdict, health, checks, backup, snapshots, lock, uptime, survive, disks, comparison, patch, approvals, orders, last_event: lastEvent }) {
   if (!guest) return html`<h1>${t("Guest not found")}</h1><p><a href="#/">${t("Show all guests")}</a></p>`;
   const { name, vmid, node, service } = guest;
   const facts = [vmid && `VMID ${vmid}`, node && `${t("Node")} ${node}`];

@@ -46,7 +46,7 @@ function sortingHead([key, title]) {
 export function guestTable(list, head = ([, title]) => html`<th>${title}</th>`) {
   if (!list.total) return html`<p class="empty" role="status">${t("No guests found.")}</p>`;
   return html`<table>
-    <thead><tr>${Object.entries(titles()).map(head)}<th>${t("Details")}</th></tr></thead>
+    <thead><tr>${Object.entries(titles()).map(head)}<th>${t("Address")}</th><th>${t("Details")}</th></tr></thead>
     <tbody>${list.rows.map(row)}</tbody>
   </table>`;
 }
@@ -69,13 +69,14 @@ function filters(query, nodes) {
 
 function row(guest) {
   return html`<tr key=${guest.name}>
-    <th scope="row"><a href=${guestLink(guest.name)}>${guest.label}</a>${guest.address && html`<div class="minor">${addressText(guest.address)}</div>`}</th>
+    <th scope="row"><a href=${guestLink(guest.name)}>${guest.label}</a></th>
     <td class="vmid minor">${guest.vmid}</td>
     <td class="state"><${Badge} of=${guest.state} /></td>
     <td class="where">${guest.node}</td>
     <td class="load">${!guest.is_off && html`<${Meter} share=${guest.cpu} />`}</td>
     <td class="load">${!guest.is_off && html`<${Meter} share=${guest.memory} mayBeFull />`}</td>
     <td class="backup" data-label=${t("Backup")}>${guest.backup && backupAge(guest.backup)}</td>
+    <td class="addresses minor">${guest.address && addressText(guest.address)}</td>
     <td class="why">${!guest.verdict && !state.site.only_watches && html`<span class="minor">${t("Not managed by qlop")}: </span>`}${guest.why && html`<${Reason} hold=${guest.hold} text=${guest.why} />`}</td>
   </tr>`;
 }
@@ -83,7 +84,7 @@ function row(guest) {
 // An address that may not be in use now is in parentheses.
 export function addressText({ address, is_current: isFresh, more }) {
   const isInUse = isFresh && isCurrent();
-  return html`<span class="address" title=${isInUse ? null : t("This address may not be in use now.")}>${isInUse ? address : `(${address})`}${more > 0 && ` +${more}`}</span>`;
+  return html`<span title=${isInUse ? null : t("This address may not be in use now.")}>${isInUse ? address : `(${address})`}${more > 0 && ` +${more}`}</span>`;
 }
 
 export function backupAge({ at, is_read: isRead, alert, problem }) {

@@ -237,6 +237,7 @@ export default {
   "Disk space": "Ruang disk",
   "Verdict": "Penilaian",
   "Health": "Kesehatan",
+  "Address": "Alamat",
   "Applications": "Aplikasi",
   "Certificate": "Sertifikat",
   "No result": "Belum ada hasil",
