@@ -7,10 +7,10 @@ from datetime import datetime, timedelta
 from typing import NoReturn
 
 from qlop.model.action.traits import RESTARTING_TASKS
-from qlop.model.addresses.address_report import AddressReport
 from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import Upid, VmId
+from qlop.model.observed.address_report import AddressReport
 from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known

@@ -5,13 +5,13 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum
 
-from qlop.model.addresses.address_report import AddressReport
 from qlop.model.addresses.cards import Card, cards_of
 from qlop.model.addresses.guest_addresses import address_in_effect
 from qlop.model.archives.storage_servers import address_in
 from qlop.model.desired.contact_address import addresses_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power, Properties
+from qlop.model.observed.address_report import AddressReport
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
 

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from math import isclose
 
-from qlop.model.addresses.address_report import AddressReport
 from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.observed.address_report import AddressReport
 
 DAY_S = 86_400
 FULL_SHARE = 0.9

@@ -5,10 +5,10 @@ from collections.abc import Collection
 from dataclasses import replace
 from functools import partial
 
-from qlop.model.addresses.address_report import AddressReport, CardAddress
 from qlop.model.addresses.cards import cards_of, on_cards
 from qlop.model.guest.guest import GuestKind, Power, Properties
 from qlop.model.ids import VmId
+from qlop.model.observed.address_report import AddressReport, CardAddress
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known
 from qlop.ports import Clock, PveApi
