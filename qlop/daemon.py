@@ -407,7 +407,7 @@ class Daemon:
         """Return what finds health checks for guests."""
         from qlop.wiring import discover  # noqa: PLC0415 - it imports the slow schemas
 
-        return discover.in_daemon(self._settings, self._trail, self.keeper, lambda: self._parts)
+        return discover.in_daemon(self._settings, self._trail, self.edits, lambda: self._parts)
 
     def _pve_url(self) -> str:
         answers = self._parts.api.endpoints.answering() if self._parts is not None else {}

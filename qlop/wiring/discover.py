@@ -9,6 +9,7 @@ from qlop.audit_trail.writer import Trail
 from qlop.controller.cycle import CycleResult
 from qlop.controller.keep import process
 from qlop.controller.keep.keeper import Keeper
+from qlop.controller.keep.requests import Requests
 from qlop.features.discovery.run.listed import ListedChecks
 from qlop.features.discovery.run.steps import Site, Steps
 from qlop.model.desired.manifest_edit import ManifestEdit
@@ -25,9 +26,10 @@ from qlop.wiring.components import Components
 
 
 def in_daemon(
-    settings: Settings, trail: Trail, keeper: Keeper, components: Callable[[], Components | None]
+    settings: Settings, trail: Trail, edits: Requests, components: Callable[[], Components | None]
 ) -> Steps:
     """Return steps that use the last cycle of the daemon, and its way to write manifests."""
+    keeper = edits.keeper
 
     @asynccontextmanager
     async def site() -> AsyncIterator[Site]:
@@ -46,6 +48,7 @@ def in_daemon(
     return Steps(
         site=site,
         file=ListedChecks(path=settings.checks_file, store=file_swap.store),
+        look=edits.look,
         add_to_manifests=partial(_commit, keeper, folder),
         record=trail.write,
         on_written=request_cycle,

@@ -7,8 +7,11 @@ import pytest
 import yaml
 
 from pvesim import cluster_spec
+from qlop.cli import daemon_client, options
+from qlop.model.cluster.privileges import READ_ONLY
 from tests.guides import blocks
 from tests.inherited.site import InheritedSite, adopted, set_up, watched
+from tests.inherited.test_life_of_guests import clone, press
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -158,3 +161,70 @@ def test_managed_guests_get_one_commit_and_keep_inherited_checks(tmp_path):
         assert len(yaml.safe_load(site.in_git("wiki.yaml"))["spec"]["health"]) == 2
         assert connections(site)[108, 3389] > 2
         assert [site.tasks(name) for name in ("erp-app", "billing")] == [[], []]
+
+
+def test_vm_that_a_token_of_pve_8_cannot_ask_is_named_with_a_remedy(tmp_path):
+    with watched(tmp_path, spec=apps("erp-db", "wiki")) as site:
+        of_pve_8 = ",".join(one for one in READ_ONLY.privileges if "GuestAgent" not in one)
+        site.as_root(f"pveum role modify {READ_ONLY.role} --privs {of_pve_8}")
+        site.do("vlan 20 drop")
+        shown = " ".join(site.type("qlop discover --yes").split())
+        site.do("vlan 20 pass")
+        site.type("qlop discover 103 --address 10.10.20.103 --yes")
+
+        assert "On PVE 8, no read-only token may. State it: qlop discover 103 --address" in shown
+        assert "wiki (121): Nothing answers at 10.10.20.121." in shown
+        assert [*entries(site)] == [103]
+
+
+def test_second_card_is_named_if_the_first_one_is_disconnected(tmp_path):
+    with watched(tmp_path, spec=apps("wiki", "dns")) as site:
+        first = site.guest("wiki").config["net0"]
+        second = "name=eth1,bridge=vmbr0,tag=30,ip=10.10.30.121/24"
+        site.in_gui("wiki", "PUT", "/config", net0=f"{first},link_down=1", net1=second)
+        site.type("qlop discover wiki --yes")
+
+        assert [one["card"] for one in entries(site)[121]["health"]] == ["net1", "net1"]
+
+
+def test_request_probes_and_writes_nothing_that_was_not_shown(tmp_path):
+    with watched(tmp_path, spec=apps("wiki", "dns", "erp-app")) as site:
+        first, second = (ask(site, step="list", names=["wiki", "dns"])["run"] for _ in range(2))
+        assert "error" in ask(site, step="write", run=first, names=["wiki"])
+        ask(site, step="probe", run=first, names=["erp-app"])
+        assert "error" in ask(site, step="write", run=first, names=["wiki", "erp-app"])
+        ask(site, step="write", run=first, names=["wiki"])
+        site.sleep_through(20 * 60)
+
+        assert "error" in ask(site, step="probe", run=second)
+        assert probed(site) == {120, 121}
+        assert [*entries(site)] == [121]
+
+
+def ask(site: InheritedSite, **request) -> dict:
+    socket = options.socket_of(site.root / "qlop.yaml", None)
+    return daemon_client.send(socket, request, "discover", timeout_s=300).document
+
+
+def test_service_gets_only_the_checks_that_all_replicas_pass(tmp_path):
+    with adopted(tmp_path, spec=apps("debian-12-cloud", "dns")) as site:
+        network = "[{bridge: vmbr0, address: '10.0.20.1{index}/24'}]"
+        spec = f"{{type: vm, source: {{clone: {{template: 9000}}}}, memory: 1GiB, replicas: 2, cloudInit: {{}}, networks: {network}}}"
+        head = "apiVersion: qlop/v1\nkind: Service\nmetadata: {name: web}\n"
+        site.manifest("web").write_text(f"{head}spec: {spec}\n")
+        site.push("Add web")
+        site.sleep_through(300)
+        site.do(f"guest {site.guest('web-2').vmid} crash-app")
+        site.type("qlop discover web-1 --yes")
+
+        health = yaml.safe_load(site.manifest("web").read_text())["spec"]["health"]
+        assert [one["protocol"] for one in health] == ["ssh"]
+
+
+def test_button_adopt_takes_the_checks_along(tmp_path):
+    with adopted(tmp_path, spec=apps("debian-12-cloud", "dns"), keeps=True) as site:
+        clone(site, "debian-12-cloud", 130, "shop")
+        checks_file(site).write_text("guests: [{vmid: 130, health: [{protocol: ssh}]}]")
+        press(site, {"adopt": 130})
+
+        assert "- {protocol: ssh, reportOnly: true}" in site.in_git("shop.yaml")

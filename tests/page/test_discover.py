@@ -1,5 +1,6 @@
 """The button Find applications shows the addresses, then the checks, and is only for operators."""
 
+import contextlib
 import json
 
 import pytest
@@ -8,13 +9,20 @@ from playwright.sync_api import expect
 
 from pvesim import cluster_spec
 from qlop.cli.demo import demo_network
-from tests.e2e.served import run_daemon, serve_site
+from tests.e2e.served import run_daemon, serve_site, wait_until
 from tests.page.browser import chromium, visiting
 from tests.time_limits import TIMEOUT_S
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # runs a browser
 
 WAIT_MS = TIMEOUT_S * 1000
+
+
+@contextlib.contextmanager
+def watcher(site):
+    with run_daemon(site, words=("run", "--watch")) as daemon:
+        wait_until(lambda: daemon.get("/readyz")[0] == 200, why=daemon.log)
+        yield daemon
 
 
 def test_operator_states_an_address_and_takes_the_checks(tmp_path):
@@ -28,7 +36,7 @@ def test_operator_states_an_address_and_takes_the_checks(tmp_path):
         operator = site.qlop("token", "ani", "--operate").stdout.strip()
         reader = site.qlop("token", "director").stdout.strip()
         with (
-            run_daemon(site, words=("run", "--watch")) as daemon,
+            watcher(site) as daemon,
             chromium() as browser,
             visiting(browser, f"http://qlop.test:{daemon.port}/") as visit,
         ):

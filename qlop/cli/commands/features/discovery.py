@@ -23,7 +23,7 @@ from qlop.text.line import Line, line
 from qlop.web import local_socket
 
 STEP_S = 1800.0
-"""A thousand guests that drop all packets take six minutes."""
+"""A thousand guests that drop all packets take five minutes."""
 
 Names = Annotated[
     list[str] | None,
@@ -44,7 +44,7 @@ class DiscoverOptions:
     leave_out: Annotated[
         list[str] | None,
         typer.Option(
-            "--leave-out", metavar="NAME", help="Never probe this guest. qlop remembers that."
+            "--leave-out", metavar="NAME", help="Leave this guest out, also in later runs."
         ),
     ] = None
     dry_run: Annotated[

@@ -9,12 +9,11 @@ from qlop.features.discovery.plan.candidates import Candidate
 from qlop.model.addresses.cards import ReportedAddress, may_be_probed, on_cards
 from qlop.model.addresses.stated_address import stated_address
 from qlop.model.features.discovery import Place, Remark
-from qlop.model.guest import agent_limits
 from qlop.model.guest.added_checks import StatedAddress
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
 from qlop.model.messages.command_error import CommandError
-from qlop.model.messages.text import short
+from qlop.model.messages.text import sentence, short
 from qlop.model.reading import Known, Unknown
 
 Reported = Known[tuple[ReportedAddress, ...]] | Unknown
@@ -124,12 +123,8 @@ class SiteAddresses:
             reason = "The VM has no guest agent."
         elif isinstance(reading, Known):
             reason = "The guest reports no address of its own on its network cards."
-        elif agent_limits.SILENT in reading.reason:
-            reason = "The guest agent does not answer."
-        elif "VM.Monitor" in reading.reason:
-            reason = "On PVE 8, a token without VM.Monitor can't ask the guest agent."
         else:
-            reason = f"PVE does not tell it: {short(reading.reason, _REASON_MAX)}."
+            reason = sentence(short(reading.reason, _REASON_MAX))
         remedy = "Check the network inside the guest."
         if one.takes_address:
             remedy = f"State it: {_with_address(one)}"

@@ -70,6 +70,10 @@ def _target(
     group: Sequence[Candidate], site: SiteAddresses, desired: Desired, address: str
 ) -> tuple[Target, list[Remark]]:
     target = _with_checks(group, desired)
+    service = desired.services[group[0].want.service] if group[0].want else None
+    if service is not None and (service.balancer or service.vpn):
+        reason = "qlop has built this guest, and sets its checks."
+        return target, [Remark(label=target.label, reason=reason, is_expected=True)]
     if reasons := [(one, one.why_not_tried) for one in group if one.why_not_tried]:
         remarks = [
             Remark(label=one.identity.label, reason=why, is_expected=len(reasons) == len(group))

@@ -12,8 +12,8 @@ from qlop.model.guest.health import Answer, NetworkCheck, Reply
 from qlop.ports import Prober
 from qlop.system import silence
 
-AT_ONE_ADDRESS = 4
-"""If an address drops all packets, its ports take four rounds of five seconds."""
+AT_ONE_ADDRESS = 6
+"""If an address drops all packets, its ports take three rounds of five seconds."""
 AT_ONCE = 256
 """A process may usually have 1024 open files."""
 

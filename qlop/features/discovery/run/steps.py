@@ -2,7 +2,7 @@
 
 import asyncio
 import secrets
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
@@ -17,24 +17,30 @@ from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_edit import WriteError
 from qlop.model.features.discovery import Identity, Probed, Proposal, Request, Scope, Written
 from qlop.model.guest.added_checks import AddedChecks, EditedManifest
+from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.reading import Known
-from qlop.ports import Clock, Prober, PveApi
+from qlop.model.reading import Known, Unknown
+from qlop.ports import Clock, ErrorKind, PortError, Prober, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_agent import parse_reported_addresses
-from qlop.pve.reads.api_reads import ask
 from qlop.pve.reads.node_addresses import NodeAddresses
 from qlop.text.json_value import Document
 
 PROBED_WITHIN = timedelta(minutes=15)
 """An address that a guest has reported may belong to another machine after some time."""
 RUNS_KEPT = 20
+READ_AGAIN_MAX = 100
 AGENTS_AT_ONCE = 4
 """Each question to a silent agent blocks a worker of PVE for three seconds."""
+AGENT_S = 15.0
+_OF_AGENTS = {
+    ErrorKind.CONFLICT: "the guest agent does not answer",
+    ErrorKind.DENIED: "the API token may not ask the guest agent. On PVE 8, no read-only token may",
+}
 _AGAIN = "Begin again."
 
 
@@ -61,6 +67,8 @@ class Steps:
     """The ``Discovery``. It keeps the results between the steps, so no caller supplies them."""
 
     site: Callable[[], AbstractAsyncContextManager[Site]]
+    look: Callable[[Collection[VmId]], Awaitable[None]] | None = None
+    """Reads these guests again. None if ``site`` has just been read."""
     file: ListedChecks
     add_to_manifests: (
         Callable[[Sequence[AddedChecks], str], Awaitable[Sequence[EditedManifest]]] | None
@@ -76,6 +84,7 @@ class Steps:
     async def scope(self, request: Request, by: str) -> Scope:
         """Return the addresses and ports. Nothing is probed."""
         entries = await asyncio.to_thread(self.file.entries)
+        await self._read_again(request.names)
         async with self.site() as site:
             guests = candidates.all_of(site.source, entries)
             named = candidates.named(request.names, guests, site.source, site.plan)
@@ -151,6 +160,15 @@ class Steps:
             refusal = " ".join(sentence(text) for text in (str(error), error.hint) if text)
             return replace(written, unwritten=added, refusal=refusal)
 
+    async def _read_again(self, names: Sequence[str]) -> None:
+        """Let the daemon read the guests. A person may have changed their cards a moment ago."""
+        if self.look is None:
+            return
+        async with self.site() as site:
+            guests = candidates.all_of(site.source, ())
+            vmids = candidates.named(names, guests, site.source, site.plan) or guests
+        await self.look(sorted(vmids)[:READ_AGAIN_MAX])
+
     def _run(self, run: str) -> _Run:
         if run not in self._runs:
             raise CommandError("The daemon has restarted, or has forgotten this run.", _AGAIN)
@@ -181,10 +199,14 @@ async def _addresses(
 
     async def read(guest: ObservedGuest) -> tuple[VmId, Reported]:
         call = read_calls.guest_interfaces(guest.kind, guest.node, guest.vmid)
-        async with turns:
-            found = await ask(
-                site.api, call, lambda data: parse_reported_addresses(guest.kind, data)
-            )
+        try:
+            async with turns, asyncio.timeout(AGENT_S):
+                found = parse_reported_addresses(guest.kind, await site.api.call(call))
+        except TimeoutError:
+            return guest.vmid, Unknown("PVE does not answer")
+        except PortError as error:
+            is_vm = guest.kind is GuestKind.VM
+            return guest.vmid, Unknown((is_vm and _OF_AGENTS.get(error.kind)) or str(error))
         return guest.vmid, found
 
     reported = dict(await asyncio.gather(*map(read, asked)))
