@@ -235,6 +235,8 @@ class CheckState:
     """It has ``reportOnly``, or its guest is unmanaged."""
     is_refused: bool = False
     """At its last attempt, the guest has refused the connection or has answered wrongly."""
+    never_passed: bool = False
+    """It only reports, and each attempt of this process has failed."""
     failing_since: datetime | None = None
     """Its first failure, if it only reports, and each attempt has failed for ``LASTING``."""
     certificate: Certificate | None = None

@@ -100,6 +100,7 @@ class CheckedGuest:
     """Those of them with one more silence. It may be from the moment when the network returned."""
     failing_since: dict[int, datetime] = field(default_factory=dict)
     """The time of the first of the failures in a row."""
+    ever_passed: set[int] = field(default_factory=set)
     lasting: set[int] = field(default_factory=set)
     """The checks that only report, and have failed for longer than a reboot takes."""
     answered: tuple[datetime, timedelta] | None = None
@@ -217,6 +218,7 @@ class CheckedGuest:
             self.certificates[number] = answer.certificate
         if answer.reply is Reply.GOOD:
             self.passed.add(number)
+            self.ever_passed.add(number)
         else:
             self.passed.discard(number)
 
@@ -249,6 +251,7 @@ class CheckedGuest:
         if isinstance(check, RunningCheck) or self.power is not Power.RUNNING:
             return replace(self._running(check), only_reports=number >= self.deciding)
         answer = self.answers.get(number)
+        is_failing = number >= self.deciding and progress.bad > 0
         return replace(
             check_state.state_of(
                 check, progress if self.is_rechecked else check_state.doubted(progress)
@@ -257,6 +260,7 @@ class CheckedGuest:
             is_refused=isinstance(check, NetworkCheck)
             and answer is not None
             and answer.is_refusal,
+            never_passed=is_failing and number not in self.ever_passed,
             failing_since=self.failing_since[number] if number in self.lasting else None,
             certificate=self.certificates.get(number),
         )

@@ -131,6 +131,10 @@ def doubts(status: Status, records: GuestRecords, now: datetime) -> Problems:
                 proof=Proof.WATCHED,
                 fails_probe=status.only_watches,
             )
+        elif health and status.only_watches and _has_never_passed(health):
+            # The outage may be older than the daemon, so /cluster-ok must not pass meanwhile.
+            unproven = _unseen(found, record, health.message)
+            yield replace(unproven, need=need_of(Condition.UNKNOWN), fails_probe=True)
         elif health and not health.is_good and (guest or record.power is Power.RUNNING):
             age = age_text(now - health.since)
             has_failed = guest.is_unhealthy if guest else bool(health.failed)
@@ -152,6 +156,11 @@ def _unseen(doubt: Problem, guest: GuestRecord, why: str) -> Problem:
         node=guest.node,
         is_unknown=True,
     )
+
+
+def _has_never_passed(health: Health) -> bool:
+    is_open = health.condition is Condition.UNKNOWN and not health.is_cut_off
+    return is_open and any(state.never_passed for state in health.checks)
 
 
 def _is_overdue(guest: GuestRecord, health: Health, now: datetime) -> bool:

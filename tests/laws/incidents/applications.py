@@ -2,7 +2,6 @@
 
 from enum import Enum
 
-
 from pvesim.core.engine import World
 from pvesim.core.software import Protocol, Unit
 from pvesim.core.state import Guest

@@ -53,6 +53,16 @@ def test_ordinary_work_on_a_slow_application_sends_nothing(tmp_path, mode):
     assert (stage.oracle.counts["messages"], stage.oracle.mistakes) == (0, []), stage.report()
 
 
+@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("accident", ["restart-in-outage", "hang-at-boot", "hang-in-backup"])
+def test_grace_hides_no_outage_from_the_probe_or_the_uptime(tmp_path, mode, accident):
+    with staged(tmp_path, mode, apps=Apps.CHECKED) as stage:
+        accidents.ACCIDENTS[accident](stage, [CONTAINER])
+        stage.close()
+
+    assert not stage.oracle.mistakes, stage.report()
+
+
 def test_failed_check_holds_no_start_and_undoes_no_commit(tmp_path):
     with staged(tmp_path, "adopted", apps=Apps.CHECKED) as stage:
         stage.site.add(CONTAINER, f"dependsOn: [{VM}]")
