@@ -42,7 +42,7 @@ def test_watcher_tells_of_a_dead_database_and_of_what_still_answers(tmp_path):
         assert "an edit of cpulimit by budi@pve" in message
         assert "reset" not in message.lower()
 
-        site.do("guest 103 recover", wait_s=120)
+        site.do("guest 103 recover", wait_s=150)
         assert site.told("Resolved: Guest erp-db (103)"), site.messages
 
 

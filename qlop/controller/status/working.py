@@ -52,6 +52,9 @@ def _is_seen(source: PlanInput, guest: SubjectStatus) -> bool:
     """Return whether a guest works, is stopped as planned, or was not created or adopted yet."""
     if guest.health is None and (guest.service, guest.index) not in source.history.replicas:
         return True
+    failed = guest.health.failed if guest.health and guest.power is Power.RUNNING else []
+    if failed and all(state.only_reports for state in failed):
+        return True  # This failure is sent as an outage, as soon as no task explains it.
     return guest.is_working or guest.is_interrupted
 
 

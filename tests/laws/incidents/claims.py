@@ -27,7 +27,7 @@ MEANINGS: dict[str, tuple[Fault, ...]] = {
     rf"{_GUEST}: no recent backup.*": (Fault.NO_BACKUP,),
     rf"{_GUEST}: The guest is locked .*": (Fault.LOCK,),
     rf"{_GUEST}: .*[Pp]ool .*": (Fault.MISSING_POOL,),
-    rf"{_GUEST} was moved to its replica, and lacks .*": (Fault.FAILED_OVER,),
+    rf"{_GUEST} (?:was moved to|runs from) its replica, and lacks .*": (Fault.FAILED_OVER,),
     rf"The old disks of {_GUEST} on \w+ are overwritten or gone\.": (Fault.FAILED_OVER,),
     r"Nodes? (.+) booted without a shutdown\.": (Fault.POWER_CUT,),
     r"Node (\w+) is offline\.": (Fault.OFFLINE,),
