@@ -354,6 +354,7 @@ def _lines(
     if answer.location:
         yield f"Location: {answer.location}"
     yield "Server: pve-api-daemon/3.0"
+    yield "X-Pvesim: 1"  # A client must not probe real machines at the addresses of these guests.
     if encoding:
         yield f"Content-Encoding: {encoding}"
     if length and not answer.is_stream:
