@@ -360,8 +360,8 @@ async def test_each_alert_fires_only_for_its_cause(tmp_path: Path) -> None:
     assert {name for cause in CAUSES.values() for name in cause} <= healthy.keys()
     causes = [(alert, healthy | cause) for alert, cause in CAUSES.items()]
     causes += [(alert, exported(status)) for alert, status in bad_statuses(good).items()]
-    lost = 'qlop_problem{code="network-lost",subject="network vmbr0",topic="outages"}'
-    causes.append(("NetworkLost", healthy | {lost: 1}))
+    lost = 'qlop_problem{code="network-lost",subject="vmbr0",topic="outages"}'
+    causes.append(("NetworkLost subject=vmbr0", healthy | {lost: 1}))
     offline = replace(good.nodes[0], name=NodeName("pve4"), online=False)
     drained = NodeDrain(node=offline.name, state=DrainState.DRAINED)
     causes.append(("", exported(replace(good, nodes=(*good.nodes, offline), drains=(drained,)))))
