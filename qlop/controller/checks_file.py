@@ -1,6 +1,7 @@
 """Follow the file with the health checks of unmanaged guests. After an error, the last valid one stays."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile
@@ -57,10 +58,9 @@ class ChecksFileWatch:
 
     def _invalid(self, why: str, hint: str, origin: Origin | None) -> Finding:
         effect = "The last valid checks go on" if self._entries else "None of its checks runs"
-        return Finding(
-            severity=Severity.WARNING,
-            code=CHECKS_INVALID,
-            message=f"{why}. {effect}.",
+        return Finding.warning(
+            CHECKS_INVALID,
+            f"{why}. {effect}.",
             origin=origin or Origin(file=str(self._path)),
             hint=hint,
         )
@@ -86,15 +86,14 @@ class ChecksFileWatch:
 def _of_other_guest(entry: ChecksEntry, guest: ObservedGuest) -> Iterator[Finding]:
     if guest.lock or guest.template:
         return  # During a restore, its configuration is incomplete.
-    yield Finding(
-        severity=Severity.WARNING,
-        code=WITHOUT_GUEST,
-        message=f"The checks of {entry.name or 'the guest'} ({entry.vmid}) do not run, because"
+    warning = Finding.warning(
+        WITHOUT_GUEST,
+        f"The checks of {entry.name or 'the guest'} ({entry.vmid}) do not run, because"
         f" another guest has this VMID now: {guest.name}.",
         origin=entry.origin,
         hint=f"Remove the entry, or run `qlop discover {entry.vmid}` to replace it.",
-        subject=str(entry.vmid),
     )
+    yield replace(warning, subject=str(entry.vmid))
 
 
 def _of_managed_guest(
@@ -105,13 +104,11 @@ def _of_managed_guest(
     service = desired.services.get(mark.service) if mark is not None else None
     if service is None or any(isinstance(check, NetworkCheck) for check in service.all_checks):
         return
-    yield Finding(
-        severity=Severity.WARNING,
-        code=NOT_IN_MANIFEST,
-        message=f"The checks of {service.name} no longer run, because qlop manages the guest now,"
+    warning = Finding.warning(
+        NOT_IN_MANIFEST,
+        f"The checks of {service.name} no longer run, because qlop manages the guest now,"
         " and its manifest lacks them.",
         origin=entry.origin,
         hint=f"Run `qlop discover {service.name}` to add them, or remove the entry.",
-        service=service.name,
-        subject=service.name,
     )
+    yield replace(warning, service=service.name, subject=service.name)

@@ -123,6 +123,8 @@ async def test_every_question_causes_a_call(name):
 
 FILLED_IN_OTHER_TESTS = {
     "health": "the cycle adds it",
+    "reported_health": "the cycle adds it",
+    "listed_checks": "the cycle adds it",
     "hidden_backups": "only the status reads it",
     "deleted_damage": "the status adds it",
     "answering": "it needs a running agent",

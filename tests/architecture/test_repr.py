@@ -12,7 +12,6 @@ USES_REPR = {
     "addresses.py": "searches the text for addresses",
     "cached.py": "the key of a cache, which contains the version of the code",
     "edit.py": "compares the entries of two lists",
-    "network.py": "a message",
     "parse.py": "a message",
     "run_archive.py": "masks a secret as Python would print it",
     "stored_text.py": "only for the simple types of Python",

@@ -131,4 +131,7 @@ def test_snapshot_ends_by_itself_if_a_reporting_check_passes(tmp_path):
         site.type("qlop snapshot erp-app --for 5m -r vendor")
         site.wait(420)
 
-        assert [task.type for task in site.tasks("erp-app")][-2:] == ["qmsnapshot", "qmdelsnapshot"]
+        assert [task.type for task in site.tasks("erp-app")][-2:] == [
+            "qmsnapshot",
+            "qmdelsnapshot",
+        ]

@@ -8,7 +8,7 @@ from pathlib import Path
 import typer
 
 from qlop.cli import daemon_client, options, terminal
-from qlop.cli.commands.features import discovery
+from qlop.cli.ownership.find_checks import DiscoverOptions, Run
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.terminal import CommandError
 from qlop.ports import PortError
@@ -35,9 +35,9 @@ def _has_daemon(config: Path | None, overrides: list[str] | None) -> bool:
 
 
 def _discover(names: Sequence[str], config: Path | None, overrides: list[str] | None) -> None:
-    how = discovery.DiscoverOptions(config=config, overrides=overrides)
+    how = DiscoverOptions(config=config, overrides=overrides)
     try:
-        discovery.discover([*names], how=how)
+        Run(how).run(names)
     except CommandError as error:
         terminal.show_error(str(error), error.remedy)
     except PortError as error:

@@ -62,5 +62,6 @@ def _with_first(content: bytes, added: Sequence[Mapping[str, Yaml]]) -> bytes:
     text, has_key = _NO_GUESTS.subn("guests:", text)
     lines = block_lines({"guests": [{**entry} for entry in added]})[has_key:]
     newline = "\r\n" if "\r\n" in text else "\n"
-    text += "" if text.endswith("\n") else newline
+    if not text.endswith("\n"):
+        text += newline
     return mark + (text + "".join(one + newline for one in lines)).encode(encoding)

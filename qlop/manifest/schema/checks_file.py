@@ -13,7 +13,7 @@ from qlop.manifest.schema.values import field_types, value_formats
 def _address(value: object) -> str:
     """Return an address. People often copy it with its prefix."""
     try:
-        return str(ip_address(str(value).partition("/")[0]))
+        return str(ip_address(str(value).replace("%", " ").partition("/")[0]))
     except ValueError:
         message = f"{value!r} is not a valid address"
         raise value_formats.invalid_value("malformed", message, "write 192.0.2.10") from None

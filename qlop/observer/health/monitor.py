@@ -185,11 +185,6 @@ class HealthMonitor:
                 times[vmid] = listed_at
         return times, periods
 
-    def found_address(self, vmid: VmId) -> str:
-        """Return the address that PVE has reported for the checks of a guest, or ""."""
-        checked = self._guests.get(vmid)
-        return checked.found if checked is not None else ""
-
     def touch(self, vmid: VmId, acted_at: datetime | None = None) -> None:
         """Check a guest again, because it was started or changed.
 

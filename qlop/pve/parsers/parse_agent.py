@@ -31,7 +31,8 @@ def parse_reported_addresses(kind: GuestKind, payload: Json) -> tuple[ReportedAd
 
 def _reported(kind: GuestKind, payload: Json) -> tuple[ReportedAddress, ...]:
     texts = _from_agent(payload) if kind is GuestKind.VM else _from_node(payload)
-    usable = [(ip_address(address), mac) for address, mac in texts]
+    # Any text may follow the % of a zone, and the zone means nothing on another machine.
+    usable = [(ip_address(address), mac) for address, mac in texts if "%" not in address]
     return tuple(
         ReportedAddress(address=str(address), mac=mac.upper())
         for address, mac in sorted(usable, key=lambda found: found[0].version)

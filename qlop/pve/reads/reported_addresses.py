@@ -50,11 +50,10 @@ async def read_report(api: PveApi, clock: Clock, guest: ObservedGuest) -> Addres
     found = await api_reads.ask(api, call, parse, TIMEOUT_S)
     if not isinstance(found, Known):
         return None
-    plain = [one for one in found.value if "%" not in one.address]  # Any text may follow it.
     own = (
         CardAddress(address=address, mac=card.mac)
         for card in cards_of(guest)
-        for address in on_cards([card], plain)[:PER_CARD_MAX]
+        for address in on_cards([card], found.value)[:PER_CARD_MAX]
     )
     return AddressReport(addresses=tuple(own), at=clock.now())
 

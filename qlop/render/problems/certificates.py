@@ -42,7 +42,7 @@ def _problem(guest: GuestRecord, check: str, certificate: Certificate, now: date
         key=f"{CODE}/{guest.vmid}/{check}",
         code=CODE,
         subjects=(guest.name,),
-        cause=f"{check} {certificate.ends_at:%Y-%m-%d}",
+        cause=f"{check} {certificate.ends_at.isoformat()}",
         title=f"A certificate of guest {guest.name} {verb} at {end}.",
         message=f"The certificate that the check {check} sees {verb} at {end}.",
         remedy="Renew the certificate, and let the server load the new one.",

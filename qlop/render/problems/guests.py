@@ -137,7 +137,7 @@ def doubts(status: Status, records: GuestRecords, now: datetime) -> Problems:
             yield replace(unproven, need=need_of(Condition.UNKNOWN), fails_probe=True)
         elif health and not health.is_good and (guest or record.power is Power.RUNNING):
             age = age_text(now - health.since)
-            has_failed = guest.is_unhealthy if guest else bool(health.failed)
+            has_failed = guest.is_unhealthy if guest else health.condition is Condition.UNHEALTHY
             state = f"not healthy for {age}" if has_failed else "health unknown"
             need, message = need_of(health.condition), f"{state}: {health.message}"
             yield replace(found, need=need, message=message, since=health.since)

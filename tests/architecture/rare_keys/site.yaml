@@ -46,6 +46,7 @@ spec:
   health:
     - http: {port: 8080, headers: [{name: Accept, value: text/plain}]}
     - tcp: {port: 22}
+    - {protocol: {name: tls, port: 993, host: mail.example, verify: false}, reportOnly: true}
   publish:
     port: 8080
     host: web.example

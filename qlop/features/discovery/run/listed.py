@@ -85,7 +85,8 @@ class ListedChecks:
         changed, added = {}, []
         for guest, values in changes.items():
             names: dict[str, Yaml] = {"vmid": guest.vmid, "name": guest.name}
-            names |= {"id": guest.hardware_id} if guest.hardware_id else {}
+            if guest.hardware_id:
+                names["id"] = guest.hardware_id
             if (entry := own.get(guest.vmid)) is not None:
                 changed[entry.position] = {**names, **values}
             else:

@@ -46,7 +46,9 @@ class _Probes:
     async def _strictest(self, addresses: Sequence[str], forms: Sequence[NetworkCheck]) -> Tried:
         """Return the first form that passes. A port that fails the last form gets only that one."""
         tolerant = await self._try(addresses, forms[-1])
-        for check in forms[:-1] if tolerant.passes else ():
+        if not tolerant.passes:
+            return tolerant
+        for check in forms[:-1]:
             if (tried := await self._try(addresses, check)).passes:
                 return tried
         return tolerant

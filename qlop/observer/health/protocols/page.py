@@ -46,9 +46,8 @@ class Page:
         before = len(self._content)
         room = PAGE_MAX - before
         try:
-            self._content += (
-                self._unpacker.decompress(piece, room) if self._unpacker else piece[:room]
-            )
+            plain = self._unpacker.decompress(piece, room) if self._unpacker else piece[:room]
+            self._content += plain
         except zlib.error:
             raise FailedError("sends a compressed page that is invalid") from None
         start = max(0, before - len(self._in_utf8))
