@@ -70,6 +70,7 @@ class Run:
         self.result |= {"file": None, "listed": [], "manifests": []}
 
     def run(self, names: Sequence[str]) -> int:
+        """Do all steps for these guests, or for all. Return the exit code."""
         how = self._how
         fresh_manifests.refresh(self._socket)
         scope = self._step(

@@ -16,6 +16,7 @@ from qlop.cli import options, terminal
 from qlop.cli.commands.installation import doctor
 from qlop.cli.commands.ownership import import_
 from qlop.cli.doctor import images
+from qlop.cli.ownership import offer_checks
 from qlop.cli.settings import settings_yaml
 from qlop.cli.setup import (
     connect,
@@ -24,7 +25,6 @@ from qlop.cli.setup import (
     https,
     keeping,
     messages,
-    offer_checks,
     outside_monitor,
     repository,
     sections,

@@ -7,9 +7,8 @@ import typer
 
 from qlop.cli import arguments, fresh_manifests, options, order_options, read_cluster, terminal
 from qlop.cli.order_options import EndOptions, OrderOptions
-from qlop.cli.ownership import leave, new_manifests, run_adoption
+from qlop.cli.ownership import leave, new_manifests, offer_checks, run_adoption
 from qlop.cli.ownership.run_adoption import MarkOrder
-from qlop.cli.setup import offer_checks
 from qlop.cli.terminal import CommandError
 from qlop.command_rules import adopting
 from qlop.command_rules.adopting import ORDERED_FOR, Guest
