@@ -2,17 +2,20 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
+from operator import is_
 from pathlib import Path
 
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile
 from qlop.model.desired.state import Desired
 from qlop.model.guest.checks_file import CHECKS_INVALID, ChecksEntry
+from qlop.model.guest.guest import Power
 from qlop.model.guest.health import NetworkCheck
 from qlop.model.ids import VmId
 from qlop.model.messages.finding import Finding, Origin, Severity
 from qlop.model.observed.listed_checks import guests_of
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known
+from qlop.observer.health.guests_to_check import is_managed
 
 WITHOUT_GUEST = "checks-without-guest"
 NOT_IN_MANIFEST = "checks-not-in-manifest"
@@ -26,6 +29,7 @@ class ChecksFileWatch:
         self._signature: tuple[int, ...] = ()
         self._entries: tuple[ChecksEntry, ...] = ()
         self._findings: tuple[Finding, ...] = ()
+        self._judged: tuple[tuple[object, ...], tuple[Finding, ...]] | None = None
 
     def entries(self) -> tuple[ChecksEntry, ...]:
         """Return the entries. This is the same object until the file changes."""
@@ -70,30 +74,58 @@ class ChecksFileWatch:
         yield from self._findings
         if not (observed.complete and self._entries):
             return
-        if len(observed.listed_checks) == len(self._entries):
-            return
-        guests = {entry: vmid for vmid, entry in guests_of(self._entries, observed.guests).items()}
-        for entry in self._entries:
-            vmid = guests.get(entry)
-            if not entry.checks or vmid in observed.listed_checks:
-                continue
-            if vmid is None and entry.vmid in observed.guests:
-                yield from _of_other_guest(entry, observed.guests[entry.vmid])
-            elif vmid is not None:
-                yield from _of_managed_guest(entry, vmid, desired, observed)
+        inputs = self._entries, desired, observed.guests
+        if self._judged is None or not all(map(is_, inputs, self._judged[0])):
+            self._judged = inputs, tuple(_idle_entries(self._entries, desired, observed))
+        yield from self._judged[1]
 
 
-def _of_other_guest(entry: ChecksEntry, guest: ObservedGuest) -> Iterator[Finding]:
-    if guest.lock or guest.template:
-        return  # During a restore, its configuration is incomplete.
+def _idle_entries(
+    entries: tuple[ChecksEntry, ...], desired: Desired, observed: Observed
+) -> Iterator[Finding]:
+    listed = guests_of(entries, observed.guests)
+    vmids = {entry.position: vmid for vmid, entry in listed.items()}
+    unchecked = {
+        guest.name: guest
+        for guest in observed.guests.values()
+        if guest.power is Power.RUNNING
+        and guest.vmid not in listed
+        and not is_managed(guest, desired)
+    }
+    for entry in entries:
+        guest = observed.guests.get(vmids.get(entry.position, entry.vmid))
+        is_own = entry.position in vmids
+        if not entry.checks or (guest is not None and guest.lock):
+            continue  # During a restore, a configuration is incomplete.
+        if guest is not None and is_own and guest.vmid not in observed.listed_checks:
+            yield from _of_managed_guest(entry, guest.vmid, desired, observed)
+        elif guest is not None and not is_own and not guest.template:
+            yield _of_other_guest(entry, guest)
+        elif entry.name in unchecked and (guest is None or guest.power is Power.STOPPED):
+            yield _of_namesake(entry, unchecked[entry.name])
+
+
+def _of_other_guest(entry: ChecksEntry, guest: ObservedGuest) -> Finding:
+    key = "id" if entry.hardware_id else "name"
     warning = Finding.warning(
         WITHOUT_GUEST,
-        f"The checks of {entry.name or 'the guest'} ({entry.vmid}) do not run, because"
-        f" another guest has this VMID now: {guest.name}.",
+        f"The checks of {entry.name or 'the guest'} ({entry.vmid}) do not run, because the `{key}`"
+        f" in their entry is not that of guest {guest.name}, which has this VMID now.",
         origin=entry.origin,
-        hint=f"Remove the entry, or run `qlop discover {entry.vmid}` to replace it.",
+        hint=f"Correct or remove the entry, or run `qlop discover {entry.vmid}` to replace it.",
     )
-    yield replace(warning, subject=str(entry.vmid))
+    return replace(warning, subject=str(entry.vmid))
+
+
+def _of_namesake(entry: ChecksEntry, guest: ObservedGuest) -> Finding:
+    warning = Finding.warning(
+        WITHOUT_GUEST,
+        f"Guest {guest.name} ({guest.vmid}) runs without checks. The entry with its name is for"
+        f" guest {entry.vmid}, which does not run.",
+        origin=entry.origin,
+        hint=f"Run `qlop discover {guest.vmid}`, or write this VMID in the entry and remove its `id`.",
+    )
+    return replace(warning, subject=str(entry.vmid))
 
 
 def _of_managed_guest(

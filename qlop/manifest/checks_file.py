@@ -48,13 +48,15 @@ def load_checks(file: SourceFile) -> LoadedChecks:
 
 
 def _check_guests(document: Document, guests: list[GuestChecks]) -> Iterator[Finding]:
-    seen: set[tuple[int, str]] = set()
+    ids: dict[int, set[str | None]] = {}
     for position, guest in enumerate(guests):
         path: Path = ("guests", position)
-        if (guest.vmid, guest.id or "") in seen:
+        # With different ids, one entry has followed its guest to another VMID.
+        earlier = ids.setdefault(guest.vmid, set())
+        if earlier and (guest.id is None or not earlier.isdisjoint({guest.id, None})):
             message = f"guest {guest.vmid} has two entries"
             yield error(document, (*path, "vmid"), "duplicate", message, "join their checks")
-        seen.add((guest.vmid, guest.id or ""))
+        earlier.add(guest.id)
         for number, check in enumerate(guest.health or ()):
             yield from _check_check(document, check, (*path, "health", number))
 

@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.features.protections.show import replica_starts
+from qlop.model.guest.trouble import Trouble
 from qlop.model.history.deed import Deed
 from qlop.model.ids import StorageId
 from qlop.model.messages.text import sentence
@@ -20,6 +21,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.relocation import MIGRATIONS
 from qlop.model.reading import Known
 from qlop.model.status.guest_record import GuestRecord
+from qlop.model.status.outage import Cause
 from qlop.model.status.status import Status
 from qlop.model.times.local_time import utc_text
 from qlop.notify import texts
@@ -27,6 +29,7 @@ from qlop.notify.outbox import Disks, Notice
 
 _ROLLBACKS: Final = frozenset({"qmrollback", "vzrollback"})
 _SHUTDOWNS: Final = frozenset({"qmshutdown", "vzshutdown"})
+_INTERRUPTIONS: Final = _SHUTDOWNS | {"qmstop", "vzstop", "qmreset", "qmstart", "vzstart"}
 _SHUTDOWN_S: Final = 180
 """The default timeout for each guest in the shutdown of a node (``stopall``, PVE/API2/Nodes.pm)."""
 _HA_SHUTDOWN_S: Final = 60
@@ -88,8 +91,23 @@ class LossWatch:
         if not losses and is_watched:
             is_clean = self._has_stopped_cleanly(notice, guest, status)
             lines = [_CLEAN_STOP if is_clean else _ONLY_UNWRITTEN]
+            if self._has_run_throughout(notice, guest, status):
+                lines = []
         outcome = texts.printable((*lines, *_earlier_beginning(notice, guest, status)))
         return replace(notice, outcome=outcome, has_lost_data=bool(losses))
+
+    def _has_run_throughout(self, notice: Notice, guest: GuestRecord, status: Status) -> bool:
+        """Return whether only checks have failed, and nothing has stopped or reset the guest."""
+        causes = {cause.value for cause in Cause}.intersection(notice.remedies or ())
+        if self._source is None or causes != {Cause.UNHEALTHY.value}:
+            return False
+        since = notice.since - _CAUSES_WITHIN
+        for crash in status.seen.crashes:
+            is_stop = crash.vmid == guest.vmid and crash.trouble is not Trouble.UNHEALTHY
+            if is_stop and (crash.ended_at or status.at) >= since:
+                return False
+        tasks = _finished_tasks(self._source, guest, since)
+        return not any(task.verb in _INTERRUPTIONS for task in tasks)
 
     def _has_stopped_cleanly(self, notice: Notice, guest: GuestRecord, status: Status) -> bool:
         """Return whether a guest went down with its node, and had not crashed or been killed."""

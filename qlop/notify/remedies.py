@@ -1,5 +1,8 @@
 """Describe the remedy of an outage by values, so that a new time or count in its text is no change."""
 
+from collections.abc import Collection
+
+from qlop.model.guest.health import CheckState, Condition
 from qlop.model.messages.remedy import commands_in
 from qlop.model.status.guest_record import GuestRecord
 from qlop.model.status.needs import Need
@@ -8,6 +11,9 @@ from qlop.model.status.problem import Problem
 from qlop.model.status.status import Status
 from qlop.model.status.waits import need_in
 from qlop.model.verdict import Act, Held, Hold, held_in
+
+_HAS_CHECKS = "checks"
+"""Says that the values name the failing checks."""
 
 
 def values_of(outage: Problem, guest: GuestRecord | None) -> frozenset[str]:
@@ -18,7 +24,43 @@ def values_of(outage: Problem, guest: GuestRecord | None) -> frozenset[str]:
     # qlop often learns why a guest has stopped after the first message. The steps stay the same.
     if outage.cause and (guest is None or not steps):
         steps.add(f"cause {outage.cause}")
+    if states := _checks(outage, guest):
+        steps.add(_HAS_CHECKS)
+        steps.update(_value(state) for state in states if state.has_missed)
     return frozenset({outage.code, *steps})
+
+
+def still_told(sent: Collection[str], outage: Problem, guest: GuestRecord | None) -> set[str]:
+    """Return the sent values, without the checks that pass again. Their next failure is new."""
+    states = _checks(outage, guest)
+    if states and outage.code in sent and _HAS_CHECKS not in sent:
+        return {*sent, *values_of(outage, guest)}  # An earlier release has stored no checks.
+    passing = (one for one in states if one.condition is Condition.HEALTHY and not one.has_missed)
+    return {*sent} - {*map(_value, passing)}
+
+
+def failing_checks(outage: Problem, guest: GuestRecord | None) -> tuple[set[str], set[str]]:
+    """Return the values of the checks that are too new for a message, and of those that are due.
+
+    The failure of a check that only reports has had its delay when it is lasting.
+    """
+    early, due = set(), set()
+    for state in _checks(outage, guest):
+        if state.failing_since is not None:
+            due.add(_value(state))
+        elif state.only_reports or state.condition is not Condition.UNHEALTHY:
+            early.add(_value(state))
+    return early, due
+
+
+def _checks(outage: Problem, guest: GuestRecord | None) -> tuple[CheckState, ...]:
+    if outage.code != Cause.UNHEALTHY.value or guest is None or guest.health is None:
+        return ()
+    return guest.health.checks
+
+
+def _value(state: CheckState) -> str:
+    return f"check {state.check}"
 
 
 def asks_for_action(status: Status, outage: Problem, guest: GuestRecord | None) -> bool:

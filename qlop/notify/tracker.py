@@ -227,12 +227,17 @@ class Tracker:
             if sent.remedies is None:  # An upgrade sends nothing again.
                 outbox.reported[problem.key] = replace(sent, remedies=tuple(sorted(values)))
                 continue
+            told = tuple(sorted(remedies.still_told(sent.remedies, problem, guest)))
+            if told != sent.remedies:
+                sent = outbox.reported[problem.key] = replace(sent, remedies=told)
             if not remedies.asks_for_action(outages.status, problem, guest):
                 continue  # The time goes on, or each new attempt would hide a failing restore.
-            unsent = values.difference(sent.remedies)
+            early, due = remedies.failing_checks(problem, guest)
+            unsent = values.difference(told, early)
             if problem.key not in pending or pending[problem.key][0] != unsent:
                 pending[problem.key] = unsent, now_s
-            if unsent and now_s - pending[problem.key][1] >= problem.delay * self._delay_s:
+            has_lasted = now_s - pending[problem.key][1] >= problem.delay * self._delay_s
+            if (unsent and has_lasted) or unsent & due:
                 update = _filled(replace(sent, is_update=True), problem, outages)
                 if update.problem.details != sent.problem.details:
                     updates.append(update)

@@ -114,6 +114,7 @@ def assemble(
         clock,
         on_change=partial(triggers.request_cycle, "health changed"),
         find_cause=observer.files_have_changed,
+        read_again=observer.touch,
         secrets=secrets,
     )
     book = SqliteOrderBook(settings.orders_file)

@@ -135,3 +135,53 @@ def test_snapshot_ends_by_itself_if_a_reporting_check_passes(tmp_path):
             "qmsnapshot",
             "qmdelsnapshot",
         ]
+
+
+def test_second_failing_check_is_told_too(tmp_path):
+    with watched(tmp_path, spec=apps("erp-db")) as site:
+        write_checks(site, erp_db=f"{POSTGRES}, {SSH}")
+        site.do("guest 103 crash-app 22", wait_s=240)
+        site.do("guest 103 crash-app 5432", wait_s=180)
+
+        first, second = site.messages
+        assert "checks.yaml:2" in first
+        assert second.startswith("Still down")
+        assert "postgres :5432" in second
+
+        site.do("guest 103 recover", wait_s=150)
+        (end,) = site.told("Resolved")
+        assert "may be lost" not in end
+
+
+def test_stop_ends_no_outage_of_an_application(tmp_path):
+    with watched(tmp_path, spec=apps("wiki")) as site:
+        write_checks(site, wiki="{http: {port: 80}}")
+        site.do("guest 121 hang", wait_s=180)
+        site.in_gui("wiki", "POST", "/status/stop")
+        site.wait(180)
+
+        assert site.told("Still down: Guest wiki (121) is not running"), site.messages
+
+
+def test_new_address_of_a_container_is_followed(tmp_path):
+    with watched(tmp_path, spec=apps("wiki")) as site:
+        write_checks(site, wiki=f"{{http: {{port: 80}}, {PATIENT}}}")
+        site.in_gui(
+            "wiki",
+            "PUT",
+            "/config",
+            net0=site.guest("wiki").config["net0"].replace(".121/", ".131/"),
+        )
+        site.wait(240)
+
+        assert not site.told("wiki"), site.messages
+        assert site.cluster.world.truth.other_connections.get(("10.10.20.121", 80), 0) <= 1
+
+
+def test_entry_without_its_guest_is_told_if_a_namesake_runs(tmp_path):
+    with watched(tmp_path, spec=apps("wiki")) as site:
+        entry = "{vmid: 112, name: wiki, health: [{http: {port: 80}}]}"
+        checks_file(site).write_text(f"guests: [{entry}]\n")
+        site.wait(20)
+
+        assert "qlop discover 121" in " ".join(site.type("qlop status").split())

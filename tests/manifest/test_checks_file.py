@@ -45,6 +45,7 @@ def test_empty_file_has_no_entry(text):
         ("{port: 80}", "{port: 80, headers: [{name: A, secret: b}]}", 7, "secret"),
         ("10.10.20.108/24", "billing.lan", 4, "not a valid address"),
         ("guests:\n", "guests:\n  - {vmid: 108}\n", 3, "two entries"),
+        ("guests:\n", "guests:\n  - {vmid: 108, id: 'uuid:1'}\n", 3, "two entries"),
     ],
 )
 def test_error_names_its_line(old, new, line, words):

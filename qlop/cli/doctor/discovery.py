@@ -18,4 +18,6 @@ def check(settings: Settings) -> list[CheckResult]:
         result = failure if found.severity is Severity.ERROR else warning
         results.append(result(f"{found.origin}: {found.message}", found.hint))
     count = sum(len(entry.checks) for entry in loaded.entries or ())
-    return results or [passed(f"{settings.checks_file} has {counted(count, 'health check')}.")]
+    return results or [
+        passed(f"{settings.checks_file} is valid, and lists {counted(count, 'health check')}.")
+    ]

@@ -89,7 +89,7 @@ def check_network_keys(check: Check) -> Iterator[Remark]:
             "MariaDB and MySQL block qlop's machine after 100 connections of a tcp check, and the"
             " check goes on passing"
         )
-        hint = "write query: SELECT 1"
+        hint = "remove it; a managed guest can have query: SELECT 1"
         yield Remark(("tcp", "port"), "harmful-check", message, hint, Severity.WARNING)
     if check.protocol is not None:
         protocol = Protocol(check.protocol.name)

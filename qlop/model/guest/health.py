@@ -233,6 +233,8 @@ class CheckState:
     """It is a query without a reply to that recheck. The reply may be ``DECLINED``."""
     only_reports: bool = False
     """It has ``reportOnly``, or its guest is unmanaged."""
+    has_missed: bool = False
+    """Its last attempt has failed. The check may still be healthy."""
     is_refused: bool = False
     """At its last attempt, the guest has refused the connection or has answered wrongly."""
     never_passed: bool = False

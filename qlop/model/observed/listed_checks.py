@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from qlop.model.guest.checks_file import ChecksEntry
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
@@ -12,13 +12,26 @@ from qlop.model.reading import Known
 def guests_of(
     entries: tuple[ChecksEntry, ...], guests: Mapping[VmId, ObservedGuest]
 ) -> dict[VmId, ChecksEntry]:
-    """Return the entry of each guest. One whose guest is gone follows it to a new VMID."""
+    """Return the entry of each guest. If a guest is gone or off, it follows to a restored copy."""
     found = {entry.vmid: entry for entry in entries if _fits(entry, guests.get(entry.vmid))}
-    moved = [one for one in entries if one.hardware_id and found.get(one.vmid) is not one]
-    for entry in moved:
-        same = [guest for guest in guests.values() if _hardware_id(guest) == entry.hardware_id]
-        if len(same) == 1:  # With two restored copies, nothing shows which one is in use.
-            found.setdefault(same[0].vmid, entry)
+    in_place = {*found}
+    with_id: dict[str, list[ObservedGuest]] = {}
+    for guest in guests.values():
+        if guest.vmid not in in_place:
+            with_id.setdefault(_hardware_id(guest), []).append(guest)
+    for entry in entries:
+        is_in_place = found.get(entry.vmid) is entry
+        if not entry.hardware_id or (
+            is_in_place and guests[entry.vmid].power is not Power.STOPPED
+        ):
+            continue
+        copies = with_id.get(entry.hardware_id, [])
+        running = [guest for guest in copies if guest.power is not Power.STOPPED]
+        copies = running if running or is_in_place else copies
+        if len(copies) == 1 and copies[0].vmid not in found:  # Two would leave the choice open.
+            found[copies[0].vmid] = entry
+            if is_in_place:
+                del found[entry.vmid]
     return found
 
 

@@ -18,6 +18,7 @@ from qlop.model.verdict import Act, Held, Hold, held_in
 
 _OFF = frozenset({Power.STOPPED, Power.PAUSED, Power.SUSPENDED})
 _LOOK_INSIDE = "Look for the cause in the console of the guest."
+_IF_GONE = "If the service was removed on purpose, remove its check from"
 _STATES = {
     Cause.ON_OFFLINE_NODE: "is on node {node}, which is offline",
     Cause.MISSING: "is missing",
@@ -66,6 +67,8 @@ def with_failed_checks(
     if guest.vmid not in status.other_unhealthy or not is_running or health.is_cut_off:
         return None
     remedy = f"{_LOOK_INSIDE} For details: `qlop explain {guest.vmid}`."
+    if entry := status.listed_checks.get(guest.vmid):
+        remedy += f" {_IF_GONE} {entry.origin.file}:{entry.origin.line}."
     if troubled is not None and troubled.trouble is Trouble.HUNG and not _shows_life(health):
         remedy = trouble_text.remedy(troubled)
     outage = Outage(
@@ -254,6 +257,9 @@ def _remedy_without_hold(guest: SubjectStatus, cause: Cause) -> str:
     if any(does(one, Verb.START, guest.name) for one in actions):
         return f"qlop plans to start it. {details}"
     if cause is Cause.UNHEALTHY:
+        failed = guest.health.failed if guest.health else []
+        if failed and all(state.only_reports for state in failed):
+            return f"{_LOOK_INSIDE} {details} {_IF_GONE} its manifest."
         return f"{_LOOK_INSIDE} {details}"
     return details
 

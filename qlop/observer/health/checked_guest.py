@@ -260,6 +260,7 @@ class CheckedGuest:
             is_refused=isinstance(check, NetworkCheck)
             and answer is not None
             and answer.is_refusal,
+            has_missed=progress.bad > 0,
             never_passed=is_failing and number not in self.ever_passed,
             failing_since=self.failing_since[number] if number in self.lasting else None,
             certificate=self.certificates.get(number),

@@ -70,6 +70,7 @@ class HealthMonitor:
         *,
         on_change: Callable[[], None] = lambda: None,
         find_cause: Callable[[VmId], Awaitable[bool]] | None = None,
+        read_again: Callable[[VmId], None] = lambda _: None,
         copy_prober: Callable[[CheckedGuest], Prober] | None = None,
         secrets: SecretStore | None = None,
     ) -> None:
@@ -77,7 +78,7 @@ class HealthMonitor:
 
         Copies on the test network are checked with ``copy_prober``, by default through a VM on that
         network. ``find_cause`` looks into a guest whose check has failed, and returns whether it has
-        found work for a cycle.
+        found work for a cycle. ``read_again`` gets the guests that may have another address now.
         """
 
         def through_runner(copy: CheckedGuest) -> Prober:
@@ -96,6 +97,7 @@ class HealthMonitor:
         self._clock = clock
         self._on_change = on_change
         self._find_cause = find_cause
+        self._read_again = read_again
         self._guests: dict[VmId, CheckedGuest] = {}
         self._due: list[tuple[datetime, VmId, int, int]] = []
         """A heap of the next checks: time, guest, index of the check, turn of the guest."""
@@ -324,6 +326,8 @@ class HealthMonitor:
         heapq.heappush(self._due, (due, checked.vmid, number, turn))
         self._is_changed.set()
         needs_look = check_state.needs_look(checked.progress[number], answer)
+        if needs_look and number >= checked.deciding and answer.reply is Reply.SILENT:
+            self._read_again(checked.vmid)
         if (
             number < checked.deciding
             and needs_look

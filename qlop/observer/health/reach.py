@@ -27,7 +27,9 @@ def all_silent(guests: Collection[CheckedGuest], *, only_deciding: bool) -> set[
     asked = set()
     for guest in filter(_is_asked_directly, guests):
         replies = guest.network_replies(guest.deciding if only_deciding else len(guest.checks))
-        if replies - {Reply.SILENT}:
+        reporting = [answer for at, answer in guest.answers.items() if at >= guest.deciding]
+        is_reached = not only_deciding and any(answer.has_arrived for answer in reporting)
+        if is_reached or replies - {Reply.SILENT}:
             return set()
         if replies:
             asked.add(guest.vmid)

@@ -15,10 +15,9 @@ RECENT = timedelta(days=30)
 
 def still_answering(guest: GuestRecord) -> str:
     """Return the checks that pass, empty if the guest has no other check."""
-    health = guest.health
-    if health is None or not health.passing:
-        return ""
-    return f"These checks still pass: {', '.join(state.check for state in health.passing)}."
+    states = guest.health.passing if guest.health else []
+    passing = [state.check for state in states if not state.has_missed]
+    return f"These checks still pass: {', '.join(passing)}." if passing else ""
 
 
 def last_work(status: Status, guest: GuestRecord, before: datetime) -> str:

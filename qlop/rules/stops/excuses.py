@@ -59,6 +59,8 @@ def explains_failure(
             began_at = failed_at if task.vmid is None else task.started_at  # A job of all guests.
             if source.cluster_now - began_at < EXCUSED_FOR:
                 return True
+        elif task.verb == "qmsnapshot":
+            continue  # It boots nothing, and risky work often follows it.
         elif failed_at <= task.ended_at + time_to_fail + _START_FOLLOWS:
             if source.cluster_now < task.ended_at + start_period:
                 return True

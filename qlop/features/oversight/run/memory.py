@@ -39,6 +39,8 @@ class Remembered:
     """The last answer of its agent, by the cluster's clock. It changes too often to be saved."""
     is_silent: bool = False
     """It has hung, and its agent has not answered since. A new start does not end that."""
+    is_failing: bool = False
+    """It is unmanaged, and has not passed its checks since they have failed."""
     is_awaited: bool = False
     """It was started, and its agent has not answered since."""
     replica: str = ""

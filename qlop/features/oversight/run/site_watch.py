@@ -104,7 +104,7 @@ class SiteWatch:
         self._pools.silent_nodes = [node.name for node in status.nodes if node.silent_service]
         ended = self._note_tasks(source)
         last_work.note(self._memory, source, self._caller)
-        guests = observed.guests, status.subjects, status.other_health
+        guests = observed.guests, status.subjects, status.other_health, status.other_unhealthy
         noted = guests, observed.own_rights, len(observed.storages)
         if noted != self._noted or self._doubts.needs_look:
             self._note_guests(source, status)
@@ -182,6 +182,10 @@ class SiteWatch:
         self._names = identities.missing_names(memory, guests)
         for vmid, troubled in [*memory.troubled.items()]:
             memory.note(guests[vmid], troubled.trouble, troubled.since, troubled.task)
+        for vmid, known in memory.guests.items():
+            health = status.other_health.get(vmid)
+            is_open = known.is_failing and health is not None and not health.is_good
+            known.is_failing = is_open or vmid in status.other_unhealthy
         wishes.note_starts_by_hand(memory, guests, status)
         self._stops.note_guests(guests, source)
         self._crashes.forget_deleted()

@@ -242,7 +242,7 @@ class StopWatch:
         known = self.memory.guests[guest.vmid]
         question = self._open[guest.vmid]
         before = self.memory.trouble_of(guest.vmid)
-        trouble = after(before, trouble, is_silent=known.is_silent)
+        trouble = after(before, trouble, is_silent=known.is_silent or known.is_failing)
         if trouble is Trouble.UNEXPLAINED:
             if now - question.excused_at >= PATIENCE:
                 question.due = now + PATIENCE
