@@ -54,9 +54,10 @@ def test_watcher_asks_twice_and_then_tells_a_hung_application(tmp_path):
         assert not checks_file(site).exists()
 
         shown = site.type("qlop discover --yes --leave-out pacs")
-        site.type("qlop discover billing --address 10.10.20.108", "yes")
+        windows = site.type("qlop discover billing --address 10.10.20.108", "yes")
         site.wait(120)
         assert "no application is checked: lis (106), print (122)" in shown
+        assert "no application is checked: billing (108)" in windows
         assert connections(site)[106, 3306] == 2
         assert connections(site)[107, 22] == 1
         assert not HARMED & {port for _, port in connections(site)}
@@ -70,6 +71,9 @@ def test_watcher_asks_twice_and_then_tells_a_hung_application(tmp_path):
 
         site.do("guest 103 hang-app", wait_s=180)
         assert site.told("postgres :5432")
+        shown = " ".join(site.type("qlop discover erp-db --yes").split())
+        assert "Its check postgres :5432 fails now" in shown
+        assert f"If this service is gone, remove the check: {checks_file(site)}:4" in shown
 
 
 def test_unsafe_addresses_are_not_probed(tmp_path):
@@ -110,10 +114,18 @@ guests:
 
         text = checks_file(site).read_text()
         assert all(one in text for one in ("# Ani's checks", "# the wiki", "# its title"))
-        assert "  - {protocol: ssh, interval: 30s, startPeriod: 5m}\n" in text
+        assert "  - {http: {port: 8080}, interval: 30s, startPeriod: 5m}\n" in text
         assert "crm" not in text
         assert entries(site)[104]["name"] == "erp-app"
-        assert (121, 80) not in connections(site)
+        assert probed(site) == {104, 121}
+        assert not {(121, 22), (121, 80)} & {*connections(site)}
+
+        site.type("qlop discover --yes --host wiki.example.org", fails=True)
+        site.type("qlop discover wiki --yes --host https://wiki.example.org", fails=True)
+        for _ in range(2):
+            site.type("qlop discover wiki --yes --host wiki.example.org")
+        hosts = [one["http"].get("host") for one in entries(site)[121]["health"]]
+        assert hosts == [None, "wiki.example.org"]
 
 
 def test_checks_from_before_the_import_and_before_the_adoption_go_on_after_it(tmp_path):
@@ -149,16 +161,15 @@ def test_managed_guests_get_one_commit_and_keep_inherited_checks(tmp_path):
         log = ["git", "-C", site.root / "cluster.git", "log", "-2", "--format=%s"]
         assert subprocess.check_output(log, text=True).splitlines() == [
             "Add health checks to billing",
-            "Add health checks to erp-app, wiki",
+            "Add health checks to erp-app",
         ]
         inherited, *new = yaml.safe_load(site.in_git("erp-app.yaml"))["spec"]["health"]
         assert inherited == {"running": True}
         assert [one.get("http") for one in new if one["reportOnly"]] == [
-            None,
             {"port": 443, "scheme": "https", "verify": False},
             {"port": 8080},
         ]
-        assert len(yaml.safe_load(site.in_git("wiki.yaml"))["spec"]["health"]) == 2
+        assert len(yaml.safe_load(site.in_git("wiki.yaml"))["spec"]["health"]) == 1
         assert connections(site)[108, 3389] > 2
         assert [site.tasks(name) for name in ("erp-app", "billing")] == [[], []]
 
@@ -184,7 +195,7 @@ def test_second_card_is_named_if_the_first_one_is_disconnected(tmp_path):
         site.in_gui("wiki", "PUT", "/config", net0=f"{first},link_down=1", net1=second)
         site.type("qlop discover wiki --yes")
 
-        assert [one["card"] for one in entries(site)[121]["health"]] == ["net1", "net1"]
+        assert [one["card"] for one in entries(site)[121]["health"]] == ["net1"]
 
 
 def test_request_probes_and_writes_nothing_that_was_not_shown(tmp_path):
@@ -216,7 +227,9 @@ def test_service_gets_only_the_checks_that_all_replicas_pass(tmp_path):
         site.sleep_through(300)
         site.do(f"guest {site.guest('web-2').vmid} crash-app")
         site.type("qlop discover web-1 --yes")
+        assert "commit and push" in site.type("qlop discover web-1 --yes")
 
+        assert "- {protocol: ssh, interval:" in site.manifest("web").read_text()
         health = yaml.safe_load(site.manifest("web").read_text())["spec"]["health"]
         assert [one["protocol"] for one in health] == ["ssh"]
 

@@ -62,4 +62,5 @@ def test_operator_states_an_address_and_takes_the_checks(tmp_path):
             expect(dialog).to_contain_text("has written the checks", timeout=WAIT_MS)
 
         (entry,) = yaml.safe_load(site.journal.with_name("checks.yaml").read_text())["guests"]
-    assert (entry["address"], entry["health"][0]["protocol"]) == ("10.10.20.108", "rdp")
+    assert entry["address"] == "10.10.20.108"
+    assert [one["protocol"] for one in entry["health"]] == ["smb", "rdp"]

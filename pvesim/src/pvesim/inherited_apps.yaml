@@ -25,10 +25,10 @@ lis:
 pacs:
   services: {orthanc: [8080/http, 104/dicom, 11112/dicom]}
 
-# A desktop program, which people use over RDP.
+# A desktop program, which people use over RDP. Windows listens for SMB by default.
 billing:
   ssh: false
-  services: {termservice: [3389/rdp]}
+  services: {termservice: [3389/rdp], lanmanserver: [445/smb]}
 pharmacy:
   services: {apache2: [80/http]}
 mail:

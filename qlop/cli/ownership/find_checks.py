@@ -36,6 +36,12 @@ class DiscoverOptions:
             "--address", metavar="ADDRESS", help="The address of the named VM, if it has no agent."
         ),
     ] = ""
+    host: Annotated[
+        str,
+        typer.Option(
+            "--host", metavar="HOSTNAME", help="The name of the site, for HTTP and TLS checks."
+        ),
+    ] = ""
     leave_out: Annotated[
         list[str] | None,
         typer.Option(
@@ -77,6 +83,7 @@ class Run:
             step="list",
             names=[*names],
             address=how.address,
+            host=how.host,
             leave_out=[*(how.leave_out or ())],
             dry_run=how.dry_run,
         )
@@ -157,6 +164,8 @@ class Run:
         if contents and git is not None:
             command = 'git commit -am "Add health checks" && git push'
             self._show([line(f"Next: check the files, then run `{command}`")])
+        elif git is not None and not all(one.problem for one in patches):
+            self._show([line("Your clone has these checks already. Next: commit and push them.")])
         return patches
 
     def _step(self, **request: Plain) -> Mapping[str, Plain]:

@@ -8,7 +8,7 @@ from qlop.controller.keep.file_diff import diff_of
 from qlop.manifest.convert.health_and_updates import converted_check
 from qlop.manifest.export import edit, write_manifests
 from qlop.manifest.export.edit import Edit, EditError, Verb
-from qlop.manifest.export.health_items import on_one_line
+from qlop.manifest.export.health_items import item_of
 from qlop.manifest.inherit import merge
 from qlop.manifest.inherit.resolve import Resolver
 from qlop.manifest.load import Loaded, load
@@ -16,7 +16,7 @@ from qlop.manifest.schema.guest.health_and_updates import Check
 from qlop.manifest.yaml.paths import value_at
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
-from qlop.model.guest.added_checks import AddedChecks, EditedManifest, StatedAddress
+from qlop.model.guest.added_checks import AddedChecks, EditedManifest, StatedAddress, is_covered
 from qlop.model.guest.health import NetworkCheck
 from qlop.model.ids import ServiceName
 from qlop.model.messages.finding import Severity
@@ -58,8 +58,11 @@ class _Editor:
 
         own = value_at(entry.document.data, entry.spec_path)
         spec = merge.overlay(_inherited(self._loaded, name), entry.spec)
-        ports = {check.port for check in service.all_checks if isinstance(check, NetworkCheck)}
-        items = on_one_line(item for item in added.items if _port_of(item) not in ports)
+        items = [
+            item_of(check, report_only=True)
+            for check in _checks_in(added)
+            if not is_covered(check, service.all_checks)
+        ]
         values = {"health": [*_list(spec.get("health")), *items]} if items else {}
         if added.stated is not None:
             slots = [nic.slot for nic in desired.guests[service.guests[0]].nics]
@@ -107,9 +110,10 @@ def _inherited(loaded: Loaded, name: ServiceName) -> Mapping[str, Yaml]:
     return resolver.base(loaded.desired.services[name].profiles, kind or "").spec
 
 
-def _port_of(item: Mapping[str, object]) -> int:
-    check = converted_check(Check.model_validate(item))
-    return check.port if isinstance(check, NetworkCheck) else 0
+def _checks_in(added: AddedChecks) -> list[NetworkCheck]:
+    """Return the checks of the items. On their way as JSON, the keys may have lost their order."""
+    checks = (converted_check(Check.model_validate(item)) for item in added.items)
+    return [check for check in checks if isinstance(check, NetworkCheck)]
 
 
 def _with_address(spec: Mapping[str, Yaml], slots: list[str], stated: StatedAddress) -> list[Yaml]:

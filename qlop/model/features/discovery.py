@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from qlop.model.guest.added_checks import AddedChecks, EditedManifest, StatedAddress
+from qlop.model.guest.guest import OptionValue
 from qlop.model.guest.health import Check, NetworkCheck, proves_application
 from qlop.model.ids import VmId
 
@@ -16,6 +17,8 @@ class Request:
     names: tuple[str, ...] = ()
     address: str = ""
     """The address of the one named VM, with or without its prefix."""
+    host: str = ""
+    """The name for the HTTP and TLS checks of the one named guest or service."""
     leave_out: tuple[str, ...] = ()
     dry_run: bool = False
 
@@ -51,6 +54,9 @@ class Target:
     service: str = ""
     awaited_by: str = ""
     """The service of a guest that is imported, but not adopted. Its manifest gets the checks too."""
+    os_type: OptionValue | None = None
+    host: str = ""
+    """The name that its HTTP and TLS checks ask for."""
     places: tuple[Place, ...] = ()
     existing: tuple[Check, ...] = ()
     carried: tuple[NetworkCheck, ...] = ()
@@ -69,6 +75,10 @@ class Target:
     def word(self) -> str:
         """Return a name for commands that means no other guest."""
         return self.service or str(self.guests[0].vmid)
+
+    def has_proof(self, new: Sequence[Check] = ()) -> bool:
+        """Return whether one of its checks, or of the ``new`` ones, proves an application."""
+        return any(proves_application(check, self.os_type) for check in (*self.existing, *new))
 
     def is_called(self, text: str) -> bool:
         """Return whether a name or a VMID means this target."""
@@ -117,8 +127,7 @@ class Proposal:
     @property
     def proves_only_system(self) -> bool:
         """Return whether the target has checks with this, but none of an application."""
-        checks = (*self.target.existing, *self.checks)
-        return bool(checks) and not any(map(proves_application, checks))
+        return bool(self.target.existing or self.checks) and not self.target.has_proof(self.checks)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,7 +1,9 @@
 """Describe the health checks that are added to the manifest of a service."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+
+from qlop.model.guest.health import Check, NetworkCheck, TcpCheck
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,3 +46,13 @@ class EditedManifest:
     problem: str = ""
     notes: tuple[str, ...] = ()
     commit: str = ""
+
+
+def is_covered(check: NetworkCheck, existing: Iterable[Check]) -> bool:
+    """Return whether the port of a check has one already. If it has a ``host``, with that name."""
+    same = [one for one in existing if isinstance(one, NetworkCheck) and one.port == check.port]
+    return any(_host(check) in {"", _host(one)} for one in same)
+
+
+def _host(check: NetworkCheck) -> str:
+    return "" if isinstance(check, TcpCheck) else check.host.casefold()

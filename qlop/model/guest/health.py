@@ -10,6 +10,8 @@ from datetime import datetime, timedelta
 from enum import Enum
 from typing import assert_never
 
+from qlop.model.guest.guest import OptionValue
+from qlop.model.guest.option import is_windows
 from qlop.model.guest.protocols import LOGIN_PORTS, PROTOCOLS, Protocol
 from qlop.model.secrets.secret import SecretRef
 
@@ -111,13 +113,25 @@ does nothing. So the network is never the cause."""
 Check = RunningCheck | AgentCheck | NetworkCheck | ProgramCheck
 
 
-def proves_application(check: Check) -> bool:
-    """Return whether a check passes only while an application works, and not just its system."""
+def proves_application(check: Check, os_type: OptionValue | None) -> bool:
+    """Return whether a check passes only while an application works, and not just its system.
+
+    Windows listens for SMB by default.
+    """
+    if isinstance(check, HttpCheck):
+        return not shows_only_web_server(check)
     if isinstance(check, TcpCheck):
-        return check.port not in LOGIN_PORTS
+        is_smb = check.port == PROTOCOLS[Protocol.SMB].port
+        return check.port not in LOGIN_PORTS and not (is_smb and is_windows(os_type))
     if isinstance(check, ProtocolCheck):
-        return not PROTOCOLS[check.protocol].is_login
+        is_smb = check.protocol is Protocol.SMB
+        return not PROTOCOLS[check.protocol].is_login and not (is_smb and is_windows(os_type))
     return not isinstance(check, RunningCheck | AgentCheck)
+
+
+def shows_only_web_server(check: Check) -> bool:
+    """Return whether a check accepts both 2xx and 4xx. A proxy passes it without its application."""
+    return isinstance(check, HttpCheck) and check.lowest < 300 and check.highest >= 400
 
 
 def check_text(check: Check) -> str:

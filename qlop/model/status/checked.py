@@ -14,6 +14,7 @@ from qlop.model.guest.health import (
     proves_application,
 )
 from qlop.model.observed.lasting import is_lasting
+from qlop.model.observed.os_type import os_type_of
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.status import Status, SubjectStatus
 
@@ -25,7 +26,7 @@ class Checked(Enum):
     NO_RESULT = "no-result"
     """It has checks, and those that would show most have no result."""
     SYSTEM = "system"
-    """Only SSH, RDP or the guest agent is asked."""
+    """No check proves an application. For example, only SSH or the guest agent is asked."""
     NOTHING = "nothing"
 
 
@@ -49,11 +50,16 @@ def checked_of(status: Status, guest: GuestRecord) -> Checked:
     states = health.checks if health is not None and not health.is_cut_off else ()
     known = {state.check for state in states if state.condition is not Condition.UNKNOWN}
     asking = [check for check in guest.checks if not isinstance(check, RunningCheck)]
-    if proofs := {check_text(check) for check in asking if proves_application(check)}:
+    if proofs := _proofs(guest):
         return Checked.APPLICATION if proofs & known else Checked.NO_RESULT
     if any(check_text(check) in known for check in asking) or _has_watched_agent(status, guest):
         return Checked.SYSTEM
     return Checked.NO_RESULT if asking else Checked.NOTHING
+
+
+def _proofs(guest: GuestRecord) -> set[str]:
+    os_type = os_type_of(guest.in_pve)
+    return {check_text(check) for check in guest.checks if proves_application(check, os_type)}
 
 
 def _has_watched_agent(status: Status, guest: GuestRecord) -> bool:
@@ -75,7 +81,7 @@ def lacks_checks(status: Status, guest: GuestRecord) -> bool:
     entry = status.listed_checks.get(guest.vmid) if guest.vmid else None
     if entry is not None and entry.is_left_out:
         return False
-    return guest.in_pve is not None and not any(map(proves_application, guest.checks))
+    return guest.in_pve is not None and not _proofs(guest)
 
 
 def checked_guests(status: Status, records: GuestRecords) -> CheckedGuests | None:

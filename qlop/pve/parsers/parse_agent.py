@@ -44,7 +44,7 @@ def _from_agent(payload: Json) -> list[tuple[str, str]]:
     """Return the addresses in ``GET …/agent/network-get-interfaces``, with their MACs."""
     found = []
     for row in rows_of(row_of(payload).get("result")):
-        own = [text(address, "ip-address") for address in rows_of(row.get("ip-addresses", []))]
+        own = _listed(row)
         if text(row, "name") != _LOOPBACK and _LOOPBACK_ADDRESSES.isdisjoint(own):
             found += [(address, text(row, "hardware-address")) for address in own]
     return found
@@ -53,15 +53,23 @@ def _from_agent(payload: Json) -> list[tuple[str, str]]:
 def _from_node(payload: Json) -> list[tuple[str, str]]:
     """Return the same from ``GET /nodes/{node}/lxc/{vmid}/interfaces``.
 
-    ``inet`` is for example ``10.0.0.1/24``. The answer is null while the container is stopped.
+    The answer is null while the container is stopped.
     """
     return [
-        (address.partition("/")[0], text(row, "hwaddr"))
+        (address, text(row, "hwaddr"))
         for row in rows_of([] if payload is None else payload)
         if text(row, "name") != _LOOPBACK
-        for address in (text(row, "inet"), text(row, "inet6"))
-        if address
+        for address in _listed(row) or _last_ones(row)
     ]
+
+
+def _listed(row: Row) -> list[str]:
+    return [text(address, "ip-address") for address in rows_of(row.get("ip-addresses", []))]
+
+
+def _last_ones(row: Row) -> list[str]:
+    """Return what PVE 8 shows: the last address of each family, such as ``10.0.0.1/24``."""
+    return [one.partition("/")[0] for one in (text(row, "inet"), text(row, "inet6")) if one]
 
 
 @reading_of("commands of the agent")

@@ -11,6 +11,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunPlace
 from qlop.model.guest.health import Condition, RunningCheck, proves_application
 from qlop.model.ids import GuestName
+from qlop.model.observed.os_type import os_type_of
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
@@ -44,7 +45,9 @@ _UNKNOWN = Sign(Life.UNKNOWN, "The health of the guest is unknown.")
 
 def checks_application(builder: PlanBuilder, want: DesiredGuest) -> bool:
     """Return whether a health check could show that the application of a guest is down."""
-    return any(map(proves_application, builder.source.desired.services[want.service].all_checks))
+    os_type = os_type_of(builder.ownership.owned.get(want.replica)) or want.options.get("ostype")
+    checks = builder.source.desired.services[want.service].all_checks
+    return any(proves_application(check, os_type) for check in checks)
 
 
 def sign_of(builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest | None) -> Sign:

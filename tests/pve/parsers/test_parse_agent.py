@@ -53,6 +53,18 @@ def interface(name: str, *addresses: str) -> Json:
             ("10.0.0.1",),
             id="container",
         ),
+        pytest.param(
+            CT,
+            [
+                {
+                    **interface("eth0", "10.0.0.1", "10.0.0.200", "2001:db8::5", "fe80::1"),
+                    "inet": "10.0.0.200/32",
+                    "inet6": "fe80::1/64",
+                }
+            ],
+            ("10.0.0.1", "10.0.0.200", "2001:db8::5"),
+            id="container-with-keepalived-on-pve-9",
+        ),
     ],
 )
 def test_addresses_of_a_guest_are_read(

@@ -124,7 +124,7 @@ class SiteAddresses:
         elif isinstance(reading, Known):
             reason = "The guest reports no address of its own on its network cards."
         else:
-            reason = sentence(short(reading.reason, _REASON_MAX))
+            reason = sentence(short(reading.reason[:1].upper() + reading.reason[1:], _REASON_MAX))
         remedy = "Check the network inside the guest."
         if one.takes_address:
             remedy = f"State it: {_with_address(one)}"

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 from datetime import timedelta
-from typing import Final
+from typing import Final, TypeGuard
 
 from qlop.model.guest.health import HttpCheck, NetworkCheck, ProtocolCheck, TcpCheck
 from qlop.model.guest.protocols import MYSQL_PORT, PROTOCOLS, Protocol
@@ -11,11 +11,11 @@ NEVER_TRIED: Final = frozenset({515, 631, *range(9100, 9108), 104, 2761, 2762, 4
 """A printer prints what it receives. A server for DICOM or HL7 can block, or process it."""
 MYSQL_CONNECT: Final = TcpCheck(port=MYSQL_PORT)
 """Shows only that the port is open. It is never proposed, because MariaDB blocks its repetition."""
+GUARDED_PORTS: Final = frozenset({22, 25, 143, 993})
+"""fail2ban and sshguard can ban an address that connects to them and does not log in."""
 
 _INTERVAL = timedelta(seconds=30)
 _START_PERIOD = timedelta(minutes=5)
-_LAST_CLIENT_ERROR = 499
-"""A server that demands a login, or has no page at ``/``, is alive."""
 
 
 def _protocol(protocol: Protocol, port: int = 0) -> ProtocolCheck:
@@ -32,10 +32,13 @@ def _tls(port: int) -> tuple[NetworkCheck, ...]:
 
 def _http(port: int, scheme: str = "http") -> tuple[NetworkCheck, ...]:
     check = HttpCheck(port=port, scheme=scheme, interval=_INTERVAL, start_period=_START_PERIOD)
-    forms = check, replace(check, highest=_LAST_CLIENT_ERROR)
-    if scheme == "http":
-        return forms
-    return (*forms, *(replace(form, verify=False) for form in forms))
+    return (check,) if scheme == "http" else (check, replace(check, verify=False))
+
+
+def takes_host(check: NetworkCheck) -> TypeGuard[HttpCheck | ProtocolCheck]:
+    """Return whether a check names a site to its server."""
+    is_tls = isinstance(check, ProtocolCheck) and check.protocol is Protocol.TLS
+    return is_tls or isinstance(check, HttpCheck)
 
 
 _FORMS: Final = (

@@ -3,9 +3,11 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from qlop.features.discovery.plan import web_servers
+from qlop.features.discovery.plan.ports import takes_host
 from qlop.model.features.discovery import Proposal, Remark, Target
-from qlop.model.guest.health import Answer, NetworkCheck, Reply, TcpCheck, check_text
-from qlop.model.guest.protocols import MYSQL_PORT
+from qlop.model.guest.health import Answer, HttpCheck, NetworkCheck, Reply, TcpCheck, check_text
+from qlop.model.guest.protocols import LOGIN_PORTS, MYSQL_PORT
 from qlop.model.messages.text import sentence, short
 
 _TEXT_MAX = 200
@@ -26,6 +28,13 @@ class Tried:
 
 def judged(target: Target, results: Sequence[Tried]) -> tuple[Proposal, list[Remark]]:
     """Return one check for each port that passes. ``results`` begin with the default address."""
+    passing = [one.check for one in results if one.passes and not isinstance(one.check, TcpCheck)]
+    if target.has_proof(passing):  # SSH and RDP would add nothing, and can cause a ban.
+        results = [
+            one
+            for one in results
+            if one.check.port not in LOGIN_PORTS or one.check in target.carried
+        ]
     passed: dict[object, NetworkCheck] = {}
     for one in results:
         if one.passes and not isinstance(one.check, TcpCheck):
@@ -51,13 +60,36 @@ def _of_port(target: Target, tried: Tried) -> Remark | None:
         return _of_mysql(target) if tried.passes else None
     name = check_text(tried.check)
     for answer in tried.answers:
+        if isinstance(tried.check, HttpCheck):
+            status = web_servers.status_of_server(tried.check, answer)
+            if status in web_servers.BANNED_STATUSES:
+                reason = (
+                    f"The check {name} gets the status {status}. fail2ban would ban qlop for it."
+                )
+                remedy = f"Write a check with a `path` that answers, or run: {_with_host(target)}"
+                return Remark(label=target.label, reason=reason, remedy=remedy)
         if answer.reply in {Reply.WRONG, Reply.DECLINED} or answer.has_connected:
             reason = sentence(f"The check {name} fails now: {short(answer.text, _TEXT_MAX)}")
-            remedy = f"When the server works, run: qlop discover {target.word}"
+            remedy = _remedy(target, tried.check, answer)
             return Remark(label=target.label, reason=reason, remedy=remedy)
     if any(answer.reply is Reply.GOOD for answer in tried.answers):
         return Remark(label=target.label, reason=f"The check {name} passes on some replicas only.")
     return None
+
+
+def _remedy(target: Target, check: NetworkCheck, answer: Answer) -> str:
+    again = f"qlop discover {target.word}" + (f" --host {target.host}" if target.host else "")
+    if answer.has_connected:
+        return f"If the server delays its answer, write a check with a longer `timeout`. If it hangs, mend it and run: {again}"
+    if takes_host(check) and "TLS handshake" in answer.text:
+        return f"If the server needs the name of its site, run: {_with_host(target)}"
+    if "protected mode" in answer.text:
+        return f"Give Redis a password, and run: {again}"
+    return f"When the server works, run: {again}"
+
+
+def _with_host(target: Target) -> str:
+    return f"qlop discover {target.word} --host HOSTNAME"
 
 
 def _of_mysql(target: Target) -> Remark:
@@ -73,7 +105,10 @@ def _of_silent_guest(target: Target, answers: Sequence[Answer]) -> Remark:
     addresses = ", ".join(place.address for place in target.places)
     if any(answer.has_arrived for answer in answers):
         reason = f"None of the ports is open at {addresses}."
-        remedy = "Write a check for the port of its application: see docs/discover.md."
+        remedy = (
+            "If a firewall rejects qlop's machine, let it through."
+            " Otherwise write a check for the port of the application: see docs/discover.md."
+        )
     elif all(answer.reply is Reply.NOT_SENT for answer in answers):
         reason = sentence(f"qlop can't send to {addresses}: {short(answers[0].text, _TEXT_MAX)}")
         remedy = "Check the routes of qlop's machine."

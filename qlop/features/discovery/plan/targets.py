@@ -5,33 +5,42 @@ from dataclasses import replace
 
 from qlop.features.discovery.plan.addresses import SiteAddresses
 from qlop.features.discovery.plan.candidates import Candidate
-from qlop.features.discovery.plan.ports import NEVER_TRIED, WELL_KNOWN
+from qlop.features.discovery.plan.ports import NEVER_TRIED, WELL_KNOWN, takes_host
 from qlop.model.desired.state import Desired, ExistingSource
-from qlop.model.features.discovery import Remark, Scope, Target
+from qlop.model.features.discovery import Remark, Request, Scope, Target
+from qlop.model.guest.added_checks import is_covered
 from qlop.model.guest.checks_file import ChecksEntry
-from qlop.model.guest.health import Check, NetworkCheck, QueryCheck, TcpCheck
-from qlop.model.guest.protocols import MYSQL_PORT
+from qlop.model.guest.health import NetworkCheck, QueryCheck, TcpCheck, check_text
+from qlop.model.guest.protocols import LOGIN_PORTS, MYSQL_PORT
 from qlop.model.ids import VmId
 from qlop.model.messages.command_error import CommandError
+from qlop.model.messages.text import sentence
+from qlop.model.observed.os_type import os_type_of
+from qlop.model.plan.plan import PlanInput
 
 
 def scope_of(
     groups: Sequence[Sequence[Candidate]],
     site: SiteAddresses,
-    desired: Desired,
+    source: PlanInput,
     *,
-    address: str,
+    request: Request,
     entries: Collection[ChecksEntry],
     named: Collection[VmId],
 ) -> Scope:
     """Return the targets. ``named`` are the guests that the person has named.
 
     Raises:
-        CommandError: if ``address`` can't be that of the one guest.
+        CommandError: if the address or the host of the request does not mean one guest.
     """
+    desired, address = source.desired, request.address
     if address and (not named or sum(map(len, groups)) != 1):
         raise CommandError(
             "--address needs exactly one VM.", "qlop discover NAME --address ADDRESS"
+        )
+    if request.host and (not named or len(groups) != 1):
+        raise CommandError(
+            "--host needs exactly one guest or service.", "qlop discover NAME --host HOSTNAME"
         )
     in_use = {one.entry for one in site.guests.values()}
     stale = {one.vmid: one for one in entries if one not in in_use and one.vmid in named}
@@ -39,12 +48,16 @@ def scope_of(
     for group in groups:
         target, remarks = _target(group, site, desired, address)
         first = group[0]
+        target = replace(target, os_type=os_type_of(first.guest), host=request.host)
         if (old := stale.get(first.guest.vmid)) and not first.guest.template:
             target = replace(target, replaces=old.name or "another guest")
         if (target.places and (target.stated or trials(target))) or target.replaces:
             targets.append(target)
         if first.guest.vmid in named:
             remarks = [replace(remark, is_expected=False) for remark in remarks]
+            remarks += [
+                remark for one in group for remark in _of_failed_checks(one, target, source)
+            ]
         elif first.guest.template or first.is_temporary or first.is_replaced:
             continue
         skipped += remarks
@@ -59,11 +72,37 @@ def scope_of(
 
 def trials(target: Target) -> list[tuple[NetworkCheck, ...]]:
     """Return the checks to try for each port that has none yet, the strictest first."""
-    taken = _ports(target.existing) | _ports(target.carried)
+    needless = set(LOGIN_PORTS if target.has_proof() else ())
     if any(isinstance(check, QueryCheck) for check in target.existing):
-        taken.add(MYSQL_PORT)
-    known = [forms for port, forms in WELL_KNOWN.items() if port not in taken]
-    return [*((check,) for check in target.carried), *known]
+        needless.add(MYSQL_PORT)
+    known = (
+        tuple(replace(check, host=target.host) if takes_host(check) else check for check in forms)
+        for port, forms in WELL_KNOWN.items()
+        if port not in needless
+    )
+    new = (one for one in known if not is_covered(one[0], (*target.existing, *target.carried)))
+    return [*((check,) for check in target.carried), *new]
+
+
+def _of_failed_checks(one: Candidate, target: Target, source: PlanInput) -> list[Remark]:
+    """Return the checks that the guest has failed at their last attempts."""
+    health = source.observed.whole_health(one.guest.vmid)
+    holder = source.desired.services[one.want.service] if one.want else one.entry
+    if health is None or holder is None or one.why_not_tried:
+        return []
+    own = {check_text(check) for check in target.existing if isinstance(check, NetworkCheck)}
+    remedy = (
+        f"If this service is gone, remove the check: {holder.origin.file}:{holder.origin.line}"
+    )
+    return [
+        Remark(
+            label=one.identity.label,
+            reason=sentence(f"Its check {state.check} fails now: {state.message}"),
+            remedy=remedy,
+        )
+        for state in health.failed
+        if state.check in own
+    ]
 
 
 def _target(
@@ -108,8 +147,8 @@ def _with_checks(group: Sequence[Candidate], desired: Desired) -> Target:
         awaited_by = next((one.name for one in services if len(one.guests) == 1), "")
         return Target(guests=guests, existing=listed, awaited_by=awaited_by)
     existing = desired.services[first.want.service].all_checks
-    taken = _ports(existing) | NEVER_TRIED
-    carried = (one for one in listed if one.port not in taken and not isinstance(one, TcpCheck))
+    safe = (one for one in listed if one.port not in NEVER_TRIED and not isinstance(one, TcpCheck))
+    carried = (one for one in safe if not is_covered(one, existing))
     return Target(
         guests=guests, service=first.want.service, existing=existing, carried=(*carried,)
     )
@@ -128,7 +167,3 @@ def _for_replicas(target: Target) -> list[Remark]:
         return []
     reason = "A check must pass on all replicas, so none of them is probed."
     return [Remark(label=target.label, reason=reason, is_expected=True)]
-
-
-def _ports(checks: Collection[Check]) -> set[int]:
-    return {check.port for check in checks if isinstance(check, NetworkCheck)}

@@ -18,6 +18,7 @@ async def answer(discovery: Discovery, sent: object, by: str) -> Answer:
             request = Request(
                 names=tuple(map(str, names)),
                 address=str(more.get("address") or ""),
+                host=str(more.get("host") or ""),
                 leave_out=tuple(map(str, left_out)) if isinstance(left_out, list) else (),
                 dry_run=more.get("dry_run") is True,
             )

@@ -1,6 +1,7 @@
 """Do the steps of ``qlop discover``, in the daemon or in the command."""
 
 import asyncio
+import re
 import secrets
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
@@ -13,10 +14,11 @@ from qlop.features.discovery.plan.candidates import Candidate
 from qlop.features.discovery.run import probes
 from qlop.features.discovery.run.listed import ListedChecks
 from qlop.manifest.export.health_items import item_of
+from qlop.manifest.schema.values.pve_limits import DNS_NAME_PATTERN
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_edit import WriteError
 from qlop.model.features.discovery import Identity, Probed, Proposal, Request, Scope, Written
-from qlop.model.guest.added_checks import AddedChecks, EditedManifest
+from qlop.model.guest.added_checks import AddedChecks, EditedManifest, is_covered
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
 from qlop.model.messages.command_error import CommandError
@@ -83,6 +85,8 @@ class Steps:
 
     async def scope(self, request: Request, by: str) -> Scope:
         """Return the addresses and ports. Nothing is probed."""
+        if request.host and not re.fullmatch(DNS_NAME_PATTERN, request.host):
+            raise CommandError(f"{request.host!r} is not a host name.", "Write app.example.org")
         entries = await asyncio.to_thread(self.file.entries)
         await self._read_again(request.names)
         async with self.site() as site:
@@ -98,8 +102,8 @@ class Steps:
             scope = targets.scope_of(
                 groups,
                 await _addresses(site, guests, candidates.to_ask(tried, guests)),
-                site.source.desired,
-                address=request.address,
+                site.source,
+                request=request,
                 entries=entries,
                 named=named,
             )
@@ -233,9 +237,9 @@ def _refuse_changed(proposal: Proposal, guests: Mapping[VmId, Candidate]) -> Non
 def _entry_values(proposal: Proposal, guests: Mapping[VmId, Candidate]) -> dict[str, Yaml]:
     """Return what an entry lacks. Another person may have taken the same proposal."""
     entry, stated = guests[proposal.target.guests[0].vmid].entry, proposal.target.stated
-    ports = {check.port for check in entry.checks} if entry else set()
+    existing = entry.checks if entry else ()
     values: dict[str, Yaml] = {"address": stated.address} if stated else {}
-    if checks := [check for check in proposal.checks if check.port not in ports]:
+    if checks := [check for check in proposal.checks if not is_covered(check, existing)]:
         values["health"] = [item_of(check) for check in checks]
     return values
 

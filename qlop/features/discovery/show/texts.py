@@ -2,15 +2,28 @@
 
 from collections.abc import Iterator, Sequence
 
+from qlop.features.discovery.plan.ports import GUARDED_PORTS
 from qlop.model.features.discovery import Probed, Proposal, Remark, Scope, Written
 from qlop.model.guest.added_checks import EditedManifest
 from qlop.model.guest.checks_file import CHECKS_FILE
-from qlop.model.guest.health import HttpCheck, NetworkCheck, TcpCheck, check_text
+from qlop.model.guest.health import (
+    HttpCheck,
+    NetworkCheck,
+    TcpCheck,
+    check_text,
+    shows_only_web_server,
+)
 from qlop.model.messages.text import first_names
 from qlop.model.units import counted
 from qlop.text.line import Line, Span, Tone, line, table
 
 _INDENT = "  "
+_ONLY_WEB_SERVER = "With status 200-499, only the web server is checked: / is a redirect, an error or a default page."
+_BETTER = (
+    "To check its application, run `qlop discover NAME --host HOSTNAME`."
+    " Or give the check the `path` of a page, and remove its `status`."
+)
+_BANS = "Allow qlop's address in fail2ban and sshguard. They can ban it for checks of SSH, SMTP and IMAP."
 
 
 def of_scope(scope: Scope, *, dry_run: bool) -> list[Line]:
@@ -54,6 +67,11 @@ def of_probed(probed: Probed) -> list[Line]:
     if names := [one.target.label for one in probed.proposals if one.proves_only_system]:
         text = f"Only the system answers, so no application is checked: {', '.join(names)}."
         lines.append(line(Span(text, Tone.WARN)))
+    checks = [check for one in probed.proposals for check in one.checks]
+    if any(map(shows_only_web_server, checks)):
+        lines += [line(Span(_ONLY_WEB_SERVER, Tone.WARN)), line(_INDENT, _BETTER)]
+    if any(check.port in GUARDED_PORTS for check in checks):
+        lines.append(line(Span(_BANS, Tone.WARN)))
     return lines
 
 
@@ -84,8 +102,8 @@ def of_patches(patches: Sequence[EditedManifest]) -> list[Line]:
 
 
 def proposed_text(check: NetworkCheck) -> str:
-    """Return a check, with all that makes it more tolerant than usual."""
-    notes = []
+    """Return a check, with its host, and all that makes it more tolerant than usual."""
+    notes = [check.host] if not isinstance(check, TcpCheck) and check.host else []
     if isinstance(check, HttpCheck) and check.highest != HttpCheck(port=check.port).highest:
         notes.append(f"status {check.lowest}-{check.highest}")
     if not isinstance(check, TcpCheck) and not check.verify:
