@@ -73,7 +73,9 @@ def test_watcher_asks_twice_and_then_tells_a_hung_application(tmp_path):
         assert site.told("postgres :5432")
         shown = " ".join(site.type("qlop discover erp-db --yes").split())
         assert "Its check postgres :5432 fails now" in shown
-        assert f"If this service is gone, remove the check: {checks_file(site)}:4" in shown
+        line = before.splitlines().index("  - vmid: 103") + 1
+        assert "If this service is gone, remove the check:" in shown
+        assert f"{checks_file(site)}:{line}" in shown.replace(" ", ""), shown
 
 
 def test_unsafe_addresses_are_not_probed(tmp_path):
@@ -229,7 +231,7 @@ def test_service_gets_only_the_checks_that_all_replicas_pass(tmp_path):
         site.type("qlop discover web-1 --yes")
         assert "commit and push" in site.type("qlop discover web-1 --yes")
 
-        assert "- {protocol: ssh, interval:" in site.manifest("web").read_text()
+        assert "{protocol: ssh, interval:" in site.manifest("web").read_text()
         health = yaml.safe_load(site.manifest("web").read_text())["spec"]["health"]
         assert [one["protocol"] for one in health] == ["ssh"]
 

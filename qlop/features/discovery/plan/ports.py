@@ -11,8 +11,6 @@ NEVER_TRIED: Final = frozenset({515, 631, *range(9100, 9108), 104, 2761, 2762, 4
 """A printer prints what it receives. A server for DICOM or HL7 can block, or process it."""
 MYSQL_CONNECT: Final = TcpCheck(port=MYSQL_PORT)
 """Shows only that the port is open. It is never proposed, because MariaDB blocks its repetition."""
-GUARDED_PORTS: Final = frozenset({22, 25, 143, 993})
-"""fail2ban and sshguard can ban an address that connects to them and does not log in."""
 
 _INTERVAL = timedelta(seconds=30)
 _START_PERIOD = timedelta(minutes=5)

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 
-from qlop.features.discovery.plan.ports import GUARDED_PORTS
 from qlop.model.features.discovery import Probed, Proposal, Remark, Scope, Written
 from qlop.model.guest.added_checks import EditedManifest
 from qlop.model.guest.checks_file import CHECKS_FILE
@@ -18,6 +17,8 @@ from qlop.model.units import counted
 from qlop.text.line import Line, Span, Tone, line, table
 
 _INDENT = "  "
+_GUARDED_PORTS = frozenset({22, 25, 143, 993})
+"""fail2ban and sshguard can ban an address that connects to them and does not log in."""
 _ONLY_WEB_SERVER = "With status 200-499, only the web server is checked: / is a redirect, an error or a default page."
 _BETTER = (
     "To check its application, run `qlop discover NAME --host HOSTNAME`."
@@ -70,7 +71,7 @@ def of_probed(probed: Probed) -> list[Line]:
     checks = [check for one in probed.proposals for check in one.checks]
     if any(map(shows_only_web_server, checks)):
         lines += [line(Span(_ONLY_WEB_SERVER, Tone.WARN)), line(_INDENT, _BETTER)]
-    if any(check.port in GUARDED_PORTS for check in checks):
+    if any(check.port in _GUARDED_PORTS for check in checks):
         lines.append(line(Span(_BANS, Tone.WARN)))
     return lines
 
