@@ -75,7 +75,7 @@ def test_watcher_asks_twice_and_then_tells_a_hung_application(tmp_path):
         assert "Its check postgres :5432 fails now" in shown
         line = before.splitlines().index("  - vmid: 103") + 1
         assert "If this service is gone, remove the check:" in shown
-        assert f"{checks_file(site)}:{line}" in shown.replace(" ", ""), shown
+        assert f"/state/checks.yaml:{line} " in shown
 
 
 def test_unsafe_addresses_are_not_probed(tmp_path):
