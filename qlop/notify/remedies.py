@@ -36,7 +36,9 @@ def still_told(sent: Collection[str], outage: Problem, guest: GuestRecord | None
     if states and outage.code in sent and _HAS_CHECKS not in sent:
         return {*sent, *values_of(outage, guest)}  # An earlier release has stored no checks.
     passing = (one for one in states if one.condition is Condition.HEALTHY and not one.has_missed)
-    return {*sent} - {*map(_value, passing)}
+    # Two checks of one port have the same text if only their host names differ.
+    missed = {_value(state) for state in states if state.has_missed}
+    return {*sent} - ({*map(_value, passing)} - missed)
 
 
 def failing_checks(outage: Problem, guest: GuestRecord | None) -> tuple[set[str], set[str]]:

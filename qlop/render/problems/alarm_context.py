@@ -15,8 +15,10 @@ RECENT = timedelta(days=30)
 
 def still_answering(guest: GuestRecord) -> str:
     """Return the checks that pass, empty if the guest has no other check."""
-    states = guest.health.passing if guest.health else []
-    passing = [state.check for state in states if not state.has_missed]
+    if guest.health is None:
+        return ""
+    missed = {state.check for state in guest.health.checks if state.has_missed}
+    passing = [state.check for state in guest.health.passing if state.check not in missed]
     return f"These checks still pass: {', '.join(passing)}." if passing else ""
 
 
