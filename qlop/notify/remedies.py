@@ -1,6 +1,7 @@
 """Describe the remedy of an outage by values, so that a new time or count in its text is no change."""
 
 from collections.abc import Collection
+from datetime import datetime, timedelta
 
 from qlop.model.guest.health import CheckState, Condition
 from qlop.model.messages.remedy import commands_in
@@ -12,6 +13,9 @@ from qlop.model.status.status import Status
 from qlop.model.status.waits import need_in
 from qlop.model.verdict import Act, Held, Hold, held_in
 
+_CHECK = "check "
+_FORGOTTEN_AFTER = timedelta(minutes=5)
+"""A check that flaps faster is told only once in an outage."""
 _HAS_CHECKS = "checks"
 """Says that the values name the failing checks."""
 
@@ -30,13 +34,20 @@ def values_of(outage: Problem, guest: GuestRecord | None) -> frozenset[str]:
     return frozenset({outage.code, *steps})
 
 
-def still_told(sent: Collection[str], outage: Problem, guest: GuestRecord | None) -> set[str]:
+def names_check(values: Collection[str]) -> bool:
+    """Return whether one of some values is a failing check."""
+    return any(value.startswith(_CHECK) for value in values)
+
+
+def still_told(
+    sent: Collection[str], outage: Problem, guest: GuestRecord | None, now: datetime
+) -> set[str]:
     """Return the sent values, without the checks that pass again. Their next failure is new."""
     states = _checks(outage, guest)
     if states and outage.code in sent and _HAS_CHECKS not in sent:
         return {*sent, *values_of(outage, guest)}  # An earlier release has stored no checks.
-    passing = (one for one in states if one.condition is Condition.HEALTHY and not one.has_missed)
-    # Two checks of one port have the same text if only their host names differ.
+    healthy = (state for state in states if state.condition is Condition.HEALTHY)
+    passing = (state for state in healthy if now - state.since >= _FORGOTTEN_AFTER)
     missed = {_value(state) for state in states if state.has_missed}
     return {*sent} - ({*map(_value, passing)} - missed)
 
@@ -62,7 +73,7 @@ def _checks(outage: Problem, guest: GuestRecord | None) -> tuple[CheckState, ...
 
 
 def _value(state: CheckState) -> str:
-    return f"check {state.check}"
+    return f"{_CHECK}{state.label}"
 
 
 def asks_for_action(status: Status, outage: Problem, guest: GuestRecord | None) -> bool:

@@ -227,7 +227,8 @@ class Tracker:
             if sent.remedies is None:  # An upgrade sends nothing again.
                 outbox.reported[problem.key] = replace(sent, remedies=tuple(sorted(values)))
                 continue
-            told = tuple(sorted(remedies.still_told(sent.remedies, problem, guest)))
+            kept = remedies.still_told(sent.remedies, problem, guest, outages.status.at)
+            told = tuple(sorted(kept))
             if told != sent.remedies:
                 sent = outbox.reported[problem.key] = replace(sent, remedies=told)
             if not remedies.asks_for_action(outages.status, problem, guest):
@@ -239,7 +240,7 @@ class Tracker:
             has_lasted = now_s - pending[problem.key][1] >= problem.delay * self._delay_s
             if (unsent and has_lasted) or unsent & due:
                 update = _filled(replace(sent, is_update=True), problem, outages)
-                if update.problem.details != sent.problem.details:
+                if update.problem.details != sent.problem.details or remedies.names_check(unsent):
                     updates.append(update)
         return updates
 

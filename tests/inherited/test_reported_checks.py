@@ -185,3 +185,19 @@ def test_entry_without_its_guest_is_told_if_a_namesake_runs(tmp_path):
         site.wait(20)
 
         assert "qlop discover 121" in " ".join(site.type("qlop status").split())
+
+
+def test_check_that_begins_to_fail_is_named_and_its_next_failure_is_told(tmp_path):
+    with watched(tmp_path, spec=apps("erp-db")) as site:
+        write_checks(site, erp_db=f"{POSTGRES}, {SSH}")
+        site.do("guest 103 crash-app 22", wait_s=75)
+        site.do("guest 103 crash-app 5432", wait_s=180)
+        assert site.told("postgres :5432"), site.messages
+        assert not site.told("still pass: postgres")
+
+        site.do("guest 103 recover")
+        site.do("guest 103 crash-app 22", wait_s=400)
+        site.forget_messages()
+        site.do("guest 103 crash-app 5432", wait_s=180)
+
+        assert site.told("postgres :5432"), site.messages

@@ -257,6 +257,13 @@ class CheckState:
     """Its first failure, if it only reports, and each attempt has failed for ``LASTING``."""
     certificate: Certificate | None = None
     """The last certificate that the server has shown."""
+    host: str = ""
+    """The name that a check which only reports asks for. One port can serve several sites."""
+
+    @property
+    def label(self) -> str:
+        """Return the name of the check in messages."""
+        return f"{self.check} for {self.host}" if self.host else self.check
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -321,7 +328,7 @@ def health_of(checks: tuple[CheckState, ...]) -> Health:
         found = [state for state in checks if state.condition is condition]
         if found:
             first = min(found, key=lambda state: state.since)
-            text = "; ".join(f"{state.check}: {state.message}" for state in found)
+            text = "; ".join(f"{state.label}: {state.message}" for state in found)
             return Health(condition=condition, since=first.since, message=text, checks=checks)
     since = max(state.since for state in checks)
     return Health(condition=Condition.HEALTHY, since=since, checks=checks)

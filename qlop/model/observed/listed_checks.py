@@ -27,7 +27,10 @@ def guests_of(
             continue
         copies = with_id.get(entry.hardware_id, [])
         running = [guest for guest in copies if guest.power is not Power.STOPPED]
-        copies = running if running or is_in_place else copies
+        if is_in_place:  # A copy for a test is disconnected, or in another network.
+            copies = [copy for copy in running if _networks(copy) == _networks(guests[entry.vmid])]
+        else:
+            copies = running or copies
         if len(copies) == 1 and copies[0].vmid not in found:  # Two would leave the choice open.
             found[copies[0].vmid] = entry
             if is_in_place:
@@ -45,6 +48,11 @@ def _fits(entry: ChecksEntry, guest: ObservedGuest | None) -> bool:
     # The id of a container is its MAC address, which an edit of its network can change.
     is_edited = guest.kind is GuestKind.CONTAINER and entry.name == guest.name
     return is_edited or entry.hardware_id == _hardware_id(guest)
+
+
+def _networks(guest: ObservedGuest) -> set[tuple[str, str]]:
+    nics = guest.config.value.nics.values() if isinstance(guest.config, Known) else ()
+    return {nic.network for nic in nics if nic.properties.get("link_down") != "1"}
 
 
 def _hardware_id(guest: ObservedGuest) -> str:

@@ -15,7 +15,9 @@ from qlop.model.guest.health import (
     CommandCheck,
     Condition,
     Health,
+    HttpCheck,
     NetworkCheck,
+    ProtocolCheck,
     QueryCheck,
     Reply,
     RunningCheck,
@@ -260,6 +262,7 @@ class CheckedGuest:
             is_refused=isinstance(check, NetworkCheck)
             and answer is not None
             and answer.is_refusal,
+            host=_host(check) if number >= self.deciding else "",
             has_missed=progress.bad > 0,
             never_passed=is_failing and number not in self.ever_passed,
             failing_since=self.failing_since[number] if number in self.lasting else None,
@@ -280,6 +283,10 @@ class CheckedGuest:
         return CheckState(
             check=check_text(check), condition=condition, since=self.since, message=message
         )
+
+
+def _host(check: Check) -> str:
+    return check.host if isinstance(check, HttpCheck | ProtocolCheck) else ""
 
 
 def _identity(guest: CheckedGuest) -> tuple[object, ...]:

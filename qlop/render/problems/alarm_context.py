@@ -13,13 +13,19 @@ _Event = tuple[datetime, str]
 RECENT = timedelta(days=30)
 
 
-def still_answering(guest: GuestRecord) -> str:
-    """Return the checks that pass, empty if the guest has no other check."""
+def other_checks(guest: GuestRecord) -> str:
+    """Return the checks that have not failed: those that pass, and those that may fail next."""
     if guest.health is None:
         return ""
-    missed = {state.check for state in guest.health.checks if state.has_missed}
-    passing = [state.check for state in guest.health.passing if state.check not in missed]
-    return f"These checks still pass: {', '.join(passing)}." if passing else ""
+    open_states = (one for one in guest.health.checks if one not in guest.health.failed)
+    missed = [state.label for state in open_states if state.has_missed]
+    passing = [state.label for state in guest.health.passing if not state.has_missed]
+    sentences = []
+    if missed and guest.health.failed:
+        sentences.append(f"These checks have begun to fail too: {', '.join(missed)}.")
+    if passing:
+        sentences.append(f"These checks still pass: {', '.join(passing)}.")
+    return " ".join(sentences)
 
 
 def last_work(status: Status, guest: GuestRecord, before: datetime) -> str:

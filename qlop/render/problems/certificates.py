@@ -26,7 +26,7 @@ def problems(status: Status, records: GuestRecords, now: datetime) -> Problems:
             if not (state.certificate and ends_soon(state.certificate, now)):
                 continue
             if guest := records.with_vmid(vmid):
-                yield _problem(guest, state.check, state.certificate, now)
+                yield _problem(guest, state.label, state.certificate, now)
 
 
 def ends_soon(certificate: Certificate, now: datetime) -> bool:
@@ -63,7 +63,7 @@ def was_renewed(records: GuestRecords, key: str) -> bool | None:
         return False
     if guest.health is None:
         return None if guest.has_checks or not isinstance(guest.in_pve.config, Known) else False
-    states = [state for state in guest.health.checks if state.check == check]
+    states = [state for state in guest.health.checks if state.label == check]
     if not states:
         return False
     return any(state.certificate for state in states) or None

@@ -55,7 +55,7 @@ def _guest_down(status: Status, guest: GuestRecord, outage: Outage) -> Problem:
     context = ""
     if outage.cause in {Cause.HUNG, Cause.UNHEALTHY}:
         work = alarm_context.last_work(status, guest, outage.since or status.at)
-        context = f"{alarm_context.still_answering(guest)} {work}".strip()
+        context = f"{alarm_context.other_checks(guest)} {work}".strip()
     if context:
         outage = replace(outage, detail=f"{sentence(outage.detail)} {context}".strip())
     problem = problem_of(outage, down_key(guest), Proof.WORKING)

@@ -59,8 +59,9 @@ def explains_failure(
             began_at = failed_at if task.vmid is None else task.started_at  # A job of all guests.
             if source.cluster_now - began_at < EXCUSED_FOR:
                 return True
-        elif task.verb == "qmsnapshot":
-            continue  # It boots nothing, and risky work often follows it.
+        elif task.verb == "qmsnapshot":  # It boots nothing, and risky work often follows it.
+            if task.ended_at + time_to_fail > max(failed_at, source.cluster_now):
+                return True
         elif failed_at <= task.ended_at + time_to_fail + _START_FOLLOWS:
             if source.cluster_now < task.ended_at + start_period:
                 return True

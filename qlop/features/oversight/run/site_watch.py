@@ -182,10 +182,7 @@ class SiteWatch:
         self._names = identities.missing_names(memory, guests)
         for vmid, troubled in [*memory.troubled.items()]:
             memory.note(guests[vmid], troubled.trouble, troubled.since, troubled.task)
-        for vmid, known in memory.guests.items():
-            health = status.other_health.get(vmid)
-            is_open = known.is_failing and health is not None and not health.is_good
-            known.is_failing = is_open or vmid in status.other_unhealthy
+        wishes.note_failed_checks(memory, status)
         wishes.note_starts_by_hand(memory, guests, status)
         self._stops.note_guests(guests, source)
         self._crashes.forget_deleted()

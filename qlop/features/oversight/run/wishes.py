@@ -43,6 +43,20 @@ def give_up_unwanted(memory: Memory, records: GuestRecords) -> None:
             memory.guests[vmid].ran_at = None
 
 
+def note_failed_checks(memory: Memory, status: Status) -> None:
+    """Note the unmanaged guests that fail. A restored copy takes their checks, and ends that."""
+    for vmid, known in memory.guests.items():
+        if vmid in status.listed_checks:
+            health = status.other_health.get(vmid)
+            is_open = known.is_failing and not (health and health.is_good)
+            known.is_failing = is_open or vmid in status.other_unhealthy
+        elif known.is_failing:
+            known.is_failing = False
+            if memory.trouble_of(vmid) is Trouble.STOPPED_IN_OUTAGE:
+                memory.give_up(vmid)  # Its remedy would start it beside the copy.
+                known.ran_at = None
+
+
 def note_starts_by_hand(
     memory: Memory, guests: Mapping[VmId, ObservedGuest], status: Status
 ) -> None:
