@@ -12,7 +12,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import NetworkCheck
 from qlop.model.ids import VmId
 from qlop.model.messages.finding import Finding, Origin, Severity
-from qlop.model.observed.listed_checks import guests_of
+from qlop.model.observed.listed_checks import guests_of, networks_of
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known
 from qlop.observer.health.guests_to_check import is_managed
@@ -102,7 +102,9 @@ def _idle_entries(
         elif guest is not None and not is_own and not guest.template:
             yield _of_other_guest(entry, guest)
         elif entry.name in unchecked and (guest is None or guest.power is Power.STOPPED):
-            yield _of_namesake(entry, unchecked[entry.name])
+            namesake = unchecked[entry.name]
+            if guest is None or networks_of(namesake) == networks_of(guest):
+                yield _of_namesake(entry, namesake)
 
 
 def _of_other_guest(entry: ChecksEntry, guest: ObservedGuest) -> Finding:

@@ -49,7 +49,7 @@ def test_guests_are_imported_adopted_changed_and_released(
     assert "qlop/v1" not in guests[100].config.get("description", "")
 
     code, out, err = qlop(capsys, "adopt", "--all")
-    assert (code, err.splitlines()[-1] + "\n") == (0, "adopted: files, web-example\n"), out
+    assert (code, err.splitlines()[-2]) == (0, "adopted: files, web-example"), out
     notes = guests[100].config["description"].split("\n")
     assert notes[0] == "The web."
     assert notes[-1].startswith("qlop/v1 cluster=lab service=web-example index=1 vmid=100")

@@ -28,7 +28,9 @@ def guests_of(
         copies = with_id.get(entry.hardware_id, [])
         running = [guest for guest in copies if guest.power is not Power.STOPPED]
         if is_in_place:  # A copy for a test is disconnected, or in another network.
-            copies = [copy for copy in running if _networks(copy) == _networks(guests[entry.vmid])]
+            copies = [
+                copy for copy in running if networks_of(copy) == networks_of(guests[entry.vmid])
+            ]
         else:
             copies = running or copies
         if len(copies) == 1 and copies[0].vmid not in found:  # Two would leave the choice open.
@@ -50,7 +52,8 @@ def _fits(entry: ChecksEntry, guest: ObservedGuest | None) -> bool:
     return is_edited or entry.hardware_id == _hardware_id(guest)
 
 
-def _networks(guest: ObservedGuest) -> set[tuple[str, str]]:
+def networks_of(guest: ObservedGuest) -> set[tuple[str, str]]:
+    """Return the bridges and VLANs to which a guest is connected."""
     nics = guest.config.value.nics.values() if isinstance(guest.config, Known) else ()
     return {nic.network for nic in nics if nic.properties.get("link_down") != "1"}
 
