@@ -68,7 +68,7 @@ class NodeWatch:
         seen = self.memory.nodes.get(node.name, SeenNode())
         was_online = self.services.judged.get(node.name)
         node = replace(node, is_judged=was_online == node.online)
-        if node.online and was_online is False:
+        if node.seen and node.online and was_online is False:
             # The judgement is older than its return. A node answers before the cluster lists it.
             return replace(node, clock_ahead_s=seen.clock_ahead_s)
         if not node.online:
