@@ -7,6 +7,7 @@ from qlop.model.desired.state import DesiredService
 from qlop.model.guest.health import CheckState, Condition, Health, check_text
 from qlop.model.status.checked import lacks_checks
 from qlop.model.status.guest_record import GuestRecord, State
+from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status
 from qlop.model.times.local_time import utc_text
 from qlop.text.duration import age_text
@@ -53,6 +54,8 @@ def discover_command(status: Status, guest: GuestRecord) -> str:
         namesakes = sum(one.name.casefold() == name.casefold() for one in status.guests.values())
         is_clear = namesakes == 1 and status.guest_named(name) is None and not name.isdigit()
         name = shlex.quote(name) if is_clear else str(guest.vmid)
+    elif label := labels_of(status).guests.get(guest.name):
+        name = label.argument(is_lasting=False)
     return f"qlop discover {name}"
 
 

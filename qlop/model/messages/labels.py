@@ -11,7 +11,7 @@ from functools import cached_property
 from typing import Final
 
 _WORD = r"[a-z0-9][a-z0-9-]*"
-_COMMANDS = "accept|approve|backups?|discover|explain|forget|history|import|keep|restart|restore|revoke|snapshot|suspend|undo"
+_COMMANDS = "accept|approve|backups?|explain|forget|history|import|keep|restart|restore|revoke|snapshot|suspend|undo"
 """These take a guest as their first argument."""
 _MENTION = (
     rf"(?P<command>`qlop (?:{_COMMANDS}) )(?P<argument>{_WORD})(?P<rest>(?: [^`]*)?`)"
