@@ -332,7 +332,8 @@ def _without_address(checked: CheckedGuest, why: str) -> Answer:
     """Return the answer if the look-up has failed. That says nothing about the application."""
     text = f"the address of the guest is unknown: {why}"
     if agent_limits.SILENT in why or _NO_AGENT in why:
-        text += f". Write it as `address` in {'`networks`' if checked.is_managed else CHECKS_FILE}"
+        place = "`networks`" if checked.is_managed else CHECKS_FILE
+        text += f". Write it as `address` in {place}"
     return Answer(reply=Reply.NOT_SENT, text=text)
 
 

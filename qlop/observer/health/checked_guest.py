@@ -50,7 +50,7 @@ class CheckedGuest:
     address: str
     power: Power
     reporting: int = 0
-    """So many checks at the end of ``checks`` only report."""
+    """The number of checks that only report. They are the last ones in ``checks``."""
     is_managed: bool = True
     cards: tuple[Card, ...] = ()
     is_stated: bool = False
@@ -165,7 +165,8 @@ class CheckedGuest:
     def passes_other_probe(self, check: Check) -> bool:
         """Return whether another check over the network passes, which confirms the address."""
         decides = any(other is check for other in self.checks[: self.deciding])
-        for number, reply in self.replies(self.deciding if decides else len(self.checks)).items():
+        count = self.deciding if decides else len(self.checks)
+        for number, reply in self.replies(count).items():
             other = self.checks[number]
             is_probe = other is not check and isinstance(other, NetworkCheck) and not other.card
             if is_probe and reply is Reply.GOOD:
