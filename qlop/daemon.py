@@ -34,6 +34,7 @@ from qlop.controller.uptime_file import UptimeFile
 from qlop.features.oversight.run.incident_log import IncidentLog
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
+from qlop.model import bugs
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.selection import (
@@ -65,6 +66,7 @@ from qlop.sources.git_mirror import GitMirror
 from qlop.state.store import StateStore
 from qlop.telemetry import log as logs
 from qlop.telemetry import systemd
+from qlop.telemetry.bug_log import BugLog
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.telemetry.metrics import CycleOutcome, Metrics
 from qlop.version import full_version
@@ -132,6 +134,7 @@ class Daemon:
         self._parts: Components | None = None
         self._book = SqliteOrderBook(settings.orders_file)
         self._clock = SystemClock()
+        self._bugs = BugLog(self._clock.now, self._metrics.bug_contained)
         self._manifests = ManifestProcess(settings.desired_state, self._clock)
         self._git: GitWatch | None = None
         self._fleet: FleetMember | None = None
@@ -166,6 +169,12 @@ class Daemon:
         """Run until SIGTERM or SIGINT. Raises ``PortError`` if the journal is newer, or in use."""
         self._set_up_log()
         self._handle_signals()
+        with bugs.handled_by(self._bugs):
+            await self._serve_and_run()
+        self._trail.write("daemon-stopped", {})
+        log.info("daemon stopped")
+
+    async def _serve_and_run(self) -> None:
         async with (
             self._tasks.running(self._secure_page),
             self._listening() as self._listeners,
@@ -178,8 +187,6 @@ class Daemon:
                 "daemon-started", {"qlop_version": full_version(), "acting": self._act}
             )
             await self._run_with_own_files()
-        self._trail.write("daemon-stopped", {})
-        log.info("daemon stopped")
 
     async def _run_with_own_files(self) -> None:
         """Run, except while the disk or the journal is broken. A standby gets the lease then."""
@@ -396,6 +403,7 @@ class Daemon:
             order_book=lambda: orderbook.identity(self._settings.orders_file),
             metrics=partial(self._metrics.render, now),
             cycle_error=self._cycle_error,
+            bugs=self._bugs.bugs(),
             fleet=self._fleet.status if self._fleet is not None else None,
             uptime=self._uptime.counted if self._uptime else ServiceUptime(),
             pve_url=self._pve_url(),
@@ -521,7 +529,7 @@ class Daemon:
         self._standby.note_active(result.status.commit)  # Its findings depend on the commit.
         findings = (*result.status.findings, *not_listening, *self._tasks.findings())
         findings += (*parts.tasks.findings(), *parts.lease_findings(), *self._state.findings())
-        status = replace(result.status, findings=findings)
+        status = replace(result.status, findings=findings, bugs=self._bugs.bugs())
         for add in parts.additions:
             status = add(status, result.inputs.desired if result.inputs is not None else None)
         result = replace(result, status=status)

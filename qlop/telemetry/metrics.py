@@ -23,6 +23,7 @@ from prometheus_client import (
 )
 
 from qlop.model.action.verb import Verb
+from qlop.model.bugs import PartKind
 from qlop.model.history.records import Outcome
 from qlop.model.status.event import EventKind
 from qlop.model.status.green_words import unknown_where_unproven
@@ -104,6 +105,12 @@ class Metrics:
             "git_failing",
             "1 while the git repository can't be fetched, or its newest commit is refused.",
         )
+        self._bugs = self._add(
+            Counter,
+            "bugs",
+            "Errors in qlop that it has contained, by kind of part.",
+            part=PartKind,
+        )
         self._events = self._add(Counter, "events", "Events, by kind.", kind=EventKind)
 
     def _actions(self) -> None:
@@ -160,6 +167,10 @@ class Metrics:
         self._action_count.labels(verb=verb.value, ending=outcome.value).inc()
         if outcome in {Outcome.SUCCEEDED, Outcome.FAILED}:
             self._action_seconds.labels(verb=verb.value).observe(seconds)
+
+    def bug_contained(self, kind: PartKind) -> None:
+        """Count an error that has stopped only one part of qlop."""
+        self._bugs.labels(part=kind.value).inc()
 
     def event_seen(self, kind: EventKind) -> None:
         """Count an event."""

@@ -46,6 +46,7 @@ from qlop.wiring import manifest_sources
 from tests.e2e.served import free_port
 from tests.laws.blindness.blind_api import BlindApi
 from tests.laws.blindness.virtual_machine import Machine
+from tests.planted_bugs import is_planted
 from tests.scenarios import setup_token
 from tests.seed import FIXED_SEED
 from tests.simulated.api import InProcessApi
@@ -189,6 +190,7 @@ class Desk(Machine):
                 yield
         errors = [line for line in log if line["log_level"] == "error"]
         errors = [line for line in errors if line.get("verb") not in self.may_fail]
+        errors = [line for line in errors if not is_planted(line.get("exc_info"))]
         assert not errors, errors
 
     @contextlib.contextmanager

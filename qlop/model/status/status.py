@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
+from qlop.model.bugs import Bug
 from qlop.model.desired.commit import Commit, Refused
 from qlop.model.desired.state import Desired, Exporter
 from qlop.model.evidence import Facts
@@ -314,6 +315,10 @@ class Status:
     """The unclean boots and the gaps that qlop has noticed in the last day."""
     only_watches: bool = False
     """The daemon runs with ``--watch``. Its ``revision`` is empty, and all guests are unmanaged."""
+    bugs: tuple[Bug, ...] = field(default=(), repr=False)
+    """The recent errors that the daemon has contained."""
+    lacks_plan: bool = field(default=False, repr=False)
+    """A bug has ended the cycle, so the daemon has only watched the cluster."""
 
     @property
     def seen(self) -> WatchReport:

@@ -16,6 +16,7 @@ from qlop.model.status.ownership_answer import OwnershipAnswers
 from qlop.model.times.local_time import with_local_times
 
 if TYPE_CHECKING:
+    from qlop.model.bugs import Bug
     from qlop.model.desired.manifest_files import SourceTree
     from qlop.model.desired.offer import Edits
     from qlop.model.features.discovery import Discovery
@@ -83,6 +84,8 @@ class View:
     """None if this daemon takes no dumps."""
     cycle_error: str = ""
     """The type of the error that has ended the last cycle, empty if that cycle has finished."""
+    bugs: tuple[Bug, ...] = ()
+    """The recent errors that the daemon has contained. They are known also without a status."""
     uptime: ServiceUptime | None = None
     """None if no daemon counts it."""
     pve_url: str = ""
