@@ -194,6 +194,9 @@ HOLDS: Final[Mapping[Hold, Row]] = {
     Hold.IDENTITY_MISMATCH: Row(Awaits.PERSON, Strict.FAILS, Care.STOPS, Others.SEEN, _NOBODY),
     Hold.IS_TEMPLATE: Row(Awaits.PERSON, Strict.FAILS, Care.STOPS, Others.SEEN, _NOBODY),
 
+    # qlop does not know what the subject needs.
+    Hold.BUG: Row(Awaits.PERSON, Strict.FAILS, Care.STOPS, Others.HIDDEN, _NOBODY),
+
     # It is not certain which guest belongs to the manifest.
     Hold.NOT_OURS: Row(Awaits.PERSON, Strict.FAILS, Care.GOES_ON, Others.SEEN, _NOBODY),
     Hold.MISSING: Row(Awaits.PERSON, Strict.FAILS, Care.GOES_ON, Others.HIDDEN, _NOBODY),

@@ -87,6 +87,8 @@ class Hold(Enum):
     DRAIN = "drain"
     """The guest can't leave a drained node, or can't return to it."""
     AUDIT = "audit"
+    BUG = "bug"
+    """An error in qlop has ended the planning of the subject."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

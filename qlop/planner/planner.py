@@ -44,9 +44,15 @@ from qlop.model.ids import GuestName, ObjectId
 from qlop.model.orders.timed_snapshot import TimedSnapshot
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import FIRST
-from qlop.model.reading import Known
-from qlop.model.verdict import Held, Hold
-from qlop.planner import adopt_guest, existing_guest, leaving, removed_guest, stopped_guest
+from qlop.model.verdict import Held
+from qlop.planner import (
+    adopt_guest,
+    existing_guest,
+    leaving,
+    removed_guest,
+    stopped_guest,
+    unplanned,
+)
 from qlop.rules import unmanaged_guests
 from qlop.rules.adoption import claim, release, renaming
 from qlop.rules.builder.decisions import Phase
@@ -89,6 +95,7 @@ from qlop.rules.preconditions import (
     suspend,
     wrong_clock,
 )
+from qlop.rules.preconditions.cluster_hold import cluster_hold
 from qlop.rules.removal import rename_check
 from qlop.rules.replacement import following, ha_and_replication, predecessor
 from qlop.rules.restore import missing as restore_missing
@@ -105,7 +112,7 @@ def plan(inputs: PlanInput) -> Plan:
     builder = PlanBuilder(inputs)
     # A node whose guests are being stopped or moved away gets no new ones.
     builder.capacity.emptied_nodes = node_tasks.nodes_being_emptied(inputs.observed, inputs.now)
-    held = _cluster_hold(inputs) or renaming.other_cluster_name_hold(builder)
+    held = cluster_hold(inputs) or renaming.other_cluster_name_hold(builder)
     if held is not None:
         return _all_held(builder, held)
     # After `qlop release --all`, nothing else is planned.
@@ -393,10 +400,7 @@ def _plan_missing_guests(builder: PlanBuilder, missing: list[DesiredGuest]) -> N
 
 def _all_held(builder: PlanBuilder, held: Held) -> Plan:
     """Return a plan without actions, in which each declared guest and object has this hold."""
-    for name, want in builder.inputs.desired.guests.items():
-        owned = builder.ownership.owned.get(want.replica)
-        vmid = owned.vmid if owned is not None else None
-        builder.set_verdict(name, vmid, held)
+    unplanned.hold_declared(builder, held)
     for subject in cluster_objects.declared(builder.inputs.desired):
         builder.set_object_verdict(subject, held)
     # Keep reading all kinds of objects, or those that no manifest names would be forgotten.
@@ -410,22 +414,3 @@ def _built(builder: PlanBuilder) -> Plan:
     off = left_off.find(builder)  # Before `build`, because it may ask for another plan.
     built = builder.build(unmanaged_guests.unmanaged(builder), unreadable_guest.unknown(builder))
     return replace(built, left_off=off, deleted_by_hand=deleted)
-
-
-def _cluster_hold(inputs: PlanInput) -> Held | None:
-    """Return why nothing can be planned now, None if the cluster has a quorum and was read."""
-    observed = inputs.observed
-    if isinstance(observed.quorate, Known) and not observed.quorate.value:
-        return Held(
-            reason=Hold.NO_QUORUM,
-            message="The cluster has no quorum, so PVE refuses every change.",
-            remedy="Bring nodes back until more than half of the votes are present.",
-        )
-    if not isinstance(observed.quorate, Known) or not observed.complete:
-        gaps = "; ".join(observed.gaps) or "PVE did not send the list of guests"
-        return Held(
-            reason=Hold.OBSERVATION_INCOMPLETE,
-            message=f"The cluster could not be read completely, because {gaps}.",
-            remedy="Check that an API endpoint answers. qlop tries again in every cycle.",
-        )
-    return None

@@ -52,9 +52,6 @@ class PlanBuilder(Decisions):
 
     def __init__(self, inputs: PlanInput) -> None:
         super().__init__(inputs)
-        arriving = arriving_clones(inputs.observed, inputs.history)
-        self.capacity = Capacity(inputs.desired, inputs.observed, self.ownership, arriving)
-        self._close_nodes()
         self.renamed: Mapping[GuestName, Held] = {}
         """Missing guests that may exist under an old name, and why they are not created."""
         self.waiting_writes: dict[GuestName, tuple[ProposedAction, ...]] = {}
@@ -138,18 +135,24 @@ class PlanBuilder(Decisions):
         for at in (*ends, *(start for start in starts if start and start > inputs.now)):
             self.replan_at(at)
 
-    def _close_nodes(self) -> None:
-        self.capacity.suspended = frozenset(
+    @cached_property
+    def capacity(self) -> Capacity:
+        """Return the memory and space that the guests of this plan use."""
+        inputs = self.inputs
+        arriving = arriving_clones(inputs.observed, inputs.history)
+        capacity = Capacity(inputs.desired, inputs.observed, self.ownership, arriving)
+        capacity.suspended = frozenset(
             NodeName(order.scope.name)
             for order in self.orders.suspensions
             if order.scope.kind is ScopeKind.NODE
         )
-        self.capacity.drained = frozenset(
+        capacity.drained = frozenset(
             (
                 *self.inputs.desired.cluster.maintenance,
                 *(order.node for order in self.orders.drains),
             )
         )
+        return capacity
 
     @cached_property
     def _reserved_vmids(self) -> frozenset[VmId]:

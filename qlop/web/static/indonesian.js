@@ -507,4 +507,5 @@ export default {
   "drain": "Guest belum dapat dipindahkan",
   "secret-unusable": "Secret tidak dapat digunakan",
   "audit": "Melanggar aturan keselamatan",
+  "bug": "Ada bug di qlop",
 };

@@ -43,7 +43,7 @@ def plan_wanted(
     for replica in sorted({*wanted, *builder.ownership.copies, *unread, *_interrupted(builder)}):
         if purpose_of(replica[0]) not in purposes:
             continue
-        name = _name(builder, replica)
+        name = copy_name(builder, replica)
         if in_flight.hold_if_busy(builder, name, replica):
             continue
         guest = builder.ownership.copies.get(replica)
@@ -84,7 +84,8 @@ def _interrupted(builder: PlanBuilder) -> set[ReplicaId]:
     }
 
 
-def _name(builder: PlanBuilder, replica: ReplicaId) -> GuestName:
+def copy_name(builder: PlanBuilder, replica: ReplicaId) -> GuestName:
+    """Return the name under which the plan shows a copy."""
     purpose, service = purpose_of(replica[0]), original_service(replica[0])
     assert purpose is not None, "only copies are planned here"
     want = builder.wanted.get((service, replica[1]))
