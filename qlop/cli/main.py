@@ -13,13 +13,15 @@ import typer
 
 from qlop.cli import options, terminal
 from qlop.cli.find_zone import with_site_zone
+from qlop.cli.guest_bugs import GuestBugs
 from qlop.cli.help import overview, usual_words
 from qlop.cli.help.command_table import COMMANDS, GROUPS, OLD_COMMANDS, RECOVERY
 from qlop.cli.help.command_text import PlainCommand, PlainGroup
 from qlop.cli.recovery.unread import with_failed_reads
 from qlop.cli.site_zone import SITE_ZONE
 from qlop.cli.terminal import CommandError
-from qlop.model.messages.text import misspelled
+from qlop.model import bugs
+from qlop.model.messages.text import first_names, misspelled
 from qlop.version import full_version
 
 DEBUG = "--debug"
@@ -105,7 +107,7 @@ def _outcome(arguments: Sequence[str]) -> int:
         terminal.show_error(f"No such command {arguments[0]!r}.", usual_words.advice(arguments[0]))
         return options.USAGE
     try:
-        code = application(command)(args=[*arguments], prog_name="qlop", standalone_mode=False)
+        code = _run(command, arguments)
     except typer.TyperException as error:
         if (message := _usage_text(error)).startswith("Usage: "):  # No subcommand was given.
             terminal.show_text(f"{message}\n")
@@ -125,6 +127,20 @@ def _outcome(arguments: Sequence[str]) -> int:
     else:
         return code if isinstance(code, int) else 0
     return options.ERROR
+
+
+def _run(command: Collection[str], arguments: Sequence[str]) -> object:
+    """Run a command. After a bug in the plan of one guest, it goes on and then fails."""
+    guest_bugs = GuestBugs()
+    try:
+        with bugs.handled_by(guest_bugs):
+            code = application(command)(args=[*arguments], prog_name="qlop", standalone_mode=False)
+    finally:
+        if guest_bugs.errors:
+            terminal.show_error(f"Not planned: {first_names([*guest_bugs.errors], 3)}.")
+            error = next(iter(guest_bugs.errors.values()))
+            sys.excepthook(type(error), error, error.__traceback__)
+    return options.ERROR if guest_bugs.errors else code
 
 
 def _usage_text(error: typer.TyperException) -> str:

@@ -96,8 +96,9 @@ def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[D
     scratch = PlanBuilder(builder.inputs)
     others = []
     for want in wants:
-        if not _plan_guest(builder, scratch, want):
-            others.append(want)
+        with builder.planning(want.name):
+            if not _plan_guest(builder, scratch, want):
+                others.append(want)
     # If a preview depends on free memory or space, the real plan does so too.
     if scratch.capacity.was_used:
         builder.capacity.was_used = True
@@ -401,24 +402,25 @@ def suggest_adoption(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> N
     """
     scratch: PlanBuilder | None = None
     for want in missing:
-        held = builder.verdicts[want.name].verdict
-        if not isinstance(held, Held) or held.reason is not Hold.NOT_OURS:
-            continue
-        if want.vmid is None:
-            continue
-        if scratch is None:  # A builder is costly, and most plans need no second one.
-            scratch = PlanBuilder(builder.inputs)
-        preview = preview_adoption(scratch, want)
-        if preview is None or preview.kind is not want.kind:
-            continue
-        if builder.inputs.observed.guests[preview.vmid].template:
-            continue
+        with builder.planning(want.name):
+            held = builder.verdicts[want.name].verdict
+            if not isinstance(held, Held) or held.reason is not Hold.NOT_OURS:
+                continue
+            if want.vmid is None:
+                continue
+            if scratch is None:  # A builder is costly, and most plans need no second one.
+                scratch = PlanBuilder(builder.inputs)
+            preview = preview_adoption(scratch, want)
+            if preview is None or preview.kind is not want.kind:
+                continue
+            if builder.inputs.observed.guests[preview.vmid].template:
+                continue
 
-        if preview.fits:
-            command = f"qlop adopt {want.name}"
-        elif preview.changes or preview.reasons:
-            command = f"qlop adopt {want.name} --dry-run"
-        else:
-            continue  # Something else than a difference prevents the adoption.
-        remedy = f"If that is this guest: `{command}`. If not: {after_colon(held.remedy)}"
-        builder.reword_hold(want.name, replace(held, remedy=remedy))
+            if preview.fits:
+                command = f"qlop adopt {want.name}"
+            elif preview.changes or preview.reasons:
+                command = f"qlop adopt {want.name} --dry-run"
+            else:
+                continue  # Something else than a difference prevents the adoption.
+            remedy = f"If that is this guest: `{command}`. If not: {after_colon(held.remedy)}"
+            builder.reword_hold(want.name, replace(held, remedy=remedy))

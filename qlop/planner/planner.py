@@ -48,6 +48,7 @@ from qlop.model.verdict import Held
 from qlop.planner import (
     adopt_guest,
     existing_guest,
+    guest_bugs,
     leaving,
     removed_guest,
     stopped_guest,
@@ -106,10 +107,23 @@ from qlop.rules.rollback import bad_revision, second_look
 def plan(inputs: PlanInput) -> Plan:
     """Return the plan that changes the observed cluster to the desired one.
 
-    This never raises an error, and the same input always gives the same plan, in any order of
-    the input.
+    The same input always gives the same plan, in any order of the input. A guest whose planning
+    raises an error is held, if the program contains bugs. Each other error is raised.
     """
-    builder = PlanBuilder(inputs)
+    made, errors = guest_bugs.plan_around_errors(inputs, _attempt)
+    guest_bugs.report(errors)
+    return made
+
+
+def what_if(inputs: PlanInput) -> Plan:
+    """Return the plan for an input that is not the real one. It begins and ends no guest's bug."""
+    made, errors = guest_bugs.plan_around_errors(inputs, _attempt)
+    guest_bugs.report_what_if(errors)
+    return made
+
+
+def _attempt(builder: PlanBuilder) -> Plan:
+    inputs = builder.inputs
     # A node whose guests are being stopped or moved away gets no new ones.
     builder.capacity.emptied_nodes = node_tasks.nodes_being_emptied(inputs.observed, inputs.now)
     held = cluster_hold(inputs) or renaming.other_cluster_name_hold(builder)
@@ -343,8 +357,12 @@ def _plan_existing_guests(builder: PlanBuilder) -> list[DesiredGuest]:
     idle = []
     for name in sorted(builder.inputs.desired.guests):
         want = builder.inputs.desired.guests[name]
-        if not in_flight.hold_if_busy(builder, want.name, want.replica):
-            idle.append(want)
+        if name in builder.unplanned:
+            unplanned.hold_guest(builder, want)
+            continue
+        with builder.planning(name):
+            if not in_flight.hold_if_busy(builder, want.name, want.replica):
+                idle.append(want)
 
     missing = []
     for want in idle:
@@ -352,12 +370,13 @@ def _plan_existing_guests(builder: PlanBuilder) -> list[DesiredGuest]:
         if guest is None:
             missing.append(want)
             continue
-        # An ordered release or rename changes the owner mark, and comes before all other changes.
-        if release.plan_guest(builder, want.name, want.replica, guest):
-            continue
-        if renaming.plan_replica(builder, want.name, want.replica, guest):
-            continue
-        existing_guest.plan_guest(builder, want, guest)
+        with builder.planning(want.name):
+            # An ordered release or rename changes the owner mark, and comes before all other changes.
+            if release.plan_guest(builder, want.name, want.replica, guest):
+                continue
+            if renaming.plan_replica(builder, want.name, want.replica, guest):
+                continue
+            existing_guest.plan_guest(builder, want, guest)
     return missing
 
 
@@ -369,9 +388,10 @@ def _plan_missing_guests(builder: PlanBuilder, missing: list[DesiredGuest]) -> N
     """
     remaining = []
     for want in missing:
-        # A guest that a person is restoring in PVE is left alone.
-        if not restore_by_hand.hold(builder, want):
-            remaining.append(want)
+        with builder.planning(want.name):
+            # A guest that a person is restoring in PVE is left alone.
+            if not restore_by_hand.hold(builder, want):
+                remaining.append(want)
     if not remaining:
         return
     remaining = claim.plan_guests(builder, remaining)
@@ -394,7 +414,8 @@ def _plan_missing_guests(builder: PlanBuilder, missing: list[DesiredGuest]) -> N
     # Nothing is kept free while a restore is ordered.
     with failover_memory.kept_free(builder):
         for want in largest_first:
-            create_guest.plan_guest(builder, following.with_version(builder, want))
+            with builder.planning(want.name):
+                create_guest.plan_guest(builder, following.with_version(builder, want))
     adopt_guest.suggest_adoption(builder, remaining)
 
 
@@ -410,6 +431,9 @@ def _all_held(builder: PlanBuilder, held: Held) -> Plan:
 
 def _built(builder: PlanBuilder) -> Plan:
     """Return the builder's decisions as a plan, with the lists of guests that every plan has."""
+    for name in sorted(builder.unplanned & builder.inputs.desired.guests.keys()):
+        with builder.planning(name):
+            unplanned.watch_stop(builder, builder.inputs.desired.guests[name])
     deleted = deleted_by_hand.find(builder)
     off = left_off.find(builder)  # Before `build`, because it may ask for another plan.
     built = builder.build(unmanaged_guests.unmanaged(builder), unreadable_guest.unknown(builder))

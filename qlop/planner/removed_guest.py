@@ -22,6 +22,7 @@ from qlop.model.orders.orders import Undelete
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
+from qlop.planner import unplanned
 from qlop.planner.removal_delay import removal_delay_hold
 from qlop.rules.adoption import release, renaming
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -85,7 +86,8 @@ def plan_removed_guests(builder: PlanBuilder) -> None:
     deletions += _plan_out_of_use(builder)
     oldest_first = sorted(deletions, key=lambda due: (due.tombstone.at, due.orphan.replica))
     for deletion in oldest_first:
-        _destroy(builder, deletion)
+        with builder.planning(deletion.orphan.name):
+            _destroy(builder, deletion)
     builder.journal_notes += waiting_for_deletion.cleared_tombstones(builder)
 
 
@@ -97,8 +99,12 @@ def _plan_undeclared(builder: PlanBuilder) -> list[_Deletion]:
         guest = owned[replica]
         name = waiting_for_deletion.last_known_name(builder, guest, replica)
         builder.orphans.add(name)
-        if not in_flight.hold_if_busy(builder, name, replica):
-            deletions += _plan_orphan(builder, replica, guest, name=name, replacing=None)
+        if name in builder.unplanned:
+            unplanned.hold_orphan(builder, name, replica, guest)
+            continue
+        with builder.planning(name):
+            if not in_flight.hold_if_busy(builder, name, replica):
+                deletions += _plan_orphan(builder, replica, guest, name=name, replacing=None)
     return deletions
 
 
@@ -115,8 +121,12 @@ def _plan_out_of_use(builder: PlanBuilder) -> list[_Deletion]:
         for guest in guests:
             name = waiting_for_deletion.last_known_name(builder, guest, replica)
             builder.orphans.add(name)
-            if not in_flight.hold_predecessor(builder, name, guest.vmid):
-                deletions += _plan_orphan(builder, replica, guest, name=name, replacing=want)
+            if name in builder.unplanned:
+                unplanned.hold_orphan(builder, name, replica, guest)
+                continue
+            with builder.planning(name):
+                if not in_flight.hold_predecessor(builder, name, guest.vmid):
+                    deletions += _plan_orphan(builder, replica, guest, name=name, replacing=want)
     return deletions
 
 
@@ -132,6 +142,10 @@ def _plan_orphan(
 
     ``replacing`` is the desired guest if another guest has replaced this one.
     """
+    if replacing is not None and replacing.name in builder.unplanned:
+        # This guest may be the way back, or may still have the users.
+        unplanned.keep_predecessor(builder, name, replica, guest)
+        return []
     # An ordered release or rename changes the owner mark, and comes before all other steps.
     if release.plan_guest(builder, name, replica, guest):
         return []

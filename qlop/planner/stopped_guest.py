@@ -201,10 +201,11 @@ def _start_id(want: DesiredGuest, guest: ObservedGuest) -> ActionId:
 def start_as_they_are(builder: PlanBuilder) -> None:
     """Start stopped guests without their changes, if these changes are held and block the start."""
     for name, steps in sorted(builder.plain_starts.items()):
-        changes = steps[:-1]
-        start = steps[-1]
-        want = builder.inputs.desired.guests[name]
-        is_idle = idle_guest(builder, want, STOPS_CARE) is not None
-        # The start may wait a moment, for instance for the second attempt of a failed change.
-        if changes and is_idle and not plain_start.waits_briefly(builder, name):
-            builder.add_care(want, [start])
+        with builder.planning(name):
+            changes = steps[:-1]
+            start = steps[-1]
+            want = builder.inputs.desired.guests[name]
+            is_idle = idle_guest(builder, want, STOPS_CARE) is not None
+            # The start may wait a moment, for instance for the second attempt of a failed change.
+            if changes and is_idle and not plain_start.waits_briefly(builder, name):
+                builder.add_care(want, [start])

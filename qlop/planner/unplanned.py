@@ -19,14 +19,15 @@ from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import DesiredGuest, ExistingSource
 from qlop.model.guest.guest import Power
 from qlop.model.guest.purpose import Purpose, purpose_of
-from qlop.model.ids import GuestName, ReplicaId, VmId
+from qlop.model.ids import GuestName, ReplicaId, StorageId, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.active_orders import Orders
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
-from qlop.model.verdict import Held, Hold, SubjectVerdict
+from qlop.model.verdict import Held, Hold, SubjectVerdict, merged
 from qlop.rules import unmanaged_guests
 from qlop.rules.adoption import lost_mark
+from qlop.rules.builder.guest_errors import GUEST_HOLD, REPORT
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.by_hand import detection, left_off
 from qlop.rules.existence import converted_guest, deleted_by_hand, last_seen, unreadable_guest
@@ -35,19 +36,10 @@ from qlop.rules.preconditions import in_flight
 from qlop.rules.preconditions.cluster_hold import cluster_hold
 from qlop.rules.removal import waiting_for_deletion
 
-_REPORT: Final = "Report the bug with the output of `qlop doctor`."
-
-GUEST_HOLD: Final = Held(
-    reason=Hold.BUG,
-    message="A bug in qlop keeps it from planning this guest, so the guest is not started, healed"
-    " or changed.",
-    remedy="Revert the newest edit of its manifest, or revoke its newest order. Start the guest in"
-    f" PVE if it is needed. {_REPORT}",
-)
 _OBJECT_HOLD: Final = Held(
     reason=Hold.BUG,
     message="A bug in qlop keeps it from planning, so this object is not changed.",
-    remedy=_REPORT,
+    remedy=REPORT,
 )
 _MISSING: Final = Held(
     reason=Hold.MISSING,
@@ -104,6 +96,55 @@ def hold_declared(builder: PlanBuilder, held: Held) -> None:
         builder.set_verdict(name, vmid, held)
 
 
+def hold_guest(builder: PlanBuilder, want: DesiredGuest) -> None:
+    """Hold a declared guest whose planning has raised an error, and keep its room."""
+    guest = builder.ownership.owned.get(want.replica)
+    builder.hold_unplanned(want.name, guest.vmid if guest is not None else None, GUEST_HOLD)
+    with builder.planning(want.name):
+        vmid, held = _vmid_and_hold(builder, want)
+        builder.hold_unplanned(want.name, vmid, merged(held, GUEST_HOLD) or held)
+    with builder.planning(want.name):
+        # The capacity has the guests that exist, and an action in flight reserves its own room.
+        if not in_flight.hold_if_busy(builder, want.name, want.replica) and guest is None:
+            _keep_room(builder, want)
+
+
+def _keep_room(builder: PlanBuilder, want: DesiredGuest) -> None:
+    """Reserve the memory and the space that a missing guest had on its node."""
+    gone = last_seen.vanished(builder).get(want.replica)
+    if gone is None:
+        return
+    node = gone.guest.node
+    memory = want.memory_bytes if want.power is Power.RUNNING else 0
+    builder.capacity.add_guest(node, want.service, memory)
+    if gone.guest.hardware is None:
+        return
+    for disk in gone.guest.hardware.disks:
+        name = StorageId(disk.volume.partition(":")[0])
+        if storage := builder.inputs.observed.storages.get((name, node)):
+            builder.capacity.reserve_space(storage, disk.size_bytes)
+
+
+def hold_orphan(
+    builder: PlanBuilder, name: GuestName, replica: ReplicaId, guest: ObservedGuest
+) -> None:
+    """Hold a removed or replaced guest whose planning has raised an error."""
+    builder.hold_unplanned(name, guest.vmid, GUEST_HOLD)
+    if replica not in builder.wanted and not guest.template:
+        builder.removed.add(name)  # The fuse must see the whole removal.
+    with builder.planning(name):
+        held = _orphan_hold(builder, replica, guest)
+        builder.hold_unplanned(name, guest.vmid, merged(held, GUEST_HOLD) or held)
+
+
+def keep_predecessor(
+    builder: PlanBuilder, name: GuestName, replica: ReplicaId, guest: ObservedGuest
+) -> None:
+    """Hold a replaced guest, because the guest in use is not planned."""
+    held = _orphan_hold(builder, replica, guest)
+    builder.set_verdict(name, guest.vmid, merged(held, GUEST_HOLD) or held)
+
+
 def _from_journal(inputs: PlanInput) -> dict[GuestName, SubjectVerdict]:
     """Return the declared guests with the VMIDs that the journal knows. This needs no rule."""
     oldest_first = sorted(inputs.history.last_known.values(), key=lambda known: known.generation)
@@ -132,11 +173,11 @@ def _hold_guests(builder: PlanBuilder) -> None:
             builder.set_verdict(want.name, guest.vmid, GUEST_HOLD)
     with bugs.contained(_step("missing guests")):
         for want in wants:
-            builder.set_verdict(want.name, *vmid_and_hold(builder, want))
+            builder.set_verdict(want.name, *_vmid_and_hold(builder, want))
     with bugs.contained(_step("removed and replaced guests")):
         for replica, guest in _orphans(builder):
             name = waiting_for_deletion.last_known_name(builder, guest, replica)
-            builder.set_verdict(name, guest.vmid, orphan_hold(builder, replica, guest))
+            builder.set_verdict(name, guest.vmid, _orphan_hold(builder, replica, guest))
     with bugs.contained(_step("temporary copies")):
         for replica, guest in sorted(builder.ownership.copies.items()):
             if purpose_of(replica[0]) is not Purpose.TEMPLATE:
@@ -153,7 +194,7 @@ def _hold_guests(builder: PlanBuilder) -> None:
         unreadable_guest.hold_replaced(builder)
 
 
-def vmid_and_hold(builder: PlanBuilder, want: DesiredGuest) -> tuple[VmId | None, Held]:
+def _vmid_and_hold(builder: PlanBuilder, want: DesiredGuest) -> tuple[VmId | None, Held]:
     """Return the VMID and the hold of a declared guest that is not planned."""
     guest = builder.ownership.owned.get(want.replica)
     if guest is not None and guest.template:
@@ -201,7 +242,7 @@ def _orphans(builder: PlanBuilder) -> Iterator[tuple[ReplicaId, ObservedGuest]]:
             yield replica, owners.successors[replica]
 
 
-def orphan_hold(builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest) -> Held:
+def _orphan_hold(builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest) -> Held:
     """Return the hold of a removed or replaced guest that is not planned."""
     if guest.template or not builder.inputs.observed.is_online(guest.node):
         return GUEST_HOLD

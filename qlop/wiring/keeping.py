@@ -41,7 +41,7 @@ def keeper_for(
         work=SlowWork(
             load=process.desired_in,
             patch=patch,
-            plan=lambda inputs: asyncio.to_thread(planner.plan, inputs),
+            plan=lambda inputs: asyncio.to_thread(planner.what_if, inputs),
         ),
         last=last,
         on_written=record,

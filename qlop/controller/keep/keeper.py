@@ -282,6 +282,8 @@ class Keeper:
             why = "No key can say this value, so qlop would have to ignore the field from now on."
             return replace(patch, problem=why)
         after = await self.work.plan(replace(inputs, desired=edited))
+        if after.unplanned - before.unplanned:
+            return replace(patch, problem="A bug in qlop keeps it from planning this edit.")
         if more := [*dict.fromkeys(commit.consequences(patch.guest, before, after))]:
             return replace(patch, problem=f"qlop would then {first_names(more, 3)}.")
         return patch

@@ -28,7 +28,7 @@ def foresee(inputs: PlanInput, orders: Sequence[Order]) -> Foresight:
     """
     sent = {one.intended.action for one in inputs.history.all_in_flight}
     inputs = _after_short_waits(inputs)
-    plan = planner.plan(inputs)
+    plan = planner.what_if(inputs)
     expected = _tripped_by(orders, inputs, plan) if orders else expected_fuses(inputs, plan)
     return Foresight(
         requests=tuple(one for one in plan.awaiting_approval if one.id not in sent),
@@ -62,7 +62,7 @@ def _tripped_by(orders: Sequence[Order], inputs: PlanInput, plan: Plan) -> tuple
     known = {fuse.fingerprint for fuse in plan.fuses}
     return tuple(
         fuse
-        for fuse in planner.plan(replace(inputs, orders=given)).fuses
+        for fuse in planner.what_if(replace(inputs, orders=given)).fuses
         if fuse.fingerprint not in known and not fuse.is_old_state
     )
 

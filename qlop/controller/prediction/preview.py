@@ -17,6 +17,7 @@ from qlop.controller.order_watch import OrderWatch
 from qlop.controller.prediction import clone_wait, foresight
 from qlop.controller.prediction.comparison import compared
 from qlop.controller.prediction.lookahead import Lookahead, has_future, look_ahead
+from qlop.model import bugs
 from qlop.model.desired.state import Desired
 from qlop.model.history.downtime import usual_downtimes
 from qlop.model.history.past import Past
@@ -68,7 +69,9 @@ async def beside_cycles(
         planning = planned(
             manifests, runner.last, past, ids, orders=orders, review=review, read=also_read
         )
-        return await asyncio.to_thread(asyncio.run, planning)  # Cycles and requests continue.
+        # An error fails the preview, so that no pipeline passes. It is no bug of a real guest.
+        with bugs.handled_by(None):
+            return await asyncio.to_thread(asyncio.run, planning)  # Cycles and requests continue.
 
     before, asked = runner.reads.for_previews, NONE
     rounds = 0 if review is Review.NONE else READ_ROUNDS

@@ -70,6 +70,14 @@ def rehearse(inputs: PlanInput, cycle: Plan | None) -> RehearsalSteps:
     rows: dict[VmId, Comeback] = {}
     for node in sorted(filter(inputs.observed.is_online, nodes)):
         rows |= yield from _of_node(without_node.after_failure(inputs, node), cycle, node)
+    return rows if cycle is None else _with_bugs(rows, cycle)
+
+
+def _with_bugs(rows: dict[VmId, Comeback], cycle: Plan) -> dict[VmId, Comeback]:
+    """Return the rows, in which no guest comes back by qlop while a bug holds it."""
+    for vmid, row in rows.items():
+        if row.name in cycle.unplanned and row.hold is None:
+            rows[vmid] = row.needing("A bug in qlop keeps it from planning this guest.")
     return rows
 
 

@@ -377,6 +377,8 @@ class Plan:
     """The guests that people have shut down on purpose, each with the end of its suspension."""
     deleted_by_hand: frozenset[GuestName] = field(default=frozenset(), repr=False)
     """The guests that people have stopped and deleted, and that nobody has ordered back."""
+    unplanned: frozenset[GuestName] = field(default=frozenset(), repr=False)
+    """The guests that are held because their planning has raised an error."""
     built_at: Mapping[ObjectId, datetime] = field(default_factory=dict)
     """When the current version of each template was built."""
     unmanaged: tuple[Unmanaged, ...] = ()

@@ -31,7 +31,12 @@ from qlop.rules.reverts import recording
 def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
     """Plan the owner marks of guests that a person has identified; return the other guests."""
     claims = {order.replica: order for order in builder.orders.claims.values()}
-    return [want for want in missing if not _plan_guest(builder, want, claims.get(want.replica))]
+    others = []
+    for want in missing:
+        with builder.planning(want.name):
+            if not _plan_guest(builder, want, claims.get(want.replica)):
+                others.append(want)
+    return others
 
 
 def _plan_guest(builder: PlanBuilder, want: DesiredGuest, order: Claim | None) -> bool:

@@ -52,14 +52,19 @@ def add_to_records(builder: PlanBuilder) -> None:
         want = builder.inputs.desired.guests[record.name]
         if record.values is None or not want.change_policy.asks_by_hand:
             continue
-        texts = {
-            part.value: text
-            for part, declared in _declared(builder, want).items()
-            if declared
-            if (text := builder.surroundings.get((vmid, part.value), recall(builder, vmid, part)))
-        }
-        if texts:
-            builder.watched[vmid] = replace(record, values={**record.values, **texts})
+        with builder.planning(want.name):
+            texts = {
+                part.value: text
+                for part, declared in _declared(builder, want).items()
+                if declared
+                if (
+                    text := builder.surroundings.get(
+                        (vmid, part.value), recall(builder, vmid, part)
+                    )
+                )
+            }
+            if texts:
+                builder.watched[vmid] = replace(record, values={**record.values, **texts})
 
 
 def _declared(builder: PlanBuilder, want: DesiredGuest) -> Mapping[Part, object]:

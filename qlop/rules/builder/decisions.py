@@ -28,6 +28,7 @@ from qlop.model.plan.plan import (
 )
 from qlop.model.verdict import Act, Converged, Held, SubjectVerdict, Verdict, held_in, merged
 from qlop.rules.builder import backoff
+from qlop.rules.builder.guest_errors import GuestBlock, GuestErrors
 from qlop.rules.builder.plan_facts import PlanFacts
 from qlop.rules.builder.proposal import Proposal, in_sequence, with_movable_drive
 
@@ -47,8 +48,11 @@ class Phase(Enum):
 class Decisions(PlanFacts):
     """What the rules have decided so far."""
 
-    def __init__(self, inputs: PlanInput) -> None:
+    def __init__(self, inputs: PlanInput, errors: GuestErrors | None = None) -> None:
         super().__init__(inputs)
+        self._errors = errors
+        self.unplanned = errors.unplanned if errors is not None else frozenset[GuestName]()
+        """The guests whose planning raises an error. Only ``hold_unplanned`` gives them a verdict."""
         self.phase = Phase.PROPOSE
         self._actions: dict[GuestName, tuple[PlannedAction, ...]] = {}
         self._object_actions: dict[ObjectId, PlannedObject] = {}
@@ -70,6 +74,14 @@ class Decisions(PlanFacts):
         """The actions that have failed before, and that a rule still wants."""
         self._reconsider_at: datetime | None = None
 
+    def planning(self, subject: GuestName) -> GuestBlock:
+        """Return the block for the work on one guest. An error in it holds only this guest."""
+        return GuestBlock(None if self.phase is Phase.GATE else self._errors, subject)
+
+    def hold_unplanned(self, subject: GuestName, vmid: VmId | None, held: Held) -> None:
+        """Set the verdict on a guest of ``unplanned``. No rule can change it, or add an action."""
+        self._verdicts[subject] = SubjectVerdict(subject=subject, vmid=vmid, verdict=held)
+
     def set_verdict(
         self,
         subject: GuestName,
@@ -78,6 +90,8 @@ class Decisions(PlanFacts):
         warnings: tuple[str, ...] = (),
     ) -> None:
         """Set the verdict on a guest, and remove its actions."""
+        if subject in self.unplanned:
+            return
         self._actions.pop(subject, None)
         self._verdicts[subject] = SubjectVerdict(
             subject=subject, vmid=vmid, verdict=verdict, warnings=warnings
@@ -91,6 +105,8 @@ class Decisions(PlanFacts):
         proposal: Proposal,
     ) -> None:
         """Add the proposed actions on a guest, up to the first one that must wait."""
+        if subject in self.unplanned:
+            return
         service = self.inputs.desired.services.get(replica[0])
         steps = tuple(with_movable_drive(step, self.inputs.observed) for step in proposal.steps)
         chain = in_sequence(steps, *replica, service.fingerprint if service is not None else "")
@@ -150,6 +166,8 @@ class Decisions(PlanFacts):
 
     def request(self, planned: Planned) -> None:
         """Ask people for the approval of an action."""
+        if planned.action.subject in self.unplanned:
+            return
         self._requests[planned.id] = planned
         if planned.id in self.inputs.history.failures:
             self.failed.add(planned.id)
@@ -167,6 +185,7 @@ class Decisions(PlanFacts):
 
     def _assert_allowed(self, chain: Iterable[PlannedAction]) -> None:
         for planned in chain:
+            assert planned.action.subject not in self.unplanned, "the guest is not planned"
             is_quiet = not takes_down(planned.action, planned.impact)
             is_allowed = self.phase is not Phase.GATE and (
                 is_quiet or self.phase is not Phase.DESCRIBE
@@ -243,6 +262,8 @@ class Decisions(PlanFacts):
             self._reconsider_at = at
 
     def _amend(self, subject: GuestName, verdict: Verdict) -> None:
+        if subject in self.unplanned:
+            return
         self._verdicts[subject] = replace(self._verdicts[subject], verdict=verdict)
 
     def backoff_hold(self, action: ActionId) -> Held | None:

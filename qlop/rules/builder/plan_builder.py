@@ -42,6 +42,7 @@ from qlop.model.times.windows import Window, is_open, next_change
 from qlop.model.verdict import Held
 from qlop.rules.builder.capacity import Capacity, arriving_clones
 from qlop.rules.builder.decisions import Decisions
+from qlop.rules.builder.guest_errors import GuestErrors
 
 NeededFiles = dict[ObjectId, tuple[DesiredImage, NodeName, Held | None]]
 """The files from which the plan makes guests, and why one can't be fetched."""
@@ -50,8 +51,8 @@ NeededFiles = dict[ObjectId, tuple[DesiredImage, NodeName, Held | None]]
 class PlanBuilder(Decisions):
     """The plan so far, with everything that the rules know about the cluster."""
 
-    def __init__(self, inputs: PlanInput) -> None:
-        super().__init__(inputs)
+    def __init__(self, inputs: PlanInput, errors: GuestErrors | None = None) -> None:
+        super().__init__(inputs, errors)
         self.renamed: Mapping[GuestName, Held] = {}
         """Missing guests that may exist under an old name, and why they are not created."""
         self.waiting_writes: dict[GuestName, tuple[ProposedAction, ...]] = {}
@@ -221,6 +222,7 @@ class PlanBuilder(Decisions):
             ),
             verdicts=self._verdicts,
             object_verdicts=self._object_verdicts,
+            unplanned=self.unplanned,
             unmanaged=unmanaged,
             unknown=unknown,
             trial_results=tuple(self.trial_results),

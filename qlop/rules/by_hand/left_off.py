@@ -30,16 +30,21 @@ def find(builder: PlanBuilder) -> dict[GuestName, datetime | None]:
         guest = inputs.observed.guests.get(verdict.vmid) if verdict and verdict.vmid else None
         if guest is None or want.power is not Power.RUNNING:
             continue
-        off = why_off(builder, guest) if guest.power is not Power.RUNNING else Off(Cause.UNKNOWN)
-        is_off = off.cause is Cause.PERSON and _is_undecided(builder, guest)
-        is_off = is_off or started_again.is_starting(builder, guest)
-        until = suspended_until(builder, want, guest)
-        if until is not None and (is_off or off.is_settling or _is_shutting_down(builder, guest)):
-            found[want.name] = until
-        elif builder.orders.freezes or want.change_policy.asks_by_hand:
-            is_planned = off.is_settling or (is_off and not off.was_failing)
-            if is_planned:
-                found[want.name] = None
+        with builder.planning(want.name):
+            off = (
+                why_off(builder, guest) if guest.power is not Power.RUNNING else Off(Cause.UNKNOWN)
+            )
+            is_off = off.cause is Cause.PERSON and _is_undecided(builder, guest)
+            is_off = is_off or started_again.is_starting(builder, guest)
+            until = suspended_until(builder, want, guest)
+            if until is not None and (
+                is_off or off.is_settling or _is_shutting_down(builder, guest)
+            ):
+                found[want.name] = until
+            elif builder.orders.freezes or want.change_policy.asks_by_hand:
+                is_planned = off.is_settling or (is_off and not off.was_failing)
+                if is_planned:
+                    found[want.name] = None
     return found
 
 

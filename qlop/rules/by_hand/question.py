@@ -134,15 +134,19 @@ def ask(builder: PlanBuilder) -> None:
         )
         builder.reword_hold(name, held_in(builder.verdicts[name].verdict) or held)
     for vmid, found in builder.watched.items():
-        if found.changes or found.name in builder.inputs.writing.left_out:
-            want, guest = builder.inputs.desired.guests[found.name], builder.inputs.observed.guests
-            want = unnamed.as_named(want, guest[vmid], found)
-            live = Fields(want, guest[vmid], config_of(guest[vmid]))
-            is_answered = _is_answered(builder, live, found)
-            choice = keeping.decide(builder, live, found, is_answered=is_answered)
-            builder.keeping[found.name] = choice
-            if builder.undecided.get(found.name) and not choice.is_automatic:
-                _ask(builder, live, found)
+        with builder.planning(found.name):
+            if found.changes or found.name in builder.inputs.writing.left_out:
+                want, guest = (
+                    builder.inputs.desired.guests[found.name],
+                    builder.inputs.observed.guests,
+                )
+                want = unnamed.as_named(want, guest[vmid], found)
+                live = Fields(want, guest[vmid], config_of(guest[vmid]))
+                is_answered = _is_answered(builder, live, found)
+                choice = keeping.decide(builder, live, found, is_answered=is_answered)
+                builder.keeping[found.name] = choice
+                if builder.undecided.get(found.name) and not choice.is_automatic:
+                    _ask(builder, live, found)
 
 
 def _is_answered(builder: PlanBuilder, live: Fields, found: Watched) -> bool:

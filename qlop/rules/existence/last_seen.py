@@ -189,7 +189,7 @@ def changes(builder: PlanBuilder) -> GuestsSeen | None:
             known
             for vmid, guest in sorted(observed.items())
             if vmid not in in_flight
-            and (known := record_of(builder, guest, replicas.get(vmid))) is not None
+            and (known := _contained_record(builder, guest, replicas.get(vmid))) is not None
             and known != history.last_known.get(vmid)
         ),
         gone=tuple(sorted(history.last_known.keys() - observed.keys() - in_flight)),
@@ -213,6 +213,18 @@ def _in_flight(builder: PlanBuilder) -> frozenset[VmId]:
     actions = builder.inputs.history.inflight.values()
     touched = frozenset(vmid for action in actions for vmid in action.intended.touches)
     return touched.union(restore_by_hand.running(builder))
+
+
+def _contained_record(
+    builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId | None
+) -> KnownGuest | None:
+    """Return ``record_of``. After an error for a declared guest, its last entry stays."""
+    want = builder.wanted.get(replica) if replica is not None else None
+    if want is None:
+        return record_of(builder, guest, replica)
+    with builder.planning(want.name):
+        return record_of(builder, guest, replica)
+    return None
 
 
 def record_of(

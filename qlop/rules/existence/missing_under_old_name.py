@@ -15,8 +15,12 @@ def creation_holds(
     builder: PlanBuilder, missing: Sequence[DesiredGuest]
 ) -> Mapping[GuestName, Held]:
     """Return the holds of new guests that look like a missing guest of a removed service."""
-    found = ((want, lookalike(builder, want)) for want in missing)
-    return {want.name: _maybe_renamed(builder, want, gone.guest) for want, gone in found if gone}
+    holds = {}
+    for want in missing:
+        with builder.planning(want.name):
+            if gone := lookalike(builder, want):
+                holds[want.name] = _maybe_renamed(builder, want, gone.guest)
+    return holds
 
 
 def lookalike(builder: PlanBuilder, want: DesiredGuest) -> VanishedGuest | None:

@@ -445,4 +445,5 @@ def ask_for_proofs(builder: PlanBuilder) -> None:
     desired = builder.inputs.desired
     for want in desired.guests.values():
         if desired.services[want.service].backup is not None:
-            OwnBackups(builder, want).ask_for_proof()
+            with builder.planning(want.name):
+                OwnBackups(builder, want).ask_for_proof()

@@ -25,6 +25,7 @@ from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import removed_guest_name
+from qlop.rules.existence import last_seen
 from qlop.rules.gates import guest_copies
 from qlop.rules.ownership import ownership
 
@@ -73,17 +74,19 @@ def hold_conflicts(builder: PlanBuilder) -> None:
         return
     users, never_read = _users(builder)
     users = _reserved(builder) | users
+    kept = _of_unplanned(builder)
     for subject, use in sorted(uses.items()):
         planned = builder.actions[subject][0]
         replica = (planned.service, planned.index)
+        taken = kept | users if kept and use.is_new else users
         conflicts = (
             claim
             for claim in sorted(use.claims)
-            if claim in users and users[claim].owner != replica
+            if claim in taken and taken[claim].owner != replica
         )
         conflict = min(conflicts, key=lambda claim: claim in use.replaced, default=None)
         if conflict is not None:
-            held = _conflict_hold(use, conflict, users[conflict])
+            held = _conflict_hold(use, conflict, taken[conflict])
             builder.hold_from(subject, use.action, held)
         elif never_read and use.is_new:
             builder.hold_from(subject, use.action, _unread_hold(use, never_read))
@@ -204,6 +207,25 @@ def guest_text(
         return f"{guest.name or 'a guest'} ({place}, not managed by qlop)"
     names = names or {verdict.vmid: subject for subject, verdict in builder.verdicts.items()}
     return f"{names.get(guest.vmid, removed_guest_name(*replica))} ({place})"
+
+
+def _of_unplanned(builder: PlanBuilder) -> dict[AddressClaim, _User]:
+    """Return the addresses of the guests that a bug holds, also of stopped and missing ones."""
+    found: dict[AddressClaim, _User] = {}
+    for name in sorted(builder.unplanned & builder.inputs.desired.guests.keys()):
+        want = builder.inputs.desired.guests[name]
+        claims: tuple[AddressClaim, ...] = ()
+        if guest := builder.ownership.owned.get(want.replica):
+            claims = tuple(guest_addresses.known_addresses(want, guest))
+        elif gone := last_seen.vanished(builder).get(want.replica):
+            claims = gone.guest.claims
+        user = _User(
+            owner=want.replica,
+            text=f"{name}, which a bug in qlop keeps from being planned",
+            remedy=f"Choose another address, or see `qlop explain {name}`.",
+        )
+        found |= dict.fromkeys(claims, user)
+    return found
 
 
 def _reserved(builder: PlanBuilder) -> dict[AddressClaim, _User]:

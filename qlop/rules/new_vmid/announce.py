@@ -23,11 +23,13 @@ def add_hints(builder: PlanBuilder) -> None:
     """Add them to the planned actions, and to those that wait for an approval."""
     wanted = builder.inputs.desired.guests
     for name, chain in [*builder.actions.items()]:
-        if name in wanted:
-            builder.annotate(name, _with_hints(builder, wanted[name], chain))
+        with builder.planning(name):
+            if name in wanted:
+                builder.annotate(name, _with_hints(builder, wanted[name], chain))
     for planned in [*builder.awaiting_approval.values()]:
         if isinstance(planned, PlannedAction) and planned.action.subject in wanted:
-            builder.request(*_with_hints(builder, wanted[planned.action.subject], [planned]))
+            with builder.planning(planned.action.subject):
+                builder.request(*_with_hints(builder, wanted[planned.action.subject], [planned]))
 
 
 def last_vmid(builder: PlanBuilder, want: DesiredGuest) -> VmId | None:

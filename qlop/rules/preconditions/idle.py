@@ -22,6 +22,8 @@ def idle_guest(
     guest = builder.ownership.owned.get(want.replica)
     if guest is None or want.name in builder.actions or want.replica in builder.in_flight:
         return None
+    if want.name in builder.unplanned:
+        return None
     held = held_in(builder.verdicts[want.name].verdict)
     if held is not None and (
         held.reason in stops

@@ -36,17 +36,18 @@ def hold_unprotected(builder: PlanBuilder) -> None:
         want, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
         if want is None or guest is None:
             continue
-        known = builder.inputs.history.last_known.get(guest.vmid)
-        if known is None or not isinstance(order, Restore) or order.replaces is not None:
-            continue
-        declared = builder.inputs.desired.services[want.service].survive
-        gaps: list[_Gap] = []
-        if known.is_in_ha and not (declared and declared.ha):
-            gaps += _ha(builder, want, guest, known)
-        if known.replications and not (declared and declared.replication):
-            gaps += _replication(builder, guest, known)
-        if gaps and isinstance(builder.verdicts[want.name].verdict, Converged):
-            builder.hold(want.name, _hold(gaps, order))
+        with builder.planning(want.name):
+            known = builder.inputs.history.last_known.get(guest.vmid)
+            if known is None or not isinstance(order, Restore) or order.replaces is not None:
+                continue
+            declared = builder.inputs.desired.services[want.service].survive
+            gaps: list[_Gap] = []
+            if known.is_in_ha and not (declared and declared.ha):
+                gaps += _ha(builder, want, guest, known)
+            if known.replications and not (declared and declared.replication):
+                gaps += _replication(builder, guest, known)
+            if gaps and isinstance(builder.verdicts[want.name].verdict, Converged):
+                builder.hold(want.name, _hold(gaps, order))
 
 
 def _hold(gaps: Sequence[_Gap], order: Restore) -> Held:

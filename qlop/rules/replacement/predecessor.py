@@ -114,11 +114,12 @@ def hold_unhealthy(builder: PlanBuilder) -> None:
         want = builder.inputs.desired.guests.get(name)
         if want is None or not isinstance(found.verdict, Converged):
             continue
-        old = previous(builder.ownership, want.replica)
-        if old is not None and want.power is Power.RUNNING:
-            condition, why = readiness_of(builder, want)
-            if condition is Condition.UNHEALTHY:
-                builder.hold(name, _unhealthy_hold(builder, want, old, why))
+        with builder.planning(name):
+            old = previous(builder.ownership, want.replica)
+            if old is not None and want.power is Power.RUNNING:
+                condition, why = readiness_of(builder, want)
+                if condition is Condition.UNHEALTHY:
+                    builder.hold(name, _unhealthy_hold(builder, want, old, why))
 
 
 def _unhealthy_hold(

@@ -40,7 +40,12 @@ _ELSEWHERE = "If the storage is full, repeat the restore with `--storage STORAGE
 
 def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
     """Plan the ordered restores of missing guests; return the other guests."""
-    return [want for want in missing if not _plan_guest(builder, want)]
+    others = []
+    for want in missing:
+        with builder.planning(want.name):
+            if not _plan_guest(builder, want):
+                others.append(want)
+    return others
 
 
 def _plan_guest(builder: PlanBuilder, want: DesiredGuest) -> bool:

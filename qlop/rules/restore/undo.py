@@ -33,17 +33,18 @@ def plan_returns(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[
     """Plan the ordered returns from missing guests to their predecessors; return the others."""
     others = []
     for want in missing:
-        previous = DiskData(builder, want).fallback()
-        order = missing_guest.recreation(builder, want) if previous is not None else None
-        if previous is None or order is None:
-            others.append(want)
-            continue
-        held = create_guest.existence_hold(builder, want, 0) or availability.why_unavailable(
-            builder, want.name, previous
-        )
-        reason = f"{order.by} ordered to continue with guest {previous.vmid}"
-        steps = () if held else (handover.begin_turn(builder, want, previous, reason),)
-        builder.add_actions(want.name, None, want.replica, Proposal(steps=steps, held=held))
+        with builder.planning(want.name):
+            previous = DiskData(builder, want).fallback()
+            order = missing_guest.recreation(builder, want) if previous is not None else None
+            if previous is None or order is None:
+                others.append(want)
+                continue
+            held = create_guest.existence_hold(builder, want, 0) or availability.why_unavailable(
+                builder, want.name, previous
+            )
+            reason = f"{order.by} ordered to continue with guest {previous.vmid}"
+            steps = () if held else (handover.begin_turn(builder, want, previous, reason),)
+            builder.add_actions(want.name, None, want.replica, Proposal(steps=steps, held=held))
     return others
 
 

@@ -170,6 +170,8 @@ async def run_cycles(
     for error in await own_cycles.run_until_error(parts, is_over):
         result.errors.append(f"{type(error).__name__}: {error}")
         result.state = ApplyState.FAILED
+    if result.last is not None and result.last.plan is not None and result.last.plan.unplanned:
+        result.state = ApplyState.FAILED
     if plan_filter is not None:
         result.left_out = [*plan_filter.left_out.values()]
     return result

@@ -44,20 +44,21 @@ _POWER_TASKS = frozenset({"qmstart", "qmstop", "qmshutdown", "vzstart", "vzstop"
 
 def plan_last_backups(builder: PlanBuilder) -> None:
     """Add the last backup of each guest that is kept after its end."""
-    for name in sorted(builder.orphans):
+    for name in sorted(builder.orphans - builder.unplanned):
         found = builder.verdicts.get(name)
         if found is None or found.vmid is None or not isinstance(found.verdict, Held):
             continue
         guest, held = builder.inputs.observed.guests.get(found.vmid), found.verdict
         if guest is None or held.reason not in _KEPT:
             continue  # The verdict of an action in flight may name a guest that does not exist.
-        if guest.power is Power.STOPPED and job_guests.is_out_of_use(builder, guest.vmid):
-            replica = builder.replicas[guest.vmid]
-            proposal = _last_backup(builder, name, replica, guest)
-            if proposal.steps:
-                builder.add_actions(name, guest.vmid, replica, replace(proposal, held=held))
-            elif proposal.held is not None:
-                builder.warn(name, f"{proposal.held.message} {proposal.held.remedy}")
+        with builder.planning(name):
+            if guest.power is Power.STOPPED and job_guests.is_out_of_use(builder, guest.vmid):
+                replica = builder.replicas[guest.vmid]
+                proposal = _last_backup(builder, name, replica, guest)
+                if proposal.steps:
+                    builder.add_actions(name, guest.vmid, replica, replace(proposal, held=held))
+                elif proposal.held is not None:
+                    builder.warn(name, f"{proposal.held.message} {proposal.held.remedy}")
 
 
 def _last_backup(

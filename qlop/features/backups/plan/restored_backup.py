@@ -33,16 +33,17 @@ def protect_before_swaps(builder: PlanBuilder) -> None:
         want, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
         if want is None or guest is None or not isinstance(order, Restore):
             continue
-        first = builder.actions.get(want.name, ())[:1]
-        is_due = first and isinstance(first[0].action, RestoreGuest)
-        if not is_due or not _may_be_saved(builder, guest.vmid):
-            continue
-        builder.ask(Questions(archives=True))
-        for backup in successions.archives_of(builder, guest.vmid):
-            if backup.volume == order.volume and not backup.is_protected:
-                step = _step(want, guest, backup, _AT_RISK.format(guest.vmid))
-                if action_id(step.action) not in builder.inputs.history.failures:
-                    builder.put_first(*in_sequence([step], *replica))
+        with builder.planning(want.name):
+            first = builder.actions.get(want.name, ())[:1]
+            is_due = first and isinstance(first[0].action, RestoreGuest)
+            if not is_due or not _may_be_saved(builder, guest.vmid):
+                continue
+            builder.ask(Questions(archives=True))
+            for backup in successions.archives_of(builder, guest.vmid):
+                if backup.volume == order.volume and not backup.is_protected:
+                    step = _step(want, guest, backup, _AT_RISK.format(guest.vmid))
+                    if action_id(step.action) not in builder.inputs.history.failures:
+                        builder.put_first(*in_sequence([step], *replica))
 
 
 def plan_protection(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Proposal:

@@ -3,7 +3,7 @@
 They wait for no change that is held, and one that fails delays none of the others.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
 from qlop.features.backups.plan import (
     after_takeover,
@@ -36,28 +36,33 @@ def plan_copies(builder: PlanBuilder) -> list[GuestName]:
     """Add the snapshots and backups of idle guests. Return the guests that have other actions."""
     busy = [name for name in builder.actions if name in builder.inputs.desired.guests]
     for want, guest in _idle(builder, builder.inputs.desired.guests):
-        if steps := _due(builder, want, guest):
-            builder.add_care(want, steps)
+        with builder.planning(want.name):
+            if steps := _due(builder, want, guest):
+                builder.add_care(want, steps)
     return busy
 
 
 def plan_left_over(builder: PlanBuilder, names: Iterable[GuestName]) -> None:
     """Add them for these guests, if their other actions were held since. No gate follows."""
     for want, guest in _idle(builder, names):
-        if suspend.hold_of_guest(builder.orders, want, (guest.node,)) is None:
-            steps = _due(builder, want, guest)
-            if steps and not any(takes_down(one.action, one.impact) for one in steps):
-                builder.add_care(want, steps)
+        with builder.planning(want.name):
+            if suspend.hold_of_guest(builder.orders, want, (guest.node,)) is None:
+                steps = _due(builder, want, guest)
+                if steps and not any(takes_down(one.action, one.impact) for one in steps):
+                    builder.add_care(want, steps)
 
 
 def _idle(
     builder: PlanBuilder, names: Iterable[GuestName]
-) -> Iterator[tuple[DesiredGuest, ObservedGuest]]:
+) -> list[tuple[DesiredGuest, ObservedGuest]]:
+    idle = []
     for name in sorted(names):
         want = builder.inputs.desired.guests[name]
-        guest = idle_guest(builder, want)
-        if guest is not None and not _is_on_its_way_back(builder, want, guest):
-            yield want, guest
+        with builder.planning(name):
+            guest = idle_guest(builder, want)
+            if guest is not None and not _is_on_its_way_back(builder, want, guest):
+                idle.append((want, guest))
+    return idle
 
 
 def _is_on_its_way_back(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:

@@ -15,6 +15,7 @@ from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules import stranded_actions
+from qlop.rules.builder.guest_errors import GUEST_HOLD
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import migration, power, replication_targets, ways_to_move
 from qlop.rules.config import device_check
@@ -23,7 +24,14 @@ from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions import availability
 
 _UNCERTAIN = frozenset(
-    {Hold.VERIFYING, Hold.HALF_MADE, Hold.MISSING, Hold.IDENTITY_MISMATCH, Hold.JOURNAL_INCOMPLETE}
+    {
+        Hold.VERIFYING,
+        Hold.HALF_MADE,
+        Hold.MISSING,
+        Hold.IDENTITY_MISMATCH,
+        Hold.JOURNAL_INCOMPLETE,
+        Hold.BUG,
+    }
 )
 """Holds of guests whose identity or last change is not certain."""
 
@@ -35,28 +43,34 @@ def examine(builder: PlanBuilder, moves: Sequence[Move]) -> None:
     """Hold the moves that are not possible now, and ask PVE about the others."""
     asked = []
     for move in moves:
-        move.start = downtime.replaceable_start(builder, move)
-        move.held = _state_hold(builder, move) or _plan_hold(builder, move)
-        if move.held is not None:
+        if move.name in builder.unplanned:
+            move.held = GUEST_HOLD
             continue
-        guest = move.guest
-        asked.append(ways_to_move.question(guest))
-        check = builder.inputs.observed.migrations.get(guest.vmid)
-        if isinstance(check, Unknown):
-            move.held = Held(
-                reason=Hold.CONFIG_UNREAD,
-                message=sentence(f"PVE did not say whether the guest can move: {check.reason}"),
-                remedy="Check that the node answers, and that the API token has VM.Migrate.",
-            )
-            continue
-        if isinstance(check, Known):
-            move.check = check.value
-        if held := replication_targets.unread_hold(builder, guest):
-            move.held = held
-            continue
-        move.not_live = _not_live(builder, move)
-        move.held = _hardware_hold(builder, move) or _interruption_hold(builder, move)
-        move.held = move.held or _first_copy_hold(builder, move)
+        with builder.planning(move.name):
+            move.start = downtime.replaceable_start(builder, move)
+            move.held = _state_hold(builder, move) or _plan_hold(builder, move)
+            if move.held is not None:
+                continue
+            guest = move.guest
+            asked.append(ways_to_move.question(guest))
+            check = builder.inputs.observed.migrations.get(guest.vmid)
+            if isinstance(check, Unknown):
+                move.held = Held(
+                    reason=Hold.CONFIG_UNREAD,
+                    message=sentence(
+                        f"PVE did not say whether the guest can move: {check.reason}"
+                    ),
+                    remedy="Check that the node answers, and that the API token has VM.Migrate.",
+                )
+                continue
+            if isinstance(check, Known):
+                move.check = check.value
+            if held := replication_targets.unread_hold(builder, guest):
+                move.held = held
+                continue
+            move.not_live = _not_live(builder, move)
+            move.held = _hardware_hold(builder, move) or _interruption_hold(builder, move)
+            move.held = move.held or _first_copy_hold(builder, move)
     builder.ask(Questions(migrations=frozenset(asked)))
 
 

@@ -52,7 +52,8 @@ def plan_moves(builder: PlanBuilder) -> list[Move]:
     )
     for move in moves:
         if move.held is None and move.target is not None:
-            _plan(builder, move, move.target)
+            with builder.planning(move.name):
+                _plan(builder, move, move.target)
     return moves
 
 
@@ -66,13 +67,14 @@ def _choose_targets(builder: PlanBuilder, moves: Sequence[Move]) -> None:
     """Give each guest a node. Guests that PVE HA or a person will move need room too."""
     room, demands = targets.free_capacity(builder), []
     for move in moves:
-        nodes = [node for node in room.memory if node == move.drain or not move.is_return]
-        demand = targets.demand_of(builder, move, nodes)
-        ordered = (one.targets.get(move.guest.vmid) for one in builder.orders.drains)
-        kept = {node: -1 for node in ordered if node and node in demand.nodes}
-        kept |= failed_ranks(builder, move, demand.nodes)
-        kept |= {node: -2 for node in demand.nodes if _is_approved(builder, move, node)}
-        demands.append(replace(demand, nodes={**demand.nodes, **kept}))
+        with builder.planning(move.name):
+            nodes = [node for node in room.memory if node == move.drain or not move.is_return]
+            demand = targets.demand_of(builder, move, nodes)
+            ordered = (one.targets.get(move.guest.vmid) for one in builder.orders.drains)
+            kept = {node: -1 for node in ordered if node and node in demand.nodes}
+            kept |= failed_ranks(builder, move, demand.nodes)
+            kept |= {node: -2 for node in demand.nodes if _is_approved(builder, move, node)}
+            demands.append(replace(demand, nodes={**demand.nodes, **kept}))
     placed = search.place(demands, room)
     for move in moves:
         move.target = placed.nodes.get(move.guest.vmid)

@@ -43,34 +43,46 @@ def plan_files(builder: PlanBuilder) -> Mapping[ObjectId, GuestName]:
     differing: dict[ObjectId, GuestName] = {}
     asked: set[FileLocation] = set()
     for want, guest in _guests_with_files(builder):
-        writes = []
-        earlier: Held | None = None
-        service = builder.inputs.desired.services[want.service]
-        tied = new_configuration.tied_to_config(builder.inputs, service, guest)
-        for file in _in_order(service.files, tied):
-            if file.index not in {None, want.index}:
-                continue
-            subject = file_subject(want.name, file.path).object_id
-            location = FileLocation(vmid=guest.vmid, node=guest.node, path=file.path)
-            asked.add(location)
-            result = _needs(builder, want, file, location)
-            if isinstance(result, WriteFile):
-                held = _obstacle(builder, file, earlier) or _windows_hold(builder, guest, result)
-                result = held or growth.file_hold(builder, want, guest, file.path) or result
-            if isinstance(result, WriteFile) and (config := tied.get(file.path)):
-                later = _needs(builder, want, config, replace(location, path=config.path))
-                if isinstance(later, Held):
-                    result = replace(later, message=f"Waiting for {config.path}. {later.message}")
-            if isinstance(result, Held) and file.is_generated and earlier is None:
-                earlier = replace(result, message=f"{file.path} comes first. {result.message}")
-            if isinstance(result, WriteFile):
-                writes.append(result)
-                differing[subject] = want.name
-            else:
-                builder.set_object_verdict(subject, result)
-        _add_writes(builder, want, guest, writes)
+        with builder.planning(want.name):
+            _plan_guest(builder, want, guest, differing, asked)
     builder.ask(Questions(guest_files=frozenset(asked)))
     return differing
+
+
+def _plan_guest(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    differing: dict[ObjectId, GuestName],
+    asked: set[FileLocation],
+) -> None:
+    """Plan the files of one guest, and add them to ``differing`` and ``asked``."""
+    writes = []
+    earlier: Held | None = None
+    service = builder.inputs.desired.services[want.service]
+    tied = new_configuration.tied_to_config(builder.inputs, service, guest)
+    for file in _in_order(service.files, tied):
+        if file.index not in {None, want.index}:
+            continue
+        subject = file_subject(want.name, file.path).object_id
+        location = FileLocation(vmid=guest.vmid, node=guest.node, path=file.path)
+        asked.add(location)
+        result = _needs(builder, want, file, location)
+        if isinstance(result, WriteFile):
+            held = _obstacle(builder, file, earlier) or _windows_hold(builder, guest, result)
+            result = held or growth.file_hold(builder, want, guest, file.path) or result
+        if isinstance(result, WriteFile) and (config := tied.get(file.path)):
+            later = _needs(builder, want, config, replace(location, path=config.path))
+            if isinstance(later, Held):
+                result = replace(later, message=f"Waiting for {config.path}. {later.message}")
+        if isinstance(result, Held) and file.is_generated and earlier is None:
+            earlier = replace(result, message=f"{file.path} comes first. {result.message}")
+        if isinstance(result, WriteFile):
+            writes.append(result)
+            differing[subject] = want.name
+        else:
+            builder.set_object_verdict(subject, result)
+    _add_writes(builder, want, guest, writes)
 
 
 def conclude(builder: PlanBuilder, differing: Mapping[ObjectId, GuestName]) -> None:

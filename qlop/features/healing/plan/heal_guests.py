@@ -76,20 +76,21 @@ def heal_guests(builder: PlanBuilder) -> None:
     being_healed = _being_healed(builder, found)
     for unhealthy in found:
         assert failures is not None, "there is an unhealthy guest"
-        held = _step_or_reason(builder, unhealthy, failures, being_healed)
-        if isinstance(held, Held):
-            _hold_guest(builder, unhealthy, held)
-        elif paused := _pause(builder, unhealthy, held):
-            _hold_guest(builder, unhealthy, paused)
-        elif not _still_fails(builder, unhealthy, held):
-            again = "it may have recovered, so qlop first checks it again"
-            _hold_guest(builder, unhealthy, _waiting(unhealthy, again))
-        elif unhealthy.mode is HealingMode.OBSERVE:
-            _note_due(builder, unhealthy, held)
-        else:
-            step = healing_action(unhealthy.want, unhealthy.guest, unhealthy.health, held)
-            builder.add_care(unhealthy.want, [step])
-            being_healed = unhealthy.want.name
+        with builder.planning(unhealthy.want.name):
+            held = _step_or_reason(builder, unhealthy, failures, being_healed)
+            if isinstance(held, Held):
+                _hold_guest(builder, unhealthy, held)
+            elif paused := _pause(builder, unhealthy, held):
+                _hold_guest(builder, unhealthy, paused)
+            elif not _still_fails(builder, unhealthy, held):
+                again = "it may have recovered, so qlop first checks it again"
+                _hold_guest(builder, unhealthy, _waiting(unhealthy, again))
+            elif unhealthy.mode is HealingMode.OBSERVE:
+                _note_due(builder, unhealthy, held)
+            else:
+                step = healing_action(unhealthy.want, unhealthy.guest, unhealthy.health, held)
+                builder.add_care(unhealthy.want, [step])
+                being_healed = unhealthy.want.name
 
 
 def _pause(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep) -> Held | None:
@@ -125,15 +126,16 @@ def _note_recoveries(builder: PlanBuilder) -> None:
             and health.condition is Condition.HEALTHY
             and replica not in builder.in_flight
         ):
-            builder.journal_notes.append(
-                Recovered(
-                    at=inputs.now,
-                    subject=want.name,
-                    service=want.service,
-                    index=want.index,
-                    was_restarted=_was_restarted(builder, guest.vmid, case),
+            with builder.planning(want.name):
+                builder.journal_notes.append(
+                    Recovered(
+                        at=inputs.now,
+                        subject=want.name,
+                        service=want.service,
+                        index=want.index,
+                        was_restarted=_was_restarted(builder, guest.vmid, case),
+                    )
                 )
-            )
 
 
 def _was_restarted(builder: PlanBuilder, vmid: VmId, case: HealingCase) -> bool:
@@ -152,27 +154,30 @@ def _unhealthy_guests(builder: PlanBuilder) -> list[UnhealthyGuest]:
         if not service.healing:
             continue
         for name in service.guests:
-            want = inputs.desired.guests[name]
-            guest = idle_guest(builder, want)
-            health = inputs.observed.health.get(guest.vmid) if guest is not None else None
-            if guest is None or health is None or health.condition is not Condition.UNHEALTHY:
-                continue
-            failed = {
-                check.check for check in health.checks if check.condition is Condition.UNHEALTHY
-            }
-            rules = tuple(rule for rule in service.healing if rule.check in failed)
-            acting = tuple(rule for rule in rules if rule.mode is HealingMode.ACT)
-            rules = acting or rules
-            if not (rules and guest.power is want.power is Power.RUNNING):
-                continue
-            case = inputs.history.healing.get(want.replica)
-            steps = next_step.steps_in(case, rules[0].mode, health.since)
-            # The steps of a silent check come last.
-            others = tuple(rule for rule in rules if rule.check not in _silent_checks(health))
-            rules = others if next_step.next_step(others, steps) else rules
-            found.append(
-                UnhealthyGuest(want=want, guest=guest, health=health, rules=rules, steps=steps)
-            )
+            with builder.planning(name):
+                want = inputs.desired.guests[name]
+                guest = idle_guest(builder, want)
+                health = inputs.observed.health.get(guest.vmid) if guest is not None else None
+                if guest is None or health is None or health.condition is not Condition.UNHEALTHY:
+                    continue
+                failed = {
+                    check.check
+                    for check in health.checks
+                    if check.condition is Condition.UNHEALTHY
+                }
+                rules = tuple(rule for rule in service.healing if rule.check in failed)
+                acting = tuple(rule for rule in rules if rule.mode is HealingMode.ACT)
+                rules = acting or rules
+                if not (rules and guest.power is want.power is Power.RUNNING):
+                    continue
+                case = inputs.history.healing.get(want.replica)
+                steps = next_step.steps_in(case, rules[0].mode, health.since)
+                # The steps of a silent check come last.
+                others = tuple(rule for rule in rules if rule.check not in _silent_checks(health))
+                rules = others if next_step.next_step(others, steps) else rules
+                found.append(
+                    UnhealthyGuest(want=want, guest=guest, health=health, rules=rules, steps=steps)
+                )
     return found
 
 

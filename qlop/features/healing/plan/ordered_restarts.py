@@ -30,25 +30,31 @@ def plan_restarts(builder: PlanBuilder) -> None:
     """Add the ordered restarts. A change that is made now comes first."""
     for replica, order in sorted(builder.orders.restarts.items()):
         want = builder.wanted.get(replica)
-        guest = idle_guest(builder, want, STOPS_CARE) if want is not None else None
-        if (
-            want is None
-            or guest is None
-            or guest.vmid != order.vmid
-            or guest.power is not Power.RUNNING
-            or order.id in builder.inputs.history.restarted
-            or urgent_reset.why_lapsed(order, builder.inputs)
-            or _is_forgotten(builder, want, order)
-        ):
+        if want is None:
             continue
-        if order.is_urgent:
-            builder.replan_at(order.at + urgent_reset.RESET_WITHIN)
-        if order.reset and guest.kind is GuestKind.CONTAINER:
-            builder.hold_care(want.name, _no_reset(order))
-        elif not order.reset and slot_check.stops_reboot(builder, want, guest, config_of(guest)):
-            builder.warn(want.name, "The restart waits until that pending change is discarded.")
-        else:
-            builder.add_care(want, _steps(builder, want, guest, order))
+        with builder.planning(want.name):
+            guest = idle_guest(builder, want, STOPS_CARE)
+            if (
+                guest is None
+                or guest.vmid != order.vmid
+                or guest.power is not Power.RUNNING
+                or order.id in builder.inputs.history.restarted
+                or urgent_reset.why_lapsed(order, builder.inputs)
+                or _is_forgotten(builder, want, order)
+            ):
+                continue
+            if order.is_urgent:
+                builder.replan_at(order.at + urgent_reset.RESET_WITHIN)
+            if order.reset and guest.kind is GuestKind.CONTAINER:
+                builder.hold_care(want.name, _no_reset(order))
+            elif not order.reset and slot_check.stops_reboot(
+                builder, want, guest, config_of(guest)
+            ):
+                builder.warn(
+                    want.name, "The restart waits until that pending change is discarded."
+                )
+            else:
+                builder.add_care(want, _steps(builder, want, guest, order))
 
 
 def _steps(

@@ -19,6 +19,7 @@ from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Precondition, ProposedAction
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder.guest_errors import GUEST_HOLD
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_guest, removed_guest_name
 from qlop.rules.existence import interrupted_creation
@@ -44,27 +45,32 @@ def plan_wanted(
         if purpose_of(replica[0]) not in purposes:
             continue
         name = copy_name(builder, replica)
-        if in_flight.hold_if_busy(builder, name, replica):
+        if name in builder.unplanned:
+            guest = builder.ownership.copies.get(replica)
+            builder.hold_unplanned(name, guest.vmid if guest is not None else None, GUEST_HOLD)
             continue
-        guest = builder.ownership.copies.get(replica)
-        if guest is None and replica in unread:
-            owners = replace(builder.ownership, unread=(unread[replica],))
-            held = ownership.unread_hold(owners, "It may be the copy.")
-            builder.add_actions(name, None, replica, Proposal(held=held))
-            continue
-        if guest is None:
-            proposal = _missing(builder, replica, name, wanted.get(replica))
-            if proposal is not None:
-                builder.add_actions(name, None, replica, proposal)
-            continue
-        copy = ExistingCopy(
-            replica=replica,
-            name=name,
-            guest=guest,
-            wanted=wanted.get(replica),
-            run=builder.inputs.history.copies.get(replica),
-        )
-        builder.add_actions(name, guest.vmid, replica, existing_copy.next_step(builder, copy))
+        with builder.planning(name):
+            if in_flight.hold_if_busy(builder, name, replica):
+                continue
+            guest = builder.ownership.copies.get(replica)
+            if guest is None and replica in unread:
+                owners = replace(builder.ownership, unread=(unread[replica],))
+                held = ownership.unread_hold(owners, "It may be the copy.")
+                builder.add_actions(name, None, replica, Proposal(held=held))
+                continue
+            if guest is None:
+                proposal = _missing(builder, replica, name, wanted.get(replica))
+                if proposal is not None:
+                    builder.add_actions(name, None, replica, proposal)
+                continue
+            copy = ExistingCopy(
+                replica=replica,
+                name=name,
+                guest=guest,
+                wanted=wanted.get(replica),
+                run=builder.inputs.history.copies.get(replica),
+            )
+            builder.add_actions(name, guest.vmid, replica, existing_copy.next_step(builder, copy))
 
 
 def _unread(builder: PlanBuilder) -> dict[ReplicaId, ObservedGuest]:

@@ -103,9 +103,10 @@ def warn_of_unrestorable(builder: PlanBuilder) -> None:
             continue
         is_tested = want.service in tested
         if is_tested or desired.services[want.service].backup is not None:
-            of_tests = _test_warnings(builder, guest) if is_tested else ()
-            for text in (*_warnings(builder, want, guest), *of_tests):
-                builder.warn(want.name, text)
+            with builder.planning(want.name):
+                of_tests = _test_warnings(builder, guest) if is_tested else ()
+                for text in (*_warnings(builder, want, guest), *of_tests):
+                    builder.warn(want.name, text)
 
 
 def _test_warnings(builder: PlanBuilder, guest: ObservedGuest) -> Iterator[str]:

@@ -4,7 +4,7 @@
 drift, an unreadable record or a failure is reported, and the guest is still healed and changed.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 
 from qlop.features.software.plan import (
@@ -50,7 +50,7 @@ class SoftwarePlan:
         self.round = RoundPlan(builder)
         services = builder.inputs.desired.services
         names = sorted(name for name, one in services.items() if one.provision or one.os_updates)
-        self._services = [(services[name], [*_running(builder, services[name])]) for name in names]
+        self._services = [(services[name], _running(builder, services[name])) for name in names]
         mounting, inputs = builder.inputs.desired.mounting_services, builder.inputs
         growing = (
             one
@@ -75,7 +75,8 @@ class SoftwarePlan:
         builder.ask(Questions(guest_runs=frozenset(one.place for one in self._growing)))
         _mark_paths(builder)
         for one in everyone:
-            _hold_if_busy(builder, one)
+            with builder.planning(one.want.name):
+                _hold_if_busy(builder, one)
         for service, guests in self._services:
             if service.provision is not None:
                 _mark_creations(builder, service)
@@ -90,21 +91,24 @@ class SoftwarePlan:
         """Plan growth, checks and updates for guests that need nothing else, not even healing."""
         builder = self._builder
         for one in self._growing:
-            subject = _subject(SubjectKind.FILE_SYSTEMS, one)
-            if verdict := growth.plan_growth(builder, one):
-                builder.set_object_verdict(subject, verdict)
-            else:
-                self._due_growth[subject] = one.want.name
+            with builder.planning(one.want.name):
+                subject = _subject(SubjectKind.FILE_SYSTEMS, one)
+                if verdict := growth.plan_growth(builder, one):
+                    builder.set_object_verdict(subject, verdict)
+                else:
+                    self._due_growth[subject] = one.want.name
         for one, wanted in self._provisioned:
-            self._add_routine(
-                SubjectKind.PROVISION, one, provision.plan_check(builder, one, wanted)
-            )
+            with builder.planning(one.want.name):
+                self._add_routine(
+                    SubjectKind.PROVISION, one, provision.plan_check(builder, one, wanted)
+                )
         for service, guests in self._services:
             if service.os_updates is None or not guests:
                 continue
             failed = failed_runs.failures(builder, guests, RunKind.UPDATE)
             for one in guests:
-                self._plan_update(one, guests, failed)
+                with builder.planning(one.want.name):
+                    self._plan_update(one, guests, failed)
 
     def hold_blocked(self) -> None:
         """Hold the guests that wait for a run in another guest. This comes after the rollouts."""
@@ -126,36 +130,37 @@ class SoftwarePlan:
         unknown = provision.unknown_result(builder, guests)
         for one in guests:
             name, subject = one.want.name, _subject(SubjectKind.PROVISION, one)
-            # A guest with records runs Linux, whatever its OS type in PVE says.
-            if not one.runs and (held := linux_only.hold("provision", one.guest)):
-                builder.set_object_verdict(subject, held)
-                continue
-            reason = provision.reason_to_run(one, wanted, failed)
-            if one.unread and not one.is_new:
-                builder.set_object_verdict(subject, unreachable.unread_hold(builder, one))
-                continue
-            if not reason and not one.is_busy:
-                self._provisioned.append((one, wanted))
-                continue
-            if not one.is_busy and growth.awaits_mounts(builder, one):
-                builder.set_object_verdict(subject, growth.BEFORE_PROVISION)
-                continue
-            self._as_guest[subject] = name
-            if not _is_idle(builder, name):
-                continue
-            if one.unread:
-                builder.replan_at(builder.inputs.now)
-                builder.hold(name, unreachable.unread_hold(builder, one))
-            elif failed and name not in failed:
-                self._blocked[name] = failed_runs.hold_of_others(failed)
-            elif unknown is not None and not one.is_new and name not in failed:
-                self._blocked[name] = unknown
-            else:
-                self._add(
-                    one, provision.plan_run(builder, one, wanted, reason, failed.get(name, ""))
-                )
-            if one.is_new and (held := self._blocked.get(name) or self._waiting.get(name)):
-                builder.hold(name, held)  # A restart would not help a guest without software.
+            with builder.planning(name):
+                # A guest with records runs Linux, whatever its OS type in PVE says.
+                if not one.runs and (held := linux_only.hold("provision", one.guest)):
+                    builder.set_object_verdict(subject, held)
+                    continue
+                reason = provision.reason_to_run(one, wanted, failed)
+                if one.unread and not one.is_new:
+                    builder.set_object_verdict(subject, unreachable.unread_hold(builder, one))
+                    continue
+                if not reason and not one.is_busy:
+                    self._provisioned.append((one, wanted))
+                    continue
+                if not one.is_busy and growth.awaits_mounts(builder, one):
+                    builder.set_object_verdict(subject, growth.BEFORE_PROVISION)
+                    continue
+                self._as_guest[subject] = name
+                if not _is_idle(builder, name):
+                    continue
+                if one.unread:
+                    builder.replan_at(builder.inputs.now)
+                    builder.hold(name, unreachable.unread_hold(builder, one))
+                elif failed and name not in failed:
+                    self._blocked[name] = failed_runs.hold_of_others(failed)
+                elif unknown is not None and not one.is_new and name not in failed:
+                    self._blocked[name] = unknown
+                else:
+                    self._add(
+                        one, provision.plan_run(builder, one, wanted, reason, failed.get(name, ""))
+                    )
+                if one.is_new and (held := self._blocked.get(name) or self._waiting.get(name)):
+                    builder.hold(name, held)  # A restart would not help a guest without software.
 
     def _plan_update(
         self, one: RunGuest, guests: Sequence[RunGuest], failed: failed_runs.Failures
@@ -209,11 +214,17 @@ class SoftwarePlan:
             self._builder.add_care(one.want, proposal.steps)
 
 
-def _running(builder: PlanBuilder, service: DesiredService) -> Iterator[RunGuest]:
+def _running(builder: PlanBuilder, service: DesiredService) -> list[RunGuest]:
+    running = []
+    found = []
     for name in service.guests:
         want = builder.inputs.desired.guests[name]
         if (guest := builder.running_guest(want)) and not is_pending(config_of(guest)):
-            yield run_guest(builder, want, guest)
+            running.append(name)
+            with builder.planning(name):
+                found.append(run_guest(builder, want, guest))
+    # A run may have failed on a guest that a bug hides. The other replicas must not get it.
+    return found if len(found) == len(running) else []
 
 
 def _ask_for_records(builder: PlanBuilder, guests: Sequence[RunGuest]) -> None:

@@ -29,6 +29,7 @@ from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind, parse_subjec
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.rules.around import objects as by_hand
 from qlop.rules.around.surroundings import Part
+from qlop.rules.builder.guest_errors import GUEST_HOLD
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.failback import old_disks
 from qlop.rules.ownership import marks
@@ -88,19 +89,23 @@ def _plan_declared(
 ) -> None:
     without_memory = failover_memory.without_memory(builder)
     for name, want in sorted(declared.items()):
-        guest = builder.ownership.owned.get(want.replica)
-        if guest is None:
-            verdict = (
-                obstacles.why_not(builder, want, None)
-                or without_memory.get(name)
-                or _later(builder, want)
-            )
-        else:
-            have = found.get(guest.vmid, writes.Protection())
-            verdict = in_flight.get(guest.vmid) or _plan_guest(builder, want, guest, have)
-            if isinstance(verdict, Converged) or ends_with_task(verdict.reason):
-                verdict = without_memory.get(name, verdict)
-        builder.set_object_verdict(Subject(SubjectKind.SURVIVE, name).object_id, verdict)
+        if name in builder.unplanned:
+            builder.set_object_verdict(Subject(SubjectKind.SURVIVE, name).object_id, GUEST_HOLD)
+            continue
+        with builder.planning(name):
+            guest = builder.ownership.owned.get(want.replica)
+            if guest is None:
+                verdict = (
+                    obstacles.why_not(builder, want, None)
+                    or without_memory.get(name)
+                    or _later(builder, want)
+                )
+            else:
+                have = found.get(guest.vmid, writes.Protection())
+                verdict = in_flight.get(guest.vmid) or _plan_guest(builder, want, guest, have)
+                if isinstance(verdict, Converged) or ends_with_task(verdict.reason):
+                    verdict = without_memory.get(name, verdict)
+            builder.set_object_verdict(Subject(SubjectKind.SURVIVE, name).object_id, verdict)
 
 
 def _has_steps(builder: PlanBuilder) -> bool:
@@ -197,6 +202,7 @@ def _plan_unless_in_use(
         return builder.wanted[replica]
     if (
         builder.orders.freezes
+        or any(builder.verdicts[name].vmid == vmid for name in builder.unplanned & builder.orphans)
         or vmid in builder.vmids
         or old_disks.replication_hold(builder, vmid)
     ):

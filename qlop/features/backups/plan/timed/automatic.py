@@ -33,7 +33,10 @@ def orders(builder: PlanBuilder) -> Iterator[KeepSnapshot]:
         want, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
         if want is None or guest is None:
             continue
-        for kind, snapshot in _snapshots(builder, want, guest):
+        snapshots = []
+        with builder.planning(want.name):
+            snapshots = [*_snapshots(builder, want, guest)]
+        for kind, snapshot in snapshots:
             order_id = rollback_snapshot.order_id(kind, guest, snapshot)
             if order_id is None or order_id in builder.orders.snapshots:
                 continue

@@ -6,9 +6,11 @@ from datetime import datetime, timedelta
 from qlop.features.backups.plan.timed import automatic, ending, taking
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState, TimedSnapshot
 from qlop.model.reading import Known
+from qlop.rules.builder.guest_errors import GUEST_HOLD
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership.marks import config_of
 
@@ -36,8 +38,19 @@ def _plan_order(builder: PlanBuilder, order: KeepSnapshot) -> TimedSnapshot | No
         state=SnapshotState.UNKNOWN,
         message=f"The snapshots of {want.name} have not been read.",
     )
-    if not isinstance(guest.config, Known):
-        return unknown
+    if want.name in builder.unplanned:
+        return replace(unknown, message=GUEST_HOLD.message)
+    if isinstance(guest.config, Known):
+        with builder.planning(want.name):
+            return _plan_snapshot(builder, want, unknown)
+    return unknown
+
+
+def _plan_snapshot(
+    builder: PlanBuilder, want: DesiredGuest, unknown: TimedSnapshot
+) -> TimedSnapshot | None:
+    """Plan the order of ``unknown`` for a guest whose configuration was read."""
+    order = unknown.order
     owned = builder.ownership.owned.get(order.replica)
     if owned is None or (owned.vmid, config_of(owned).hardware_id) != (
         order.vmid,
