@@ -17,7 +17,7 @@ from qlop.audit_trail.writer import Trail
 from qlop.command_rules import guest_forms
 from qlop.controller import ended_acceptance, restore_orders
 from qlop.controller.accepted_causes import AcceptedCauses
-from qlop.controller.background import Tasks, in_background
+from qlop.controller.background import Task, Tasks
 from qlop.controller.cycle import CycleResult
 from qlop.controller.git.git_watch import GitWatch
 from qlop.controller.git.pull_requests import PullRequestComments
@@ -27,6 +27,7 @@ from qlop.controller.lease.standby_setup import StandbySetup
 from qlop.controller.loop import DEFAULT_INTERVAL
 from qlop.controller.manifests.active import KnownManifests
 from qlop.controller.manifests.reader_process import ManifestProcess
+from qlop.controller.open_problems import OpenProblems
 from qlop.controller.own_files import OwnFiles
 from qlop.controller.prediction import foresight, preview
 from qlop.controller.status.comparison import comparison
@@ -35,6 +36,7 @@ from qlop.features.oversight.run.incident_log import IncidentLog
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model import bugs
+from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.selection import (
@@ -52,12 +54,12 @@ from qlop.model.reading import Known, Unknown
 from qlop.model.secrets.masking import Masker
 from qlop.model.status.event import Event, EventKind
 from qlop.model.status.green_words import unknown_where_unproven
+from qlop.model.status.problem import Problem
 from qlop.model.status.service_uptime import ServiceUptime
-from qlop.model.status.status import BEFORE_FIRST_CYCLE
+from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
 from qlop.model.status.view import OfferedRestore, View
 from qlop.notify.notifier import Notifier
 from qlop.ports import ErrorKind, PortError
-from qlop.problems.find import problems_of
 from qlop.render.event import is_warning
 from qlop.secrets.rotation import Rotation
 from qlop.settings.settings import Settings
@@ -135,6 +137,7 @@ class Daemon:
         self._book = SqliteOrderBook(settings.orders_file)
         self._clock = SystemClock()
         self._bugs = BugLog(self._clock.now, self._metrics.bug_contained)
+        self._problems = OpenProblems(self._bugs.bugs)
         self._manifests = ManifestProcess(settings.desired_state, self._clock)
         self._git: GitWatch | None = None
         self._fleet: FleetMember | None = None
@@ -175,11 +178,13 @@ class Daemon:
         log.info("daemon stopped")
 
     async def _serve_and_run(self) -> None:
+        page = self._secure_page
+        kuma = self._uptime_kuma
         async with (
-            self._tasks.running(self._secure_page),
+            self._tasks.running(Task("HTTPS", page.run, page.findings)),
             self._listening() as self._listeners,
-            self._tasks.running(self._secrets),
-            self._tasks.running(self._uptime_kuma),
+            self._tasks.running(Task("the secrets", self._secrets.run, self._secrets.findings)),
+            self._tasks.running(Task("Uptime Kuma", kuma.run, kuma.findings)),
         ):
             ports = [listener.port for listener in self._listeners if listener.port]
             log.info("daemon started", version=full_version(), ports=ports, acting=self._act)
@@ -219,9 +224,12 @@ class Daemon:
         """Send messages and count the uptime. Another daemon may have written their files before."""
         async with self._standby.active() as takes_over:
             self._accepted = AcceptedCauses()
+            self._problems = OpenProblems(self._bugs.bugs)
             self._notifier = Notifier(self._settings.notify, self._state, takes_over=takes_over)
             self._uptime = UptimeFile(self._state)
-            async with self._tasks.running(self._notifier), in_background(self._uptime.run()):
+            sending = Task("messages", self._notifier.run, self._notifier.findings, Hides.OUTAGES)
+            counting = Task("the uptime of services", self._uptime.run, hides=Hides.NOTHING)
+            async with self._tasks.running(sending), self._tasks.running(counting):
                 yield
 
     async def _run_watcher(self) -> None:
@@ -280,7 +288,9 @@ class Daemon:
             state=self._state,
         ) as parts:
             parts.watch_crashes()
-            parts.tasks.append(self.keeper)
+            parts.tasks.append(
+                Task("changes in PVE to keep", self.keeper.run, hides=Hides.NOTHING)
+            )
             parts.cycle_runner.input_builder.background.writing = self.keeper.writing
             lease.on_loss = parts.stop
             parts.secrets.local = self._secrets.local
@@ -390,7 +400,7 @@ class Daemon:
             started_at=self._started_at,
             waits_for=self._waits_for,
             interval=self._settings.interval or interval,
-            status=unknown_where_unproven(last.status, now) if last is not None else None,
+            status=_shown(last.status, now) if last is not None else None,
             inputs=inputs,
             plan=last.plan if last is not None else None,
             dumps=work.statuses() if work is not None else (),
@@ -512,72 +522,126 @@ class Daemon:
         return await self._parts.observer.usage_series(guest, period)
 
     def _on_event(self, event: Event) -> None:
-        self._metrics.event_seen(event.kind)
         self._events.append(event)
-        self._trail.note_event(event)
-        if event.kind not in _LOGGED_BY_EXECUTOR:
-            write = log.warning if is_warning(event) else log.info
-            write(event.kind.value, subject=event.subject, message=event.message)
+        with contained(judgement("the log of events", Hides.NOTHING)):
+            self._metrics.event_seen(event.kind)
+            self._trail.note_event(event)
+            if event.kind not in _LOGGED_BY_EXECUTOR:
+                write = log.warning if is_warning(event) else log.info
+                write(event.kind.value, subject=event.subject, message=event.message)
 
     def _on_cycle(self, parts: Components, result: CycleResult, seconds: float) -> None:
+        """Finish the status of a cycle, and hand it to all that follow it."""
         assert self._notifier is not None, "only an active daemon has cycles"
-        assert self._uptime is not None
-        self._state.flush()
-        socket, port = self._listeners
-        self._metrics.listening(socket=not socket.error, port=not port.error)
-        not_listening = warnings_of(self._listeners)
-        self._standby.note_active(result.status.commit)  # Its findings depend on the commit.
-        findings = (*result.status.findings, *not_listening, *self._tasks.findings())
-        findings += (*parts.tasks.findings(), *parts.lease_findings(), *self._state.findings())
-        status = replace(result.status, findings=findings, bugs=self._bugs.bugs())
-        for add in parts.additions:
-            status = add(status, result.inputs.desired if result.inputs is not None else None)
+        with contained(judgement("the state files", Hides.NOTHING)):
+            self._state.flush()
+        status = self._with_additions(parts, result)
+        self._bugs.end_cycle()
+        status, problems = self._problems.judged(status)
         result = replace(result, status=status)
-        self._last, self._cycle_error = result, ""
-        self.keeper.note_cycle()
-        self._uptime.note(result, gap_max=health.stale_after(self.view()))
+        self._last = result
+        if not status.lacks_plan:
+            self._cycle_error = ""
+
         if self._act or self._watch:
             name = (result.inputs and result.inputs.desired.cluster.name) or "qlop"
-            problems = problems_of(status)
-            self._notifier.note(status, name, result.inputs, problems)
-            ended = self._accepted.orders(status, problems)
-            ended += ended_acceptance.revocations(status, problems)
-            if ended:
-                with contextlib.suppress(PortError):  # The next cycle tries again.
-                    self._book.extend(ended)
-                    self._trail.write_orders(ended)
-            if self._fleet is not None:
-                self._fleet.note(status)
-        complete = result.inputs is not None and result.inputs.observed.complete
-        outcome = CycleOutcome.SUCCEEDED if complete else CycleOutcome.STALLED
-        self._metrics.cycle_finished(outcome, seconds)
-        if self._git is not None:
-            self._git.note_active(result.status.commit)
-            self._metrics.git_checked(is_failing=self._git.problem is not None)
+            with contained(judgement("new messages", Hides.OUTAGES)):
+                self._notifier.note(status, name, result.inputs, problems)
+        followers: dict[str, Callable[[], None]] = {
+            "changes in PVE to keep": self.keeper.note_cycle,
+            "the uptime of services": partial(self._count_uptime, result),
+            "the ends of acceptances": partial(self._end_orders, status, problems),
+            "the report to the fleet": partial(self._report_to_fleet, status),
+            "the metrics of cycles": partial(self._publish_metrics, parts, result, seconds),
+            "qlop's own disk and clock": partial(self._stop_if_needed, parts),
+            "the state for systemd": partial(self._report_to_systemd, status),
+        }
+        for topic, follow in followers.items():
+            with contained(judgement(topic, Hides.NOTHING)):
+                follow()
+
+    def _with_additions(self, parts: Components, result: CycleResult) -> Status:
+        """Return the status with what only the daemon and its tasks know."""
+        status = result.status
+        findings = [*status.findings]
+        with contained(judgement("the warnings about ports")):
+            findings += warnings_of(self._listeners)
+        with contained(judgement("the commit in force")):
+            self._standby.note_active(status.commit)  # Its findings depend on the commit.
+            if self._git is not None:
+                self._git.note_active(status.commit)
+        findings += (*self._tasks.findings(), *parts.tasks.findings())
+        with contained(judgement("the warnings about the lease and the state files")):
+            findings += (*parts.lease_findings(), *self._state.findings())
+        status = replace(status, findings=tuple(findings))
+        for name, add in parts.additions.items():
+            with contained(judgement(name)):
+                status = add(status, result.inputs.desired if result.inputs is not None else None)
+        return status
+
+    def _count_uptime(self, result: CycleResult) -> None:
+        assert self._uptime is not None, "only an active daemon has cycles"
+        self._uptime.note(result, gap_max=health.stale_after(self.view()))
+
+    def _end_orders(self, status: Status, problems: Sequence[Problem]) -> None:
+        """End the orders whose reason is gone. While a bug hides problems, nobody knows that."""
+        if not (self._act or self._watch):
+            return
+        if status.hiding_parts:
+            self._accepted = AcceptedCauses()  # The checks need time again, as after a start.
+            return
+        ended = self._accepted.orders(status, problems)
+        ended += ended_acceptance.revocations(status, problems)
+        if ended:
+            with contextlib.suppress(PortError):  # The next cycle tries again.
+                self._book.extend(ended)
+                self._trail.write_orders(ended)
+
+    def _report_to_fleet(self, status: Status) -> None:
+        if self._fleet is not None and self._act:
+            self._fleet.note(status)
+
+    def _publish_metrics(self, parts: Components, result: CycleResult, seconds: float) -> None:
         actions = len(result.plan.actions) if result.plan is not None else 0
+        queued = actions - len(result.started)
+        self._metrics.publish(result.status, queued=queued, journal_error=self._journal_error())
+        if not result.status.lacks_plan:  # A failed cycle is counted with its error.
+            complete = result.inputs is not None and result.inputs.observed.complete
+            outcome = CycleOutcome.SUCCEEDED if complete else CycleOutcome.STALLED
+            self._metrics.cycle_finished(outcome, seconds)
+        socket, port = self._listeners
+        self._metrics.listening(socket=not socket.error, port=not port.error)
+        if self._git is not None:
+            self._metrics.git_checked(is_failing=self._git.problem is not None)
         self._metrics.endpoints_checked(parts.api.endpoints.answering())
-        self._metrics.publish(
-            result.status,
-            queued=actions - len(result.started),
-            journal_error=self._journal_error(),
-        )
+
+    def _stop_if_needed(self, parts: Components) -> None:
         if self._journal_error() and self._standby.can_relieve and self._own_files.are_broken():
             self._has_broken_files = True
             parts.stop()
         if jump := self._clock.jump:
             log.warning("clock was set; starting again", by_s=round(jump.total_seconds()))
             parts.stop()
-        stalled = f"; stalled: {result.status.stalled}" if result.status.stalled else ""
+
+    def _report_to_systemd(self, status: Status) -> None:
+        """Report progress, also without a plan: a restart would end no bug, and lose the lease."""
+        stalled = f"; stalled: {status.stalled}" if status.stalled else ""
         state = "only watching" if self._watch else f"{status.ready}/{status.wanted} guests match"
-        self._notify_systemd(
-            f"{state}{stalled}" + "".join(f"; {finding.message}" for finding in not_listening)
-        )
+        ports = "".join(f"; {finding.message}" for finding in warnings_of(self._listeners))
+        self._notify_systemd(f"{state}{stalled}{ports}")
 
     def _on_error(self, error: Exception) -> None:
-        log.error("cycle failed", exc_info=error)
         self._cycle_error = type(error).__name__
-        self._metrics.cycle_finished(CycleOutcome.FAILED)
+        with contained(judgement("the metrics of cycles", Hides.NOTHING)):
+            self._metrics.cycle_finished(CycleOutcome.FAILED)
 
     def _notify_systemd(self, text: str) -> None:
         """Report that the daemon is ready and makes progress, with ``text`` as its status."""
         systemd.notify(systemd.READY, systemd.WATCHDOG, systemd.status_assignment(text))
+
+
+def _shown(status: Status, now: datetime) -> Status:
+    """Return the status without the green words that are too old by ``now``."""
+    with contained(judgement("the age of the status", Hides.OUTAGES)):
+        return unknown_where_unproven(status, now)
+    return status

@@ -4,29 +4,42 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Final
 
+from qlop.model import bugs
+from qlop.model.bugs import Hides, Part, PartKind, contained, judgement
 from qlop.model.messages.finding import Finding
 
 Work = Callable[[], Coroutine[None, None, None]]
 
-
-class Task(Protocol):
-    """Work beside the cycles."""
-
-    async def run(self) -> None:
-        """Work until this is cancelled."""
-
-    def findings(self) -> tuple[Finding, ...]:
-        """Return the warnings for the status."""
+RESTART_PAUSE_S: Final = 15.0
+RECOVERED_AFTER_S: Final = 90.0
+"""A task that a bug has ended works again if it runs for so long."""
 
 
 @dataclass(frozen=True, slots=True)
-class Silent:
-    """A task without findings of its own."""
+class Task:
+    """Work beside the cycles. People read its ``name`` if a bug ends it."""
 
+    name: str
     run: Work
     findings: Callable[[], tuple[Finding, ...]] = tuple
+    """Returns the warnings for the status."""
+    hides: Hides = Hides.PROBLEMS
+
+    async def keep_running(self) -> None:
+        """Run the task, and start it again after each bug."""
+        part = Part(PartKind.TASK, self.name, self.hides)
+        loop = asyncio.get_running_loop()
+        while True:
+            recovery = loop.call_later(RECOVERED_AFTER_S, bugs.passed, part)
+            try:
+                with contained(part):
+                    await self.run()
+                    return
+            finally:
+                recovery.cancel()
+            await asyncio.sleep(RESTART_PAUSE_S)
 
 
 class Tasks(list[Task]):
@@ -34,14 +47,19 @@ class Tasks(list[Task]):
 
     def findings(self) -> tuple[Finding, ...]:
         """Return the findings of all tasks."""
-        return tuple(finding for task in self for finding in task.findings())
+        found: list[Finding] = []
+        for task in self:
+            if task.findings is not tuple:
+                with contained(judgement(f"the warnings about {task.name}")):
+                    found += task.findings()
+        return tuple(found)
 
     @asynccontextmanager
     async def running(self, task: Task) -> AsyncIterator[None]:
         """Add ``task``, and run it until the context ends."""
         self.append(task)
         try:
-            async with in_background(task.run()):
+            async with in_background(task.keep_running()):
                 yield
         finally:
             self.remove(task)

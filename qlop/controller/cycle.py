@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Protocol
 
-from qlop.controller.cycle_reads import CycleReads
+from qlop.controller.cycle_reads import ONLY_GUESTS, CycleReads
 from qlop.controller.cycle_records import (
     CycleRecords,
     commit_records,
@@ -27,6 +27,8 @@ from qlop.controller.manifests.active import ActiveManifests, ManifestSource
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.status import status_events
 from qlop.controller.waiting_marks import WaitingMarks
+from qlop.model import bugs
+from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.desired.state import Desired
 from qlop.model.history.action_nodes import waiting_for_node
 from qlop.model.history.observation_lag import as_of_observation
@@ -120,25 +122,40 @@ class CycleRunner:
     last: CycleResult | None = None
     waiting_marks: WaitingMarks | None = None
     """The rest of the last plan, if it only writes owner marks."""
+    observed: Observed | None = None
+    """What the present cycle has read so far."""
+    _before_bug: CycleResult | None = None
+    """The last result of a cycle that has not failed."""
+    _owed: list[Callable[[], None]] = field(default_factory=list)
 
     async def cycle(self, *, read_manifests: bool, act: bool) -> CycleResult:
         """Run one cycle and return its result.
 
         Errors of the cluster are part of the result. Only a bug raises an exception.
         """
+        self.waiting_marks = None
+        self.observed = None
         now = self.clock.now()
         cycle = CycleId(self.ids.cycle_id())
-        self.waiting_marks = None
         # A qlop that only watches the cluster needs no manifests, and makes no plan.
         if self.watching is not None:
-            return self._publish(await self._watch(self.watching, now, cycle))
+            return self.publish(await self._watch(self.watching, now, cycle))
+        with bugs.for_plan():
+            result = await self._plan_and_act(now, cycle, read_manifests=read_manifests, act=act)
+        return self.publish(result)
 
+    async def _plan_and_act(
+        self, now: datetime, cycle: CycleId, *, read_manifests: bool, act: bool
+    ) -> CycleResult:
+        while self._owed:
+            self._owed[0]()
+            del self._owed[0]
         if read_manifests:
             active = await self.manifests.refresh()
         else:
             active = self.manifests.in_force()
         if active.desired is None:
-            return self._publish(await self._without_manifests(active, now, cycle))
+            return await self._without_manifests(active, now, cycle)
 
         executor = self.executor if act else None
         if executor is not None and self.is_leading():
@@ -151,21 +168,25 @@ class CycleRunner:
         inputs, plan = await self._observe_and_plan(active, active.desired, now, executor)
         report = self._status(inputs, plan, cycle, active)
         if executor is None:
-            return self._publish(CycleResult(status=report, plan=plan, inputs=inputs))
+            return CycleResult(status=report, plan=plan, inputs=inputs)
 
         self._record(executor, active, inputs, plan, report, earlier=earlier)
         result = await self._act(executor, inputs, plan, report, finished_before)
+        # Actions may have begun, so the cycle has succeeded.
         if self.trail is not None:
-            self.trail.note_cycle(inputs, active.commit, plan, result.started)
-        self.journal_check.note_cycle(inputs, plan, report, self.history())
-        return self._publish(result)
+            with contained(judgement("the audit trail", Hides.NOTHING)):
+                self.trail.note_cycle(inputs, active.commit, plan, result.started)
+        with contained(judgement("whether the journal is complete", Hides.NOTHING)):
+            self.journal_check.note_cycle(inputs, plan, report, self.history())
+        return result
 
     async def _earlier_manifests(self, active: ActiveManifests) -> Desired | None:
+        before = self._last_success
         return await self.records.earlier_manifests(
             active,
             self.history(),
-            last_status=self._last_status,
-            last_inputs=self._last_inputs,
+            last_status=before.status if before is not None else None,
+            last_inputs=before.inputs if before is not None else None,
             is_leading=self.is_leading(),
         )
 
@@ -175,7 +196,7 @@ class CycleRunner:
         """Return the checked plan and its input. Observe again while the plan needs more data."""
         # Questions name the extra data that a plan needs, such as backups. They rarely change, so
         # those of the last plan usually save a second observation.
-        questions = self._last_plan.questions if self._last_plan is not None else FIRST
+        questions = self.questions
         inputs = await self._observe(active, desired, now, questions, executor)
         plan = self._plan(inputs)
         for _ in range(self.reads.question_rounds):
@@ -204,18 +225,10 @@ class CycleRunner:
         asked = self.reads.with_other_questions(questions)
         if executor is not None:
             asked = with_absence_questions(asked, self.history(), self.input_builder.caller)
-        wanted = self.reads.wanted(
-            desired,
-            self.history(),
-            self.order_watch.known,
-            now,
-            last_plan=self._last_plan,
-            last_inputs=self._last_inputs,
-        )
-        wanted = replace(wanted, questions=asked)
-        observed = await self.observer.observe(self.features.with_reads(wanted, desired, now))
+        observed = await self.observer.observe(self.wanted_reads(desired, now, asked))
         if own_tasks := self.input_builder.background.guest_tasks():
             observed = replace(observed, tasks=(*observed.tasks, *own_tasks))
+        self.observed = observed
 
         if executor is not None:
             await settle_dead_nodes(executor, observed, self.history())
@@ -241,6 +254,18 @@ class CycleRunner:
                 inputs = replace(inputs, history=history)
         return inputs
 
+    def wanted_reads(self, desired: Desired, now: datetime, asked: Questions) -> WantedReads:
+        """Return what the next observation must read."""
+        wanted = self.reads.wanted(
+            desired,
+            self.history(),
+            self.order_watch.known,
+            now,
+            last_plan=self._last_plan,
+            last_inputs=self._last_inputs,
+        )
+        return self.features.with_reads(replace(wanted, questions=asked), desired, now)
+
     def _plan(self, inputs: PlanInput) -> Plan:
         """Return the checked plan. If nothing has changed, this is the plan of the last cycle."""
         if self._last_inputs is not None and self._last_plan is not None:
@@ -251,7 +276,7 @@ class CycleRunner:
     def _status(
         self, inputs: PlanInput, plan: Plan, cycle: CycleId, active: ActiveManifests
     ) -> Status:
-        daemon = self._daemon_state(cycle)
+        daemon = self.daemon_state(cycle)
         is_same_plan = plan is self._last_plan
         return self.statuses.of_plan(inputs, plan, active, daemon, is_same_plan=is_same_plan)
 
@@ -273,6 +298,7 @@ class CycleRunner:
         )
         if not self.is_leading():
             return
+        before = self._last_success
         commits = commit_records(
             active,
             self.history(),
@@ -280,8 +306,8 @@ class CycleRunner:
             plan,
             report,
             earlier=earlier,
-            last_status=self._last_status,
-            last_inputs=self._last_inputs,
+            last_status=before.status if before is not None else None,
+            last_inputs=before.inputs if before is not None else None,
         )
         # A boot is recorded first, because it says nothing about the keys of a new commit.
         executor.note((*seen_boots.records(inputs, report.subjects), *commits, *seen))
@@ -307,12 +333,15 @@ class CycleRunner:
                 limits=inputs.desired.cluster.policy.limits,
                 waiting=waiting_for_node(inputs.history, inputs.observed),
             )
-            # In a large adoption, the remaining owner marks follow without a new plan.
-            self.waiting_marks = WaitingMarks.of(allowed, started, finished_before)
             result = replace(result, started=started, noted=noted)
+            # In a large adoption, the remaining owner marks follow without a new plan.
+            with contained(judgement("the further owner marks of a plan", Hides.NOTHING)):
+                self.waiting_marks = WaitingMarks.of(allowed, started, finished_before)
         # One of qlop's own restarts may block a reset that a person has ordered.
-        await stop_overruled(executor, inputs, report)
-        self.features.follow(plan, report)  # Starts or ends a load test.
+        with contained(judgement("the restarts that block a reset", Hides.NOTHING)):
+            await stop_overruled(executor, inputs, report)
+        with contained(judgement("the load tests", Hides.NOTHING)):
+            self.features.follow(plan, report)  # Starts or ends a load test.
         return result
 
     def _may_act(self, plan: Plan) -> bool:
@@ -323,11 +352,15 @@ class CycleRunner:
             return False  # An unread order, such as a suspension, may forbid these actions.
         return self.is_leading()
 
-    def _publish(self, result: CycleResult) -> CycleResult:
-        for event in status_events.events_between(self._last_status, result.status):
-            self.on_event(event)
+    def publish(self, result: CycleResult) -> CycleResult:
+        """Make ``result`` the last one, and report what is new in it."""
+        with contained(judgement("the events in the log", Hides.NOTHING)):
+            for event in status_events.events_between(self._last_status, result.status):
+                self.on_event(event)
         if self.input_builder.health_monitor is not None and result.plan is not None:
-            self.input_builder.health_monitor.recheck(result.plan.recheck)
+            with contained(judgement("the checks before healing", Hides.NOTHING)):
+                self.input_builder.health_monitor.recheck(result.plan.recheck)
+        self._before_bug = self._last_success if result.status.lacks_plan else None
         self.last = result
         return result
 
@@ -335,18 +368,21 @@ class CycleRunner:
 
     async def _watch(self, watcher: CycleWatcher, now: datetime, cycle: CycleId) -> CycleResult:
         """Run the cycle of a qlop that only watches: it reads the cluster, and makes no plan."""
-        wanted = watcher.wanted_reads(self.features, self.order_watch.known, self._last_inputs)
+        wanted = ONLY_GUESTS
+        with contained(judgement("the backups and the failed nodes")):
+            wanted = watcher.wanted_reads(self.features, self.order_watch.known, self._last_inputs)
         observed = await self.observer.observe(wanted)
         inputs = self.input_builder.for_watcher(observed, now, self.order_watch)
-        inputs = watcher.with_hardware(inputs, self.input_builder.machine)
-        report = self.statuses.of_watcher(inputs, watcher, self._daemon_state(cycle))
+        with contained(judgement("the hardware of guests")):
+            inputs = watcher.with_hardware(inputs, self.input_builder.machine)
+        report = self.statuses.of_watcher(inputs, watcher, self.daemon_state(cycle))
         return CycleResult(status=report, plan=None, inputs=inputs)
 
     async def _without_manifests(
         self, active: ActiveManifests, now: datetime, cycle: CycleId
     ) -> CycleResult:
         """Return the result of a cycle that needs manifests, and has no valid ones."""
-        report = self.statuses.without_manifests(active, now, self._daemon_state(cycle))
+        report = self.statuses.without_manifests(active, now, self.daemon_state(cycle))
         report = await self._with_survey(report)
         return CycleResult(status=unknown_where_unproven(report, now), plan=None, inputs=None)
 
@@ -360,6 +396,13 @@ class CycleRunner:
 
     # What the loop and the lease call between cycles.
 
+    def before_next_plan(self, work: Callable[[], None]) -> None:
+        """Do work without which no plan is safe. After a bug in it, each cycle begins with it."""
+        with contained(judgement("the results of actions", stops_plan=True)):
+            work()
+            return
+        self._owed.append(work)
+
     def start_more_marks(self) -> bool:
         """Write the next owner marks of the last plan. Return False if a new plan is needed instead.
 
@@ -367,7 +410,7 @@ class CycleRunner:
         """
         marks = self.waiting_marks
         executor = self.executor
-        if marks is None or executor is None:
+        if marks is None or executor is None or self._owed:
             return False
         last = self.last
         if last is None or last.inputs is None:
@@ -405,17 +448,30 @@ class CycleRunner:
             return None
         return self.history().written_at
 
-    def _daemon_state(self, cycle: CycleId) -> DaemonState:
+    def daemon_state(self, cycle: CycleId) -> DaemonState:
+        """Return what a status needs from the other parts."""
         return DaemonState(
             cycle=cycle,
             last_status=self._last_status,
             is_leading=self.is_leading(),
             pve_remark=self.observer.remark,
             orders_error=self.order_watch.error,
+            has_orders=self.order_watch.was_read,
             executor=self.executor,
             features=self.features,
             input_builder=self.input_builder,
         )
+
+    @property
+    def questions(self) -> Questions:
+        """Return the questions of the last plan."""
+        last = self._last_success
+        return last.plan.questions if last is not None and last.plan is not None else FIRST
+
+    @property
+    def _last_success(self) -> CycleResult | None:
+        has_failed = self.last is not None and self.last.status.lacks_plan
+        return self._before_bug if has_failed else self.last
 
     @property
     def _last_status(self) -> Status | None:

@@ -7,7 +7,7 @@ from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.desired.state import Desired, DesiredGuest, DesiredService
 from qlop.model.guest.health import Condition
 from qlop.model.history.records import History
-from qlop.model.ids import ServiceName, VmId
+from qlop.model.ids import ClusterName, ServiceName, VmId
 from qlop.model.orders.active_orders import Orders
 from qlop.model.plan import relocation
 from qlop.model.plan.plan import Plan, PlanInput
@@ -15,6 +15,9 @@ from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.plan.questions import Questions
 from qlop.pve.reads.limits import WantedReads
 from qlop.rules.removal import backup_check
+
+ONLY_GUESTS = WantedReads(cluster=ClusterName(""), snapshots_of=frozenset())
+"""The reads of a cycle in which a bug hides what else is wanted."""
 
 QUESTION_ROUNDS = 3
 """How often a cycle observes again because its plan needs more data. Data that is still missing

@@ -1,6 +1,6 @@
-"""Put the status of a cycle together: with a plan, as a watcher, or without valid manifests."""
+"""Put the status of a cycle together: with or without a plan, as a watcher, or without manifests."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
@@ -11,12 +11,13 @@ from qlop.controller.input_builder import InputBuilder
 from qlop.controller.manifests.active import ActiveManifests
 from qlop.controller.status import cycle_warnings, status, working
 from qlop.controller.status.cycle_status import StatusBuilder
+from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.ids import CycleId
 from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.status.fleet_report import COMMIT_WAITING, NO_COMMIT_YET, NOT_FETCHED
 from qlop.model.status.green_words import unknown_where_unproven
-from qlop.model.status.status import Status
+from qlop.model.status.status import STOPPED_BY_BUG, Status
 from qlop.model.status.waits import WaitClock
 
 if TYPE_CHECKING:  # Commands that only read start faster without this.
@@ -33,6 +34,8 @@ class DaemonState:
     pve_remark: str
     """A warning about the version of PVE, empty if there is none."""
     orders_error: str
+    has_orders: bool
+    """The orders were read at least once."""
     executor: "Executor | None"
     features: CycleFeatures
     input_builder: InputBuilder
@@ -92,47 +95,103 @@ class CycleStatuses:
             daemon.features.added_to(report, inputs, plan),
             acting=daemon.executor is not None,
             stalled=daemon.file_error or report.stalled or self.lease_obstacle(),
-            refused=status.refused(active, (*active.findings, *self.git_findings())),
-            findings=(
-                *active.findings,
-                *self.git_findings(),
-                *cycle_warnings.of_pve_and_journal(daemon.pve_remark, inputs.history),
-                *plan.old_disks,
-                *plan.left_behind,
-                *daemon.features.failed_tests(inputs),
-                *cycle_warnings.unusable_secrets(inputs),
-                *daemon.features.interrupted_work(inputs),
-                *daemon.input_builder.clock_findings(),
-                *daemon.input_builder.checks_file.findings(inputs.desired, inputs.observed),
-                *report.findings,
-            ),
-            facts=status.facts(inputs, daemon.input_builder.health_monitor, self.interval),
         )
-        report = unknown_where_unproven(report, inputs.now)
+        return self._finished(report, inputs, plan, active, daemon)
+
+    def without_plan(
+        self, inputs: PlanInput, held: Plan, active: ActiveManifests, daemon: DaemonState
+    ) -> Status:
+        """Return the status after a bug has ended the cycle. ``held`` only names the guests."""
+        last = daemon.last_status
+        report = self._builder.build(
+            inputs,
+            held,
+            daemon.cycle,
+            active,
+            last=last,
+            is_same_plan=False,
+            leading=daemon.is_leading,
+            progress={},
+        )
+        report = replace(
+            report,
+            lacks_plan_since=inputs.now,
+            watched_at=inputs.now if inputs.observed.complete else None,
+            reconciled_at=last.reconciled_at if last is not None else None,
+            lacks_orders=report.lacks_orders or not daemon.has_orders,
+            acting=daemon.executor is not None,
+            stalled=STOPPED_BY_BUG,
+        )
+        report = daemon.features.added_without_plan(report, inputs, last)
+        return self._finished(report, inputs, held, active, daemon)
+
+    def _finished(
+        self,
+        report: Status,
+        inputs: PlanInput,
+        plan: Plan,
+        active: ActiveManifests,
+        daemon: DaemonState,
+    ) -> Status:
+        """Return the status with the warnings, the risks and the waits."""
+        builder = daemon.input_builder
+        of_git = self.git_findings()
+        found = _warnings(
+            {
+                "PVE": lambda: cycle_warnings.of_pve_and_journal(
+                    daemon.pve_remark, inputs.history
+                ),
+                "old disks": lambda: (*plan.old_disks, *plan.left_behind),
+                "failed tests": lambda: daemon.features.failed_tests(inputs),
+                "secrets": lambda: cycle_warnings.unusable_secrets(inputs),
+                "maintenance": lambda: daemon.features.interrupted_work(inputs),
+                "clocks": builder.clock_findings,
+                "checks": lambda: builder.checks_file.findings(inputs.desired, inputs.observed),
+            }
+        )
+        report = replace(report, findings=(*active.findings, *of_git, *found, *report.findings))
+        with contained(judgement("the refused manifests", stops_plan=True)):
+            report = replace(report, refused=status.refused(active, (*active.findings, *of_git)))
+        report = self._proven(report, inputs, daemon)
         report = daemon.features.with_risks(report, inputs, plan)
-        # The guests that should work, and have given no sign of life for too long.
-        unseen = self._unseen.overdue(inputs, report.subjects, report.seen.interrupted)
-        report = replace(report, unseen=unseen)
-        return replace(report, waits=self._waits.waits(report))
+        with contained(judgement("the guests without a sign of life", Hides.OUTAGES)):
+            unseen = self._unseen.overdue(inputs, report.subjects, report.seen.interrupted)
+            report = replace(report, unseen=unseen)
+        return self._with_waits(report)
 
     def of_watcher(self, inputs: PlanInput, watcher: CycleWatcher, daemon: DaemonState) -> Status:
         """Return the status of a qlop that only watches."""
-        failback_findings = watcher.follow_failback(inputs)
+        builder = daemon.input_builder
+        found = _warnings(
+            {
+                "PVE": lambda: cycle_warnings.of_pve_and_journal(
+                    daemon.pve_remark, inputs.history
+                ),
+                "clocks": builder.clock_findings,
+                "old disks": lambda: watcher.follow_failback(inputs),
+                "checks": lambda: builder.checks_file.findings(inputs.desired, inputs.observed),
+            }
+        )
         report = watcher.statuses.build(inputs, daemon.cycle, daemon.last_status)
         report = replace(
             report,
             stalled=daemon.file_error or report.stalled,
-            findings=(
-                *cycle_warnings.of_pve_and_journal(daemon.pve_remark, inputs.history),
-                *daemon.input_builder.clock_findings(),
-                *failback_findings,
-                *daemon.input_builder.checks_file.findings(inputs.desired, inputs.observed),
-            ),
-            facts=status.facts(inputs, daemon.input_builder.health_monitor, self.interval),
+            findings=tuple(found),
+            lacks_orders=report.lacks_orders or not (daemon.has_orders or daemon.orders_error),
         )
-        report = unknown_where_unproven(report, inputs.now)
-        report = daemon.features.with_risks(report, inputs)
-        return replace(report, waits=self._waits.waits(report))
+        report = self._proven(report, inputs, daemon)
+        return self._with_waits(daemon.features.with_risks(report, inputs))
+
+    def _proven(self, report: Status, inputs: PlanInput, daemon: DaemonState) -> Status:
+        with contained(judgement("the age of qlop's data", Hides.OUTAGES, stops_plan=True)):
+            facts = status.facts(inputs, daemon.input_builder.health_monitor, self.interval)
+            return unknown_where_unproven(replace(report, facts=facts), inputs.now)
+        return report
+
+    def _with_waits(self, report: Status) -> Status:
+        with contained(judgement("how long things wait")):
+            return replace(report, waits=self._waits.waits(report))
+        return report
 
     def without_manifests(
         self, active: ActiveManifests, now: datetime, daemon: DaemonState
@@ -158,3 +217,12 @@ class CycleStatuses:
         if not report.has_no_manifests:
             report = replace(report, refused=status.refused(active, findings))
         return daemon.features.added_to_blind(report)
+
+
+def _warnings(sources: Mapping[str, Callable[[], Iterable[Finding]]]) -> list[Finding]:
+    """Return the findings of all sources. Each has the name of its topic."""
+    found: list[Finding] = []
+    for topic, source in sources.items():
+        with contained(judgement(f"the warnings about {topic}")):
+            found += source()
+    return found

@@ -7,13 +7,14 @@ from functools import partial
 from operator import is_
 from typing import Self
 
-from qlop.controller.background import Silent, Task
+from qlop.controller.background import Task
 from qlop.controller.early_warnings.next_start import NextStartCheck
 from qlop.features.backups.plan import backup_status
 from qlop.features.backups.run.past_damage import PastDamage
 from qlop.features.backups.show.backups import backup_events
 from qlop.features.drain.plan.failure_check import FailureCheck
 from qlop.features.drain.plan.node_failures import node_failures
+from qlop.features.drain.plan.unplanned_drains import unplanned_drains
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.drain.show.drain import drain_events
 from qlop.features.dumps.plan import choose
@@ -30,8 +31,10 @@ from qlop.features.risks.run.kept_rehearsal import Rehearse, no_rehearsal
 from qlop.features.survive.plan.causes import with_causes
 from qlop.features.survive.plan.outlook_check import OutlookCheck
 from qlop.features.survive.run.failover_watch import FailoverWatch
+from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.desired.state import Desired
 from qlop.model.features.backups import BackupStatus
+from qlop.model.features.risks import RiskReport
 from qlop.model.history.records import GuestsSeen, Inflight, ObjectIntended
 from qlop.model.ids import ClusterName
 from qlop.model.messages.finding import Finding
@@ -81,8 +84,8 @@ class CycleFeatures:
     """The same."""
     rehearse: Rehearse = no_rehearsal
     """Plans the failure of each node, for the risks."""
-    add_watched: Callable[[Status, PlanInput], Status] = lambda status, _: status
-    """Adds the unmanaged guests that are down. Only the daemon follows them."""
+    watches: dict[str, Callable[[Status, PlanInput], Status]] = field(default_factory=dict)
+    """Each adds the outages of what it is named after. Only the daemon follows them."""
     is_preview: bool = False
     """A preview shows no backups. With actions, it shows ``predicted_failures``, not the present ones."""
     lists_backups: bool = False
@@ -105,7 +108,8 @@ class CycleFeatures:
         """Return the task that takes the rehearsals of a large site out of the cycles."""
         assert self.risks is not None, "the risks are reported"
         self.risks.rehearsal.has_task = True
-        return Silent(partial(self.risks.rehearsal.run, partial(request_cycle, "rehearsal ended")))
+        run = partial(self.risks.rehearsal.run, partial(request_cycle, "rehearsal ended"))
+        return Task("the plans for a dead node", run)
 
     def reads_without_manifests(self) -> WantedReads | None:
         """Return what the status needs if there are no manifests, None if it needs nothing."""
@@ -127,16 +131,29 @@ class CycleFeatures:
     def with_risks(self, status: Status, inputs: PlanInput, plan: Plan | None = None) -> Status:
         """Return a finished status with the risks of all guests, if they are wanted."""
         self._last_risks = inputs, plan
-        status = self.add_watched(status, inputs)
-        inputs = last_names.in_inputs(self.damage.added_to(inputs), status.seen.names)
+        for name, watch in self.watches.items():
+            with contained(judgement(name, Hides.OUTAGES)):
+                status = watch(status, inputs)
+        with contained(judgement("the damaged backups")):
+            inputs = self.damage.added_to(inputs)
+        with contained(judgement("the names of guests")):
+            inputs = last_names.in_inputs(inputs, status.seen.names)
         if self.risks is None or self.protections is None:
             return status
-        status = self.protections.added_to(status, inputs)
-        status = self._with_causes(status, inputs)
-        status = self.next_start.added_to(status, inputs)
-        report = self.risks.current(inputs, status, plan)
-        status = replace(status, risks=self.caveats.added_to(report, inputs, status.protections))
-        return self.protections.with_failovers(status, inputs)
+        with contained(judgement("the protections")):
+            status = self.protections.added_to(status, inputs)
+        with contained(judgement("the guests with survive")):
+            status = self._with_causes(status, inputs)
+        with contained(judgement("whether guests can start again")):
+            status = self.next_start.added_to(status, inputs)
+        risks = RiskReport(unread="a bug in qlop keeps it from judging the risks")
+        with contained(judgement("the risks")):
+            report = self.risks.current(inputs, status, plan)
+            risks = self.caveats.added_to(report, inputs, status.protections)
+        status = replace(status, risks=risks)
+        with contained(judgement("the starts from replicas")):
+            return self.protections.with_failovers(status, inputs)
+        return status
 
     def _with_causes(self, status: Status, inputs: PlanInput) -> Status:
         if not status.survive:
@@ -180,19 +197,35 @@ class CycleFeatures:
 
     def added_to(self, status: Status, inputs: PlanInput, plan: Plan) -> Status:
         """Return a status with the parts of the features."""
-        failures = () if self.is_preview and plan.actions else self.failure_check.current(inputs)
-        return replace(
+        status = replace(
             status,
             access=plan.access,
             drains=plan.drains,
             patching=plan.patching,
-            node_failures=failures,
-            survive=self.outlook.current(inputs, plan, failures),
             balance=plan.balance,
             balance_hold=plan.balance_hold,
             rebalanced=plan.rebalanced,
-            backups=() if self.is_preview else self._backup_status(inputs, plan),
         )
+        if not (self.is_preview and plan.actions):
+            status = self._with_failures(status, inputs)
+        with contained(judgement("the promises of survive")):
+            survive = self.outlook.current(inputs, plan, status.node_failures)
+            status = replace(status, survive=survive)
+        if not self.is_preview:
+            with contained(judgement("the declared backups")):
+                status = replace(status, backups=self._backup_status(inputs, plan))
+        return status
+
+    def added_without_plan(self, status: Status, inputs: PlanInput, last: Status | None) -> Status:
+        """Return the same after a bug has ended the cycle."""
+        with contained(judgement("the nodes in maintenance")):
+            status = replace(status, drains=unplanned_drains(status, last))
+        return self._with_failures(status, inputs)
+
+    def _with_failures(self, status: Status, inputs: PlanInput) -> Status:
+        with contained(judgement("the room after the failure of a node")):
+            return replace(status, node_failures=self.failure_check.current(inputs))
+        return status
 
     def added_to_blind(self, status: Status) -> Status:
         """Return the same for a cycle without valid manifests."""
@@ -200,8 +233,10 @@ class CycleFeatures:
 
     def records(self, inputs: PlanInput, plan: Plan, status: Status) -> list[GuestsSeen]:
         """Return the failovers that have ended, for the journal."""
-        ended = self.failovers.ended(inputs, plan, status.survive)
-        return [GuestsSeen(at=one.at, failover=one) for one in ended]
+        with contained(judgement("the failovers by PVE HA", Hides.NOTHING)):
+            ended = self.failovers.ended(inputs, plan, status.survive)
+            return [GuestsSeen(at=one.at, failover=one) for one in ended]
+        return []
 
     def follow(self, plan: Plan, status: Status) -> None:
         """Start or end the work of a plan that is no action."""

@@ -10,7 +10,9 @@ from qlop.controller.features import site_without_manifests
 from qlop.controller.kept_addresses import KeptAddresses
 from qlop.controller.manifests.active import ActiveManifests
 from qlop.controller.order_watch import OrderWatch, with_true_ends
+from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.desired.state import Desired
+from qlop.model.guest.checks_file import ChecksEntry
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName, NodeName
@@ -93,34 +95,44 @@ class InputBuilder:
         runs_load_tests: bool,
     ) -> PlanInput:
         """Return an observation together with the orders, the history and the health of guests."""
-        # PVE does not show that a VM still runs with its old address.
-        observed = self._kept_addresses.added_to(observed, desired, history)
-        observed = self._with_health(observed, desired, orders.renames)
-        if not is_acting:
-            # No executor has recorded the end of actions on dead nodes. They would seem to run.
-            history = stranded_actions.without_settled(history, observed)
-        ahead = self.cluster_ahead()
-        return PlanInput(
+        inputs = PlanInput(
             desired=desired,
             observed=observed,
-            # The observation may lack the effect of an action that ended after it began.
-            history=as_of_observation(history, observed.taken_at),
+            history=history,
             now=now,
-            # A wrong clock must not prolong an approval, or shorten a freeze.
-            orders=with_true_ends(orders, history.runs, ahead),
+            orders=orders,
             caller=self.caller,
             machine=self.machine,
             has_node_ssh=self.has_node_ssh,
-            dumps=self.background.dumps(),
-            verified_dumps=self.background.verified_dumps(),
-            writing=self.background.writing(),
             placements=self.placements,
             checks_journal=checks_journal and is_acting,
             runs_load_tests=runs_load_tests,
             reads=active.reads,
-            cluster_ahead=ahead,
-            unusable_secrets=self.use_secrets(desired),
         )
+        with contained(judgement("the addresses of guests", stops_plan=True)):
+            # PVE does not show that a VM still runs with its old address.
+            observed = self._kept_addresses.added_to(observed, desired, history)
+        inputs = replace(inputs, observed=self._with_health(observed, desired, orders.renames))
+        with contained(judgement("the running actions", stops_plan=True)):
+            if not is_acting:
+                # No executor has recorded the end of actions on dead nodes. They would seem to run.
+                history = stranded_actions.without_settled(history, inputs.observed)
+            # The observation may lack the effect of an action that ended after it began.
+            inputs = replace(inputs, history=as_of_observation(history, observed.taken_at))
+        with contained(judgement("the ends of orders", stops_plan=True)):
+            ahead = self.cluster_ahead()
+            inputs = replace(inputs, cluster_ahead=ahead)
+            # A wrong clock must not prolong an approval, or shorten a freeze.
+            inputs = replace(inputs, orders=with_true_ends(orders, history.runs, ahead))
+        with contained(judgement("the dumps and the secrets", stops_plan=True)):
+            return replace(
+                inputs,
+                dumps=self.background.dumps(),
+                verified_dumps=self.background.verified_dumps(),
+                writing=self.background.writing(),
+                unusable_secrets=self.use_secrets(desired),
+            )
+        return inputs
 
     def for_watcher(self, observed: Observed, now: datetime, order_watch: OrderWatch) -> PlanInput:
         """Return an observation with the orders and the health of guests, without manifests."""
@@ -142,4 +154,9 @@ class InputBuilder:
     ) -> Observed:
         if self.health_monitor is None:
             return observed
-        return self.health_monitor.added_to(observed, desired, renames, self.checks_file.entries())
+        entries: tuple[ChecksEntry, ...] = ()
+        with contained(judgement("the checks of unmanaged guests", Hides.OUTAGES)):
+            entries = self.checks_file.entries()
+        with contained(judgement("the health of guests", Hides.OUTAGES, stops_plan=True)):
+            return self.health_monitor.added_to(observed, desired, renames, entries)
+        return observed

@@ -3,12 +3,15 @@
 import asyncio
 import logging
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 import structlog
 
 from qlop.controller.cycle import CycleResult, CycleRunner
+from qlop.controller.cycle_without_plan import CyclesWithoutPlan
+from qlop.model import bugs
+from qlop.model.bugs import Hides, contained, judgement
 from qlop.ports import Clock, Ids
 
 log = structlog.get_logger(__name__)
@@ -74,13 +77,16 @@ REREAD = timedelta(minutes=1)
 MIN_GAP = timedelta(milliseconds=100)
 """The shortest pause between two cycles. Often several actions end at once, and need one cycle."""
 
+_TIMING = judgement("when the next cycle is due", Hides.NOTHING)
+_USUAL_PAUSE = DEFAULT_INTERVAL, "interval"
+
 
 @dataclass(slots=True, kw_only=True)
 class Loop:
     """The main loop of the daemon. ``run`` returns after ``stop`` was called.
 
     ``on_cycle`` gets each result with its duration in seconds, ``on_error`` each exception that
-    ended a cycle. A failed cycle does not affect the next one.
+    ended a cycle. In a daemon, a failed cycle has a result too, which lacks the plan.
     """
 
     cycle_runner: CycleRunner
@@ -96,6 +102,10 @@ class Loop:
     _cycle_task: asyncio.Task[CycleResult] | None = None
     _read_at: datetime | None = None
     """When the manifests were last read; None if the next cycle must read them."""
+    _without_plan: CyclesWithoutPlan = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._without_plan = CyclesWithoutPlan(self.cycle_runner)
 
     def stop(self) -> None:
         """Make ``run`` return. A running cycle is cancelled.
@@ -127,10 +137,11 @@ class Loop:
             await self._cycle(read_manifests=reads)
             if not self._stopping:
                 await self.clock.sleep(MIN_GAP)
-                pause, reason_after_pause = self._pause()
+                pause, reason_after_pause = bugs.attempt(_TIMING, self._pause, _USUAL_PAUSE)
                 await self._wait(requests, pause)
                 reasons = self.triggers.take_reasons() or [reason_after_pause]
-        self.cycle_runner.end()
+        with contained(judgement("the uptime of qlop", Hides.NOTHING)):
+            self.cycle_runner.end()
 
     async def _wait(self, requests: int, pause: timedelta) -> None:
         """Wait until the next cycle is due. ``requests`` were made before the last one.
@@ -153,6 +164,7 @@ class Loop:
         try:
             return self.cycle_runner.start_more_marks()
         except Exception as error:  # noqa: BLE001  # As in a cycle.
+            bugs.failed(bugs.CYCLE, error)
             self.on_error(error)
             return False
 
@@ -163,7 +175,7 @@ class Loop:
 
     async def _cycle(self, *, read_manifests: bool) -> None:
         started_s = asyncio.get_running_loop().time()
-        cycle = self.cycle_runner.cycle(read_manifests=read_manifests, act=self.act)
+        cycle = self._result(read_manifests=read_manifests)
         self._cycle_task = asyncio.create_task(cycle, name="cycle")
         try:
             result = await self._cycle_task
@@ -172,12 +184,28 @@ class Loop:
             if not self._stopping:
                 raise
         except Exception as error:  # noqa: BLE001  # A bug in one cycle must not end the daemon.
-            if read_manifests:
-                self._read_at = None
-            self.cycle_runner.waiting_marks = None
-            self.on_error(error)
+            bugs.failed(bugs.CYCLE, error)
+            self._note_failure(error, read_manifests=read_manifests)
         finally:
             self._cycle_task = None
+
+    async def _result(self, *, read_manifests: bool) -> CycleResult:
+        try:
+            result = await self.cycle_runner.cycle(read_manifests=read_manifests, act=self.act)
+        except Exception as error:
+            if not bugs.failed(bugs.CYCLE, error):
+                raise
+            self._note_failure(error, read_manifests=read_manifests)
+        else:
+            bugs.passed(bugs.CYCLE)
+            return result
+        return await self._without_plan.result()
+
+    def _note_failure(self, error: Exception, *, read_manifests: bool) -> None:
+        if read_manifests:
+            self._read_at = None
+        self.cycle_runner.waiting_marks = None
+        self.on_error(error)
 
     def _pause(self) -> tuple[timedelta, str]:
         """Return how long to wait for a request, and the reason for the cycle if none comes."""
@@ -187,6 +215,10 @@ class Loop:
         interval = self.interval
         if interval is None and last is not None and last.inputs is not None:
             interval = last.inputs.desired.cluster.interval
+        if last is not None and last.status.lacks_plan:
+            interval = min(
+                interval or DEFAULT_INTERVAL, DEFAULT_INTERVAL
+            )  # People must hear soon.
         pause = (interval or DEFAULT_INTERVAL) * (1 + JITTER_SHARE * (self.ids.jitter() - 0.5) * 2)
         if last is not None and last.plan is not None and last.plan.reconsider_at is not None:
             left = last.plan.reconsider_at - self.clock.now()

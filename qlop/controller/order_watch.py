@@ -9,6 +9,7 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import assert_never
 
+from qlop.model.bugs import contained, judgement
 from qlop.model.history.uptime import Run, permission_end, protection_end
 from qlop.model.ids import OrderId, VmId
 from qlop.model.orders import orders as kind
@@ -20,6 +21,8 @@ from qlop.ports import Clock, PortError
 
 POLL = timedelta(seconds=1)
 """How often to look for a new order. This takes one query by a primary key."""
+
+ORDERS = judgement("new orders", stops_plan=True)
 
 
 class OrderWatch:
@@ -40,15 +43,18 @@ class OrderWatch:
         self._named: set[tuple[OrderId, VmId]] = set()
         self.error = ""
         """Why the orders can't be read, empty if they can."""
+        self.was_read = False
 
     def read(self) -> Orders:
         """Return the orders. While they can't be read, return the last known ones."""
-        try:
-            orders = self.read_orders()
-            self._follow(orders.renames)
-            self.known, self.error = orders, ""
-        except PortError as error:
-            self.error = str(error)
+        with contained(ORDERS):
+            try:
+                orders = self.read_orders()
+                self._follow(orders.renames)
+                self.known, self.error = orders, ""
+                self.was_read = True
+            except PortError as error:
+                self.error = str(error)
         return self.known
 
     def newly_named(self) -> set[VmId]:

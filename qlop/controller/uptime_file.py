@@ -41,7 +41,7 @@ class UptimeFile:
         status, last = with_proven_outages(result.status), self._last
         today = status.at.astimezone(ZoneInfo(status.zone)).date()
         gap = status.at - last.status.at if last is not None else timedelta()
-        is_known = status.quorate and status.reconciled_at == status.at
+        is_known = status.is_read
         if is_known and last and self._not_up is not None and timedelta() < gap <= gap_max:
             seconds = int(status.at.timestamp()) - int(last.status.at.timestamp())
             self.counted.count(today, seconds, self._not_up)

@@ -20,7 +20,9 @@ from qlop.executor.running_action import RunningAction
 from qlop.executor.sender import Channels, Sender
 from qlop.executor.tasks import TaskWatch
 from qlop.journal.ledger import Ledger
+from qlop.model import bugs
 from qlop.model.action import expect
+from qlop.model.bugs import Part, PartKind, contained
 from qlop.model.desired.site_policy import Limits
 from qlop.model.desired.state import Desired
 from qlop.model.history.records import (
@@ -52,6 +54,10 @@ SENDING_POLL_S = 0.05
 
 BUG = "bug in qlop"
 """The message of an action begins with this if an unexpected error ended it."""
+
+_SENDING = Part(PartKind.TASK, "the sending of actions")
+_RESULTS = Part(PartKind.TASK, "the results of actions")
+_EVENTS = Part(PartKind.TASK, "the events of actions")
 
 log = structlog.get_logger()
 
@@ -140,11 +146,18 @@ class Executor:
         result is ``UNKNOWN``, and the next observations show what happened.
         """
         self._group = group
+        self.resume_lost()
+
+    def resume_lost(self) -> None:
+        """Follow each action in flight that no task follows, as after a bug in that task."""
+        if self._group is None:
+            return
         for in_flight in self._ledger.history().all_in_flight:
             if in_flight.ambiguous:
                 continue  # Its answer was lost before. Only ``settle`` can end it.
-            running = RunningAction(intended=in_flight.intended, was_sent=True)
-            self._launch(running, partial(self._sender.resume, in_flight))
+            if in_flight.intended.subject not in self._running:
+                running = RunningAction(intended=in_flight.intended, was_sent=True)
+                self._launch(running, partial(self._sender.resume, in_flight))
 
     def start(
         self,
@@ -313,10 +326,20 @@ class Executor:
 
     def _launch(self, running: RunningAction, work: Callable[[], Awaitable[Finished]]) -> None:
         assert self._group is not None, "resume was not called"
-        self._running[running.intended.subject] = running
         running.task = self._group.create_task(
-            self._run(running, work), name=f"action {running.intended.action}"
+            self._run_contained(running, work), name=f"action {running.intended.action}"
         )
+        self._running[running.intended.subject] = running
+
+    async def _run_contained(
+        self, running: RunningAction, work: Callable[[], Awaitable[Finished]]
+    ) -> None:
+        """Run an action. If a bug keeps its end from being recorded, ``resume_lost`` finds it."""
+        subject = running.intended.subject
+        with contained(_RESULTS):
+            await self._run(running, work)
+        if self._running.get(subject) is running:
+            del self._running[subject]
 
     async def _run(self, running: RunningAction, work: Callable[[], Awaitable[Finished]]) -> None:
         """Do the ``work`` of an action, and record its result in any case.
@@ -328,10 +351,12 @@ class Executor:
         with structlog.contextvars.bound_contextvars(cycle=intended.cycle, action=intended.action):
             try:
                 finished = await work()
+                bugs.passed(_SENDING)
             except PortError as error:
                 finished = self._records.failed(running.intended, error.kind, str(error))
             except Exception as error:  # One bug must not end the daemon.
-                log.exception("unexpected error", attempt=intended.attempt)
+                if not bugs.failed(_SENDING, error):
+                    log.exception("unexpected error", attempt=intended.attempt)
                 # A request that was sent may have worked, so an observation has to decide.
                 kind = ErrorKind.AMBIGUOUS if running.was_sent else ErrorKind.INVALID
                 finished = self._records.failed(
@@ -378,7 +403,8 @@ class Executor:
             message=finished.message,
         )
         kind = EventKind.ACTION_FINISHED if is_ok else EventKind.ACTION_FAILED
-        self._emit(intended, kind, outcome_text(intended, finished))
+        with contained(_EVENTS):
+            self._emit(intended, kind, outcome_text(intended, finished))
         self._on_end(intended, finished)
 
     def _emit(self, intended: AnyIntended, kind: EventKind, message: str) -> None:

@@ -5,11 +5,14 @@ import threading
 from collections.abc import Callable
 from datetime import datetime
 
+from qlop.model import bugs
 from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.history.records import History, JournalRecord
 from qlop.model.history.renamed_records import renamed_records
 from qlop.model.orders.renames import Renamings
-from qlop.ports import Journal
+from qlop.ports import Journal, PortError
+
+_HISTORY = bugs.judgement("the journal")
 
 
 class Ledger:
@@ -37,7 +40,15 @@ class Ledger:
         """Returns why the journal can't be used any more, empty if it can."""
         self._renames = renames
         self._changing = threading.Lock()
-        self._folding = self._fold(self._renames, now)
+        self._folding: HistoryFold | None = None
+        """None after a bug in a fold, which may have left it half changed."""
+        try:
+            self._folding = self._fold(self._renames, now)
+        except PortError:
+            raise
+        except Exception as error:
+            if not bugs.failed(_HISTORY, error):
+                raise
 
     def follow(self, renames: Renamings, now: datetime | None = None) -> None:
         """Let the history have the new names of services. Nothing is read without a new rename.
@@ -63,16 +74,29 @@ class Ledger:
         """
         self._journal.append(record)
         with self._changing:
-            self._folding.add(record)
+            folding = self._folding
+            if folding is not None:
+                # The record is written, so the caller must go on. The next plan reads all again.
+                self._folding = None
+                with bugs.contained(_HISTORY):
+                    folding.add(record)
+                    self._folding = folding
 
     def history(self) -> History:
         """Return the history. This is the same object until the next record."""
         with self._changing:
-            return self._folding.history()
+            return self._current().history()
 
     def copy_of_fold(self) -> HistoryFold:
         """Return a fold to which a prediction may add records. Any thread may call this."""
         with self._changing:
-            packed = pickle.dumps(self._folding, pickle.HIGHEST_PROTOCOL)  # Faster than deepcopy.
+            packed = pickle.dumps(
+                self._current(), pickle.HIGHEST_PROTOCOL
+            )  # Faster than deepcopy.
         copy: HistoryFold = pickle.loads(packed)  # noqa: S301 - just written
         return copy
+
+    def _current(self) -> HistoryFold:
+        if self._folding is None:
+            self._folding = self._fold(self._renames, None)
+        return self._folding

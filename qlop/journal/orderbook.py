@@ -17,6 +17,7 @@ from pathlib import Path
 from qlop.journal import order_json
 from qlop.journal.replica import Replica
 from qlop.journal.sqlite_file import BUSY_TIMEOUT_S, SqliteFile, open_read_only
+from qlop.model.bugs import contained, judgement
 from qlop.model.orders.active_orders import Orders, fold
 from qlop.model.orders.orders import Order
 from qlop.model.orders.renames import Renamings
@@ -58,11 +59,13 @@ def replica(path: Path) -> Replica:
 
 def stored_renames(path: Path) -> Renamings:
     """Return the renames in the order book at ``path``, or none if it can't be read."""
-    with contextlib.closing(SqliteOrderBook(path)) as book:
-        try:
-            return book.orders().renames
-        except PortError:
-            return ()
+    with (
+        contextlib.closing(SqliteOrderBook(path)) as book,
+        contained(judgement("new orders", stops_plan=True)),
+        contextlib.suppress(PortError),
+    ):
+        return book.orders().renames
+    return ()
 
 
 class SqliteOrderBook:
@@ -77,7 +80,8 @@ class SqliteOrderBook:
         self._records: list[Order] = []
         self._number = 0
         """The number of the last order that was read."""
-        self._orders = Orders()
+        self._orders: Orders | None = Orders()
+        """None until the records are folded. A bug in that must not leave old orders in force."""
 
     def append(self, order: Order) -> None:
         """Save ``order``.
@@ -130,6 +134,8 @@ class SqliteOrderBook:
         """
         with self._reading:
             self._read()
+            if self._orders is None:
+                self._orders = fold(self._records)
             return self._orders
 
     def close(self) -> None:
@@ -155,7 +161,7 @@ class SqliteOrderBook:
         if new:
             self._records += [order for _, order in new]
             self._number = new[-1][0]
-            self._orders = fold(self._records)
+            self._orders = None
 
     def _new_rows(self) -> list[tuple[int, Order]]:
         with contextlib.ExitStack() as undo:

@@ -13,6 +13,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
+from functools import cache
 from types import TracebackType
 from typing import Final, Protocol, TypeVar
 
@@ -56,7 +57,13 @@ class Part:
     """No action is safe without this part. So only a cycle without a plan goes on after its error."""
 
 
-CYCLE: Final = Part(PartKind.CYCLE, "the plan", Hides.OUTAGES)
+CYCLE: Final = Part(PartKind.CYCLE, "the plan", Hides.PROBLEMS)
+
+
+@cache
+def judgement(name: str, hides: Hides = Hides.PROBLEMS, *, stops_plan: bool = False) -> Part:
+    """Return a part that runs in each cycle, and adds to its status or its problems."""
+    return Part(PartKind.JUDGEMENT, name, hides, stops_plan)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,7 +77,7 @@ class Bug:
     trace: tuple[str, ...]
     """The calls that have led to it, the outermost first, each with its file and line."""
     parts: tuple[Part, ...]
-    """The parts that have failed with it."""
+    """The parts that have lately failed with it."""
     failing: frozenset[Part]
     """The parts that have not worked since."""
     since: datetime

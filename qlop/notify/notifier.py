@@ -3,17 +3,19 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 import structlog
 
+from qlop.model.bugs import Hides, Part, PartKind, attempt, contained
 from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.problem import Problem
 from qlop.model.status.renamed_guests import new_subjects
 from qlop.model.status.status import NOTIFICATION_FAILED, Status
 from qlop.model.times.pauses import grown
-from qlop.notify import destination, former_keys, message, outbox
+from qlop.notify import bare, destination, former_keys, message, outbox
 from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender
 from qlop.notify.parts import Refused
@@ -26,6 +28,12 @@ from qlop.state.store import StateFile, StateStore
 RETRY_MAX_S: Final = 300.0
 PROCESSES_MAX: Final = 3
 """Each sending process needs about 60 MiB."""
+
+_SENDING: Final = Part(PartKind.MESSAGE, "the sending of messages", Hides.OUTAGES)
+_CHOICE: Final = Part(PartKind.MESSAGE, "the ends and updates of sent problems")
+_KEYS: Final = Part(PartKind.MESSAGE, "the problems of renamed guests")
+_WORDING: Final = Part(PartKind.MESSAGE, "the wording of messages")
+_MEMORY: Final = Part(PartKind.MESSAGE, "the file of sent messages")
 
 log = structlog.get_logger(__name__)
 
@@ -54,7 +62,8 @@ class Notifier:
         self._send = send
         self._file = StateFile(store, table.NOTIFICATIONS, outbox.Outbox)
         self._tracker = Tracker(settings)
-        self._outbox = outbox.load(store)
+        self._bare = bare.BareTracker(settings)
+        self._outbox = attempt(_MEMORY, lambda: outbox.load(store), outbox.Outbox())
         if takes_over:
             self._outbox.forget(outbox.OF_ONE_MACHINE)
         self._sender = Sender()
@@ -72,6 +81,8 @@ class Notifier:
                 await asyncio.Future()
         finally:
             self._group = None
+            for delivery in self._deliveries.values():
+                delivery.task = None
 
     def note(
         self,
@@ -87,14 +98,19 @@ class Notifier:
         current = {one.id: one for one in destination.destinations(self._settings)}
         self._outbox.use_destinations(current)
         now_s = asyncio.get_running_loop().time()
-        before = dict(self._outbox.reported), self._outbox.has_first_protections
+        before = dict(self._outbox.reported), self._outbox.has_first_protections, self._outbox.end
         if problems is None:
             problems = problems_of(status)
-        former_keys.follow_renames(self._outbox, problems, new_subjects(status))
-        former_keys.follow(self._outbox, problems, self._read_for_s(status, now_s))
-        notices = self._tracker.note(status, self._outbox, now_s, inputs, problems)
-        after = self._outbox.reported, self._outbox.has_first_protections
-        if notices or before != after:
+        with contained(_KEYS):
+            former_keys.follow_renames(self._outbox, problems, new_subjects(status))
+            former_keys.follow(self._outbox, problems, self._read_for_s(status, now_s))
+        self._bare.note(problems, now_s)
+        with contained(_CHOICE) as choice:
+            self._tracker.note(status, self._outbox, now_s, inputs, problems)
+        if choice.has_failed:
+            self._bare.add_due(problems, status, self._outbox, now_s)
+        after = self._outbox.reported, self._outbox.has_first_protections, self._outbox.end
+        if before != after:
             self._save()
         for removed in self._deliveries.keys() - current.keys():
             if task := self._deliveries.pop(removed).task:
@@ -125,7 +141,10 @@ class Notifier:
         """Wait for more notices, then send all as one message until that works."""
         pause_s = self._settings.group_wait.total_seconds()
         await asyncio.sleep(pause_s)
-        while not await self._attempt(delivery):
+        while True:
+            with contained(_SENDING):
+                if await self._attempt(delivery):
+                    break
             pause_s = grown(pause_s, RETRY_MAX_S)
             await asyncio.sleep(pause_s)
         delivery.task = None
@@ -134,17 +153,21 @@ class Notifier:
         to = delivery.destination
         async with self._processes:
             (notices, forgotten), end = self._outbox.waiting(to.id), self._outbox.end
-            for one in [*filter(self._tracker.is_obsolete, notices)]:
-                notices.remove(one)
-                self._outbox.reported.pop(one.problem.key, None)  # If it returns, it is new.
+            with contained(Part(PartKind.MESSAGE, "which messages are outdated")):
+                for one in [*filter(self._tracker.is_obsolete, notices)]:
+                    notices.remove(one)
+                    self._outbox.reported.pop(one.problem.key, None)  # If it returns, it is new.
             if not notices:
                 self._outbox.note_delivery(to.id, end)
                 self._save()
                 return True
-            composed = message.compose(notices, self._sender, forgotten)
+            composed = bare.message(notices, self._sender.name)
+            with contained(_WORDING):
+                composed = message.compose(notices, self._sender, forgotten)
             failure = await self._send(to, composed)
             if isinstance(failure, Refused):
-                forms = message.short_forms(notices, self._sender, forgotten)
+                shorten = partial(message.short_forms, notices, self._sender, forgotten)
+                forms = attempt(_WORDING, shorten, list[Message]())
                 failure = await self._send_short(to, composed, forms, failure)
             delivery.failure = failure
         if delivery.failure:
@@ -173,4 +196,5 @@ class Notifier:
 
     def _save(self) -> None:
         """Save the outbox. If the disk is full, messages are still sent."""
-        self._file.save(self._outbox)
+        with contained(_MEMORY):
+            self._file.save(self._outbox)

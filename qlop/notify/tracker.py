@@ -120,7 +120,7 @@ class Tracker:
                     sent, problem=replace(sent.problem, level=level)
                 )
             return False
-        return problem.is_alarm or problem.is_news
+        return (problem.is_alarm or problem.is_news) and not problem.is_unchecked
 
     def _forget(self, key: str, outbox: Outbox) -> None:
         """End a problem without a message. If it returns, it is new."""
@@ -220,6 +220,8 @@ class Tracker:
             sent = outbox.reported.get(problem.key)
             if sent is None or problem.outage is None or not problem.is_alarm:
                 continue
+            if problem.is_unchecked or outages.status.hiding_parts:
+                continue  # A remedy may differ only because of the bug.
             guest = outages.guest_of(problem)
             values = remedies.values_of(problem, guest)
             if sent.remedies is None:  # An upgrade sends nothing again.
@@ -264,7 +266,8 @@ class Tracker:
         evidence, ended = Evidence(status), []
         for key in [key for key in known if key not in self._present]:
             told = known[key].problem
-            if evidence.is_void(key, told.subject, told.proof) or outages.is_unchecked(known[key]):
+            has_lost_checks = not evidence.is_unchecked(key) and outages.is_unchecked(known[key])
+            if evidence.is_void(key, told.subject, told.proof) or has_lost_checks:
                 self._forget(key, outbox)
             elif outages.may_still_hang(known[key]):
                 continue

@@ -16,6 +16,7 @@ from typing import NoReturn
 from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS, Aim
 from qlop.model.action.verb import Verb
+from qlop.model.bugs import Hides, Part, PartKind, contained
 from qlop.model.cluster.cluster_object import moved_by_ha
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import AnyIntended, ObjectIntended
@@ -51,6 +52,26 @@ from qlop.pve.reads.limits import ObserverLimits, WantedReads
 
 _UNLISTED_PAUSE = timedelta(seconds=1)
 """The pause of ``refresh_forever`` before the first list of guests."""
+
+
+def _step(name: str, hides: Hides = Hides.PROBLEMS) -> Part:
+    """Return a step of an observation. A plan needs all of them, and the watch goes on without it."""
+    return Part(PartKind.READ, name, hides, stops_plan=True)
+
+
+_PRIVILEGES = _step("the privileges of the token")
+_CUT_OFF = _step("whether the answering node is cut off", Hides.OUTAGES)
+_OLD_REPORTS = _step("the age of the reports of nodes", Hides.OUTAGES)
+_UPTIMES = _step("the uptimes of nodes")
+_TASKS = _step("the tasks of PVE", Hides.OUTAGES)
+_UNREPORTED = _step("the nodes without a report", Hides.OUTAGES)
+_HA_MODES = _step("the maintenance mode of PVE HA")
+_CONFIGURATIONS = _step("the configurations of guests", Hides.OUTAGES)
+_READS = _step("new backups, jobs and rules")
+_ANSWERS = _step("backups, jobs and rules")
+_USAGE = _step("the use of storages")
+_ADDRESSES = _step("the addresses of guests")
+_SILENCE = _step("the activity of unhealthy guests")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)  # As for ``CycleResult``.
@@ -149,49 +170,60 @@ class Observer:
     async def observe(self, wanted: WantedReads) -> Observed:
         """Return the current state of the cluster. What could not be read is ``Unknown``."""
         if self._privileges_due is None:
-            await self._read_privileges()
+            with contained(_PRIVILEGES):
+                await self._read_privileges()
         now = self._clock.now()
         listings = await api_reads.listings(self._api, self._shell)
-        if await self._still_reports.are_from_cut_off_node(self._api, listings, now):
-            listings = await api_reads.listings(
-                self._api, self._shell
-            )  # The client leaves it now.
+        with contained(_CUT_OFF):
+            if await self._still_reports.are_from_cut_off_node(self._api, listings, now):
+                # The client leaves that node now.
+                listings = await api_reads.listings(self._api, self._shell)
         gaps: list[str] = []  # What could not be read, for people. The steps below add to it.
         rows = _rows(listings, gaps)
         if rows is None:
             return self._without_guests(now, listings, wanted, gaps)
 
-        if silent_nodes := self._still_reports.nodes_in(rows, now):
-            rows = without_reports(rows, silent_nodes)
+        with contained(_OLD_REPORTS):
+            if silent_nodes := self._still_reports.nodes_in(rows, now):
+                rows = without_reports(rows, silent_nodes)
 
         # The cache keeps the rows of guests, and returns the rest, such as nodes and storages.
         other_rows = self._reader.memory.take(rows)
         overview = self._overview(now, listings, other_rows, gaps)
         self._reader.take_offline(frozenset(overview.nodes) - overview.online)
-        self._take_events(listings, gaps)
-        # A node whose pvestatd reports nothing is asked directly.
-        overview = await self._unreported.added_to(overview, now)
-        overview = await self._ha_modes.added_to(overview, now, wanted, rows, other_rows)
+        with contained(_TASKS):
+            self._take_events(listings, gaps)
+        with contained(_UNREPORTED):
+            # A node whose pvestatd reports nothing is asked directly.
+            overview = await self._unreported.added_to(overview, now)
+        with contained(_HA_MODES):
+            overview = await self._ha_modes.added_to(overview, now, wanted, rows, other_rows)
 
-        gaps += await self._reader.read_due(now, wanted)
-        await self._read_answers(now, wanted, overview, rows)
+        with contained(_CONFIGURATIONS):
+            gaps += await self._reader.read_due(now, wanted)
+        with contained(_READS):
+            await self._read_answers(now, wanted, overview, rows)
 
         observed = self._with_guests(self._observed(now, overview, gaps), overview)
-        observed = self._answers.added_to(observed)
-        # Some reads need the guests first, such as the search for their backups.
-        observed = await self._answers.with_search(observed, wanted, overview)
-        observed = self.usage.added_to(
-            observed,
-            cluster=wanted.cluster,
-            guest_loads=self._reader.memory.loads,
-            node_rows=other_rows,
-        )
-        if asked := wanted.questions.addresses | self._answers.servers.to_ask(observed):
-            observed = await self.usage.with_addresses(observed, asked)
-        observed = self._answers.servers.with_guests(observed)
+        with contained(_ANSWERS):
+            observed = self._answers.added_to(observed)
+            # Some reads need the guests first, such as the search for their backups.
+            observed = await self._answers.with_search(observed, wanted, overview)
+        with contained(_USAGE):
+            observed = self.usage.added_to(
+                observed,
+                cluster=wanted.cluster,
+                guest_loads=self._reader.memory.loads,
+                node_rows=other_rows,
+            )
+        with contained(_ADDRESSES):
+            if asked := wanted.questions.addresses | self._answers.servers.to_ask(observed):
+                observed = await self.usage.with_addresses(observed, asked)
+            observed = self._answers.servers.with_guests(observed)
         if wanted.silence_of:
-            # For how long the disks and the network of these guests have been idle.
-            observed = replace(observed, silent_s=self._silence.take(rows, wanted.silence_of))
+            with contained(_SILENCE):
+                # For how long the disks and the network of these guests have been idle.
+                observed = replace(observed, silent_s=self._silence.take(rows, wanted.silence_of))
         return observed
 
     async def usage_series(
@@ -256,7 +288,8 @@ class Observer:
         """Return the nodes, storages and quorum. Add the faults of PVE's lists to ``gaps``."""
         overview = assemble.overview(other_rows, _status(listings))
         # After a quick boot, PVE still lists the old uptime of a node.
-        overview = self._old_uptimes.removed_from(overview, now)
+        with contained(_UPTIMES):
+            overview = self._old_uptimes.removed_from(overview, now)
         gaps.extend(overview.gaps)
         gaps.extend(self._reader.memory.gaps)
         gaps.extend(self._reader.memory.invalid.values())

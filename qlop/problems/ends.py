@@ -9,6 +9,7 @@ from typing import assert_never
 
 from qlop.features.backups.show.backups import HARMLESS
 from qlop.features.risks.show import in_daemon as risks
+from qlop.model.bugs import Hides
 from qlop.model.features.backups import BackupState
 from qlop.model.features.drain import DrainState
 from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
@@ -20,11 +21,11 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.finding import Severity
 from qlop.model.reading import Known
 from qlop.model.status.outage import Cause
-from qlop.model.status.problem import Proof
+from qlop.model.status.problem import DOWN, Proof
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Hold, held_in
-from qlop.problems import guest_ends, hold_ends, snapshots, space
+from qlop.problems import bugs, guest_ends, hold_ends, snapshots, space
 
 
 class Evidence:
@@ -81,12 +82,30 @@ class Evidence:
             return False
         return self.sees_everything
 
+    def is_unchecked(self, key: str) -> bool:
+        """Return whether a problem may be missing only because of a bug."""
+        status = self._status
+        return bool(status.bugs and status.hiding_parts) and key not in status.checked_keys
+
+    def _can_see_recovery(self, key: str, proof: Proof) -> bool:
+        """Return whether the end of an outage shows without the parts that fail."""
+        if any(part.hides is Hides.OUTAGES for part in self._status.hiding_parts):
+            return False
+        seen_directly = {Proof.CLUSTER, Proof.NODE, Proof.NETWORK, Proof.WORKING, Proof.WATCHED}
+        return key.startswith(DOWN) and proof in seen_directly
+
     def is_void(self, key: str, name: str, proof: Proof) -> bool:
         """Return whether the subject of a problem is gone. That has resolved nothing."""
+        if self.is_unchecked(key):
+            return False
         return self._status.is_read and self._is_gone(key, name, proof)
 
     def has_ended(self, key: str, name: str, proof: Proof, since: datetime) -> bool:
         """Return whether the problem of a subject has certainly ended. It began at ``since``."""
+        if key == bugs.CYCLE_KEY:
+            return not self._status.lacks_plan
+        if self.is_unchecked(key) and not self._can_see_recovery(key, proof):
+            return False
         if not self._status.is_read:
             return proof is Proof.NONE
         return not self._is_gone(key, name, proof) and self._is_proven(key, name, proof, since)

@@ -1,8 +1,9 @@
 """List all problems of a status, the most important first."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
+from functools import cache
 
 from qlop.features.backups.show import in_daemon as backups
 from qlop.features.drain.show import in_daemon as drain
@@ -14,16 +15,18 @@ from qlop.features.protections.show import replica_starts
 from qlop.features.risks.show import in_daemon as risks
 from qlop.features.software.show import round_news
 from qlop.features.survive.show import in_daemon as survive
+from qlop.model.bugs import Hides, attempt, contained, judgement
 from qlop.model.messages.finding import Severity
 from qlop.model.status.guest_record import GuestRecords
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import Cause
-from qlop.model.status.problem import Problem, Problems, Proof
+from qlop.model.status.problem import Problem, Proof
 from qlop.model.status.renamed_guests import new_subjects
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
 from qlop.problems import (
     accepted,
     boots_and_gaps,
+    bugs,
     certificates,
     crashes,
     guests,
@@ -43,55 +46,106 @@ def problems_of(status: Status, now: datetime | None = None) -> tuple[Problem, .
     """Return all problems. Ages are counted until ``now``, by default the time of the status."""
     if status.at == BEFORE_FIRST_CYCLE.at:
         return ()
-    found = [*_of_facts(status, now or status.at)]
-    found += orders.problems(status, found)
-    found += drain.problems(status, found)
+    found = _Found()
+    _add_facts(found, status, now or status.at)
+    found.add("the lasting orders", lambda: orders.problems(status, found))
+    found.add("the drained nodes", lambda: drain.problems(status, found))
     if status.is_read:
-        found += holds.planned_changes(status, found)
-    marked = accepted.marked(found, status.orders, new_subjects(status))
-    return _with_parts(twins.explained(nodes.explained(marked, status), status))
+        found.add("the planned changes", lambda: holds.planned_changes(status, found))
+
+    problems = _with_acceptances(found, status)
+    with contained(judgement("the causes of problems")):
+        problems = twins.explained(nodes.explained(problems, status), status)
+    with contained(judgement("which problems belong together")):
+        problems = _with_parts(problems)
+    keys = {problem.key for problem in problems} if status.unchecked else set()
+    return (*problems, *(problem for problem in status.unchecked if problem.key not in keys))
 
 
-def _of_facts(status: Status, now: datetime) -> Problems:
-    """Yield the problems. If the cluster was not read, its last known ones are left out."""
-    records = GuestRecords(status)
-    outages = [*replica_starts.with_old_replicas(guests.down(status, records), status, records)]
+class _Found(list[Problem]):
+    """The problems so far. A bug in one judgement leaves out only its own problems."""
+
+    def add(
+        self, name: str, judge: Callable[[], Iterable[Problem]], hides: Hides = Hides.PROBLEMS
+    ) -> bool:
+        """Add the problems that ``judge`` finds in what ``name`` says. Return whether it worked."""
+        with contained(judgement(name, hides)):
+            self.extend([*judge()])
+            return True
+        return False
+
+
+def _add_facts(found: _Found, status: Status, now: datetime) -> None:
+    """Add the problems. If the cluster was not read, its last known ones are left out."""
+    records = cache(lambda: GuestRecords(status))
+    _add_outages(found, status, records)
     # The holds of a VM with a silent agent have nothing to do with its outage.
-    down = {one.subject for one in outages if one.code != Cause.HUNG.value}
-    yield from outages
+    down = {one.subject for one in found if one.code != Cause.HUNG.value}
+    found += bugs.problems(status)
     if status.is_read:
-        yield from crashes.problems(status, records)
-        yield from oversight.problems(status)
-        yield from replica_starts.problems(status, records)
-        yield from protections.problems(status)
-        yield from nodes.wrong_clocks(status)
-        yield from requests.fuses(status)
-    yield from own_work.findings(status, Severity.ERROR)
+        found.add("the crashes", lambda: crashes.problems(status, records()))
+        found.add("the ZFS pools", lambda: oversight.problems(status))
+        found.add("the lost data of replicas", lambda: replica_starts.problems(status, records()))
+        found.add("the broken protections", lambda: protections.problems(status), Hides.OUTAGES)
+        found.add("the clocks of nodes", lambda: nodes.wrong_clocks(status))
+        found.add("the fuses", lambda: requests.fuses(status))
+    found.add("the errors of manifests", lambda: own_work.findings(status, Severity.ERROR))
     if status.is_read:
-        yield from own_work.stall(status)
-        yield from space.full(status)
-    yield from dumps.problems(status, now)
+        found.add("whether qlop can make changes", lambda: own_work.stall(status))
+        found.add("the free space", lambda: space.full(status))
+    found.add("the age of dumps", lambda: dumps.problems(status, now))
     if status.is_read:
-        yield from backups.problems(status)
-        yield from survive.problems(status, now, down)
-        yield from holds.problems(status, now, down)
-        yield from snapshots.problems(status)
-        yield from certificates.problems(status, records, now)
-        yield from guests.locks(status, records)
-        yield from guests.differences(status)
-        yield from guests.doubts(status, records, now)
-    yield from own_work.findings(status, Severity.WARNING)
-    yield from gateways.problems(status)
+        found.add("the age of backups", lambda: backups.problems(status))
+        found.add("the readiness for a failover", lambda: survive.problems(status, now, down))
+        found.add("the held changes", lambda: holds.problems(status, now, down))
+        found.add("the timed snapshots", lambda: snapshots.problems(status))
+        found.add("the certificates", lambda: certificates.problems(status, records(), now))
+        found.add("the locks of guests", lambda: guests.locks(status, records()))
+        found.add("the reported differences", lambda: guests.differences(status))
+        found.add(
+            "the unseen guests", lambda: guests.doubts(status, records(), now), Hides.OUTAGES
+        )
+    found.add("the warnings", lambda: own_work.findings(status, Severity.WARNING))
+    found.add("the gateways", lambda: gateways.problems(status))
     if status.is_read:
-        yield from drain.node_failures(status)
-        yield from space.inactive_storages(status)
-    yield from own_work.gaps(status)
-    yield from requests.approvals(status)
-    yield from requests.changes_by_hand(status)
-    yield from boots_and_gaps.news(status)
-    yield from round_news.problems(status)
-    yield from lost_data.rollbacks(status)
-    yield from risks.problems(status)
+        found.add("the room on nodes", lambda: drain.node_failures(status))
+        found.add("the inactive storages", lambda: space.inactive_storages(status))
+    found.add("the failed reads", lambda: own_work.gaps(status))
+    found.add("the approvals", lambda: requests.approvals(status))
+    found.add("the changes in PVE", lambda: requests.changes_by_hand(status))
+    found.add("the unclean boots", lambda: boots_and_gaps.news(status))
+    found.add("the end of patching", lambda: round_news.problems(status))
+    found.add("the rollbacks", lambda: lost_data.rollbacks(status))
+    found.add("the risks of guests", lambda: risks.problems(status))
+
+
+def _add_outages(found: _Found, status: Status, records: Callable[[], GuestRecords]) -> None:
+    """Add what is down: the cluster, nodes, networks, guests, then routes."""
+    found.add("the quorum", lambda: guests.cluster_down(status), Hides.OUTAGES)
+    if not status.is_read:
+        return
+    if not found.add("the nodes", lambda: nodes.down(status), Hides.OUTAGES):
+        found += bugs.offline_nodes(status)
+    found.add("the networks", lambda: guests.networks_down(status), Hides.OUTAGES)
+    found.add("the guests", lambda: guests.down(status, records()), Hides.OUTAGES)
+    found.add("the published services", lambda: guests.routes_down(status), Hides.OUTAGES)
+    with contained(judgement("the age of replicas", Hides.NOTHING)):
+        found[:] = [*replica_starts.with_old_replicas(iter(found), status, records())]
+
+
+def _with_acceptances(found: Sequence[Problem], status: Status) -> Sequence[Problem]:
+    """Return the problems. While a bug hides which risks are accepted, only outages are new."""
+    marked = attempt(
+        judgement("the accepted risks"),
+        lambda: accepted.marked(found, status.orders, new_subjects(status)),
+        None,
+    )
+    if marked is not None and not status.lacks_orders:
+        return marked
+    return [
+        replace(problem, is_unchecked=True) if problem.risk and not problem.outage else problem
+        for problem in marked or found
+    ]
 
 
 def _with_parts(found: Sequence[Problem]) -> tuple[Problem, ...]:

@@ -20,7 +20,7 @@ from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
 from qlop.model.status.waits import Unseen, backup_keys, key_of, need_in
 from qlop.model.verdict import Held, Hold, held_in
-from qlop.problems import alarm_context, nodes
+from qlop.problems import alarm_context
 from qlop.text.duration import age_text
 
 _LOCK_SETTLES = timedelta(minutes=10)
@@ -29,18 +29,27 @@ _BEFORE_START = frozenset({Hold.TASK_RUNNING, Hold.DEPENDENCY, Hold.IN_FLIGHT})
 """After the boot of a node, its guests wait with these holds for their turn in the start order."""
 
 
-def down(status: Status, records: GuestRecords) -> Problems:
-    """Yield what is down: the cluster, nodes, guests, then routes."""
+def cluster_down(status: Status) -> Problems:
+    """Yield the outage that hides the state of all guests."""
     for outage in cluster_outages(status):
         yield problem_of(outage, f"{DOWN}{outage.subject}/{outage.cause.value}", Proof.CLUSTER)
-    if not status.is_read:
-        return
-    yield from nodes.down(status)
+
+
+def networks_down(status: Status) -> Problems:
+    """Yield the networks in which no guest answers."""
     for outage in network_outages(status):
         yield problem_of(outage, f"{DOWN}{outage.subject}", Proof.NETWORK)
+
+
+def down(status: Status, records: GuestRecords) -> Problems:
+    """Yield the guests that are down."""
     for guest in records.unusual:
         if guest.outage is not None:
             yield _guest_down(status, guest, guest.outage)
+
+
+def routes_down(status: Status) -> Problems:
+    """Yield the routes of load balancers that do not work."""
     for outage in route_outages(status):
         yield problem_of(outage, f"{DOWN}{outage.subject}", Proof.ROUTE)
 

@@ -21,12 +21,13 @@ from qlop.model.verdict import Act, Held, Hold, held_in, parts_of
 from qlop.text.duration import age_text
 
 _ONE_ROW: Final[Mapping[Hold, tuple[str, ...]]] = {
+    Hold.BUG: ("bug",),
     Hold.FUSE: ("fuse",),
     Hold.SUSPENDED: ("order",),
     Hold.FROZEN: ("order",),
     Hold.NODE_OFFLINE: (Cause.NODE_OFFLINE.value, "drain"),
 }
-"""The fuse, the order or the node has one row for all subjects with these holds."""
+"""The bug, the fuse, the order or the node has one row for all subjects with these holds."""
 _ONE_MESSAGE: Final[Mapping[Hold, tuple[str, ...]]] = {
     **_ONE_ROW,
     Hold.APPROVAL: ("approval", "by-hand", "restless"),

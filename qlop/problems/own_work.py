@@ -68,7 +68,7 @@ def _failure(finding: Finding, title: str) -> Problem:
 
 def stall(status: Status) -> Problems:
     """Yield why nothing is changed. A standby is meant to wait."""
-    if status.stalled:
+    if status.stalled and not status.lacks_plan:  # A bug has its own problem.
         yield Problem(
             key="stalled",
             code="error",

@@ -9,13 +9,16 @@ from typing import Final
 
 import structlog
 
-from qlop.model.bugs import Bug, Part, PartKind
+from qlop.model.bugs import CYCLE, Bug, Hides, Part, PartKind
 
 LOGGED_AS: Final = "bug contained"
-REMEMBERED: Final = timedelta(minutes=10)
-"""A part that works is still named for so long. If it fails again meanwhile, that is no new bug."""
-UNTRIED_MAX: Final = timedelta(hours=25)
-"""A part that has not run again for so long is no longer in use."""
+NAMED_FOR: Final = timedelta(minutes=2)
+"""A part that works again is still named for so long, or for twice its longest time between errors.
+So a bug that comes and goes is told once."""
+NAMED_MAX: Final = timedelta(hours=3)
+REMEMBERED: Final = timedelta(hours=25)
+RETURNS_TOLD: Final = 2
+"""Single failed cycles are named when they have come back so often."""
 TRACE_MAX: Final = 30
 
 _PACKAGE: Final = Path(__file__).parents[1]
@@ -30,7 +33,10 @@ class _Failure:
     trace: tuple[str, ...]
     since: datetime
     last_at: datetime
-    count: int
+    count: int = 1
+    returns: int = 0
+    """How often it has failed again after it had worked."""
+    named_for: timedelta = NAMED_FOR
 
 
 class BugLog:
@@ -42,6 +48,8 @@ class BugLog:
         self._failures: dict[tuple[str, str], dict[Part, _Failure]] = {}
         """By the type and the place of the error."""
         self._failing: dict[Part, tuple[str, str]] = {}
+        self._failed_in_cycle: set[Part] = set()
+        self._logged: dict[tuple[str, str], datetime] = {}
 
     def failed(self, part: Part, error: Exception) -> bool:
         """Note an error of a part. The daemon contains all of them."""
@@ -49,32 +57,61 @@ class BugLog:
         cause = _first_cause(error)
         frames = traceback.extract_tb(cause.__traceback__)
         signature = (type(cause).__name__, _place(frames))
-        if signature not in self._failures:
+        if signature not in self._logged:
             log.error(LOGGED_AS, part=part.name, kind=part.kind.value, exc_info=error)
+        self._logged[signature] = now
         failures = self._failures.setdefault(signature, {})
         if part in failures:
-            before = failures[part]
-            failures[part] = replace(before, last_at=now, count=before.count + 1)
+            failures[part] = _repeated(failures[part], now, has_worked=part not in self._failing)
         else:
             trace = tuple(map(_frame_text, frames[-TRACE_MAX:]))
-            failures[part] = _Failure(trace=trace, since=now, last_at=now, count=1)
+            failures[part] = _Failure(trace=trace, since=now, last_at=now)
         self._failing[part] = signature
+        self._failed_in_cycle.add(part)
         self._count(part.kind)
         return True
 
     def passed(self, part: Part) -> None:
         """Note that a part has worked."""
-        if self._failing:
-            self._failing.pop(part, None)
+        if not self._failing:
+            return
+        signature = self._failing.pop(part, None)
+        if part != CYCLE or signature not in self._failures:
+            return
+        # The message about the cycles has named the other parts with this bug. If one of them
+        # still has it, that is news.
+        failures = self._failures[signature]
+        for other in failures.keys() - {CYCLE}:
+            del failures[other]
+            if self._failing.get(other) == signature:
+                del self._failing[other]
+
+    def end_cycle(self) -> None:
+        """End the bugs of the judgements that this cycle has not needed."""
+        for part in self._failing.keys() - self._failed_in_cycle:
+            if part.kind is PartKind.JUDGEMENT or part.stops_plan:
+                self.passed(part)
+        self._failed_in_cycle = set()
 
     def bugs(self) -> tuple[Bug, ...]:
-        """Return the recent bugs, the oldest first."""
-        self._forget_old()
-        return tuple(self._bug(signature) for signature in [*self._failures])
+        """Return the bugs that people must know of, the oldest first."""
+        if not self._logged:
+            return ()
+        now = self._now()
+        self._forget_old(now)
+        found = []
+        for signature, failures in [*self._failures.items()]:
+            named = {
+                part: failure
+                for part, failure in [*failures.items()]
+                if self._failing.get(part) == signature or _is_named(part, failure, now)
+            }
+            if named:
+                found.append(self._bug(signature, named))
+        return tuple(found)
 
-    def _bug(self, signature: tuple[str, str]) -> Bug:
+    def _bug(self, signature: tuple[str, str], by_part: dict[Part, _Failure]) -> Bug:
         error, place = signature
-        by_part = dict(self._failures[signature])
         failures = [*by_part.values()]
         return Bug(
             error=error,
@@ -87,18 +124,33 @@ class BugLog:
             count=max(failure.count for failure in failures),
         )
 
-    def _forget_old(self) -> None:
-        for signature, failures in [*self._failures.items()]:
-            for part, failure in [*failures.items()]:
-                is_failing = self._failing.get(part) == signature
-                kept_for = UNTRIED_MAX if is_failing else REMEMBERED
-                if abs(self._now() - failure.last_at) < kept_for:
-                    continue
-                del failures[part]
-                if is_failing:
-                    del self._failing[part]
-            if not failures:
-                del self._failures[signature]
+    def _forget_old(self, now: datetime) -> None:
+        """Forget old errors. A part that hides nothing may never run again, as that of a page."""
+        for signature, at in [*self._logged.items()]:
+            if abs(now - at) < REMEMBERED:
+                continue
+            failing = [part for part, own in [*self._failing.items()] if own == signature]
+            if any(part.hides is not Hides.NOTHING for part in failing):
+                continue
+            for part in failing:
+                self._failing.pop(part, None)
+            self._failures.pop(signature, None)
+            self._logged.pop(signature, None)
+
+
+def _repeated(before: _Failure, now: datetime, *, has_worked: bool) -> _Failure:
+    failure = replace(before, last_at=now, count=before.count + 1)
+    if not has_worked:
+        return failure
+    named_for = max(before.named_for, 2 * (now - before.last_at))
+    return replace(failure, returns=before.returns + 1, named_for=min(named_for, NAMED_MAX))
+
+
+def _is_named(part: Part, failure: _Failure, now: datetime) -> bool:
+    """Return whether a part that works again is still named."""
+    if part == CYCLE and failure.returns < RETURNS_TOLD:
+        return False
+    return abs(now - failure.last_at) < failure.named_for
 
 
 def _first_cause(error: BaseException) -> BaseException:

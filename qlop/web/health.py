@@ -2,6 +2,7 @@
 
 from datetime import datetime, timedelta
 
+from qlop.model.bugs import Hides
 from qlop.model.evidence import patience
 from qlop.model.status.view import View
 from qlop.model.units import format_span
@@ -33,6 +34,8 @@ def why_not_ready(view: View) -> str:
     """Return why the daemon can't do its work, empty if it can."""
     if view.cycle_error:
         return f"the last cycle has failed with {view.cycle_error}; see the log"
+    if blind := _why_blind(view):
+        return blind
     if not_alive := why_not_alive(view):
         return not_alive
     status = view.status
@@ -60,8 +63,19 @@ def cluster_problems(view: View, *, at_most: int) -> list[str]:
     if view.status is None or view.cycle_error or why_not_alive(view):
         return [f"The state of the cluster is unknown ({why_not_ready(view)})."]
     found = [one.title for one in problems_of(view.status) if one.fails_probe]
+    if blind := _why_blind(view):
+        found.append(f"The state of the cluster is not fully known ({blind}).")
     more = [f"And {len(found) - at_most} more."] if len(found) > at_most else []
     return [*map(printable, found[:at_most]), *more]
+
+
+def _why_blind(view: View) -> str:
+    """Return which bug may keep people from learning of an outage, empty if none does."""
+    for bug in view.bugs:
+        for part in bug.parts:
+            if part.hides is Hides.OUTAGES:
+                return f"a bug in qlop has stopped this part: {part.name}; see the log"
+    return ""
 
 
 def why_old(done: str, at: datetime | None, view: View) -> str:

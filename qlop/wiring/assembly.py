@@ -13,7 +13,7 @@ import structlog
 from qlop.audit_trail.decisions import DecisionTrail
 from qlop.audit_trail.recorded_api import RecordedApi
 from qlop.audit_trail.writer import Trail
-from qlop.controller.background import Silent
+from qlop.controller.background import Task
 from qlop.controller.lease.cluster_lease import ClusterLease, LeaseState
 from qlop.controller.manifests.active import ManifestSource
 from qlop.executor.executor import Executor
@@ -26,6 +26,7 @@ from qlop.journal import run_output
 from qlop.journal.ledger import Ledger
 from qlop.journal.orderbook import stored_renames
 from qlop.journal.sqlite import SqliteJournal
+from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.history.records import AnyIntended, Finished
 from qlop.model.status.event import Event
 from qlop.ports import Clock, PortError, PveApi
@@ -95,7 +96,8 @@ def components(
                 settings, api, ledger, on_event, manifests=manifests, clock=clock, state=state
             )
             parts.records = with_new_names(journal.records, parts.cycle_runner.order_watch)
-            parts.tasks.append(Silent(partial(tidy, journal, clock, settings.orders_file)))
+            tidying = partial(tidy, journal, clock, settings.orders_file)
+            parts.tasks.append(Task("old records of the journal", tidying, hides=Hides.NOTHING))
             trail = trail or Trail(settings.log.audit_socket)
             parts.cycle_runner.trail = DecisionTrail(trail, ledger.history)
             parts.recorded = RecordedApi(api=acting, trail=trail, token_id=settings.api.token_id)
@@ -114,13 +116,18 @@ def _add_executor(
     parts.health_monitor.allow_programs(logins_for_checks(ssh))
 
     def on_end(intended: AnyIntended, finished: Finished) -> None:
-        seconds = (finished.at - intended.at).total_seconds()
-        metrics.action_finished(intended.verb, finished.outcome, seconds)
+        def forget_old_data() -> None:
+            parts.agents.note_end(intended)
+            parts.observer.note_end(intended)
+            parts.health_monitor.note_end(intended, finished.outcome)
+
+        with contained(judgement("the metrics of actions", Hides.NOTHING)):
+            seconds = (finished.at - intended.at).total_seconds()
+            metrics.action_finished(intended.verb, finished.outcome, seconds)
         if parts.cycle_runner.trail is not None:
-            parts.cycle_runner.trail.note_end(intended, finished)
-        parts.agents.note_end(intended)
-        parts.observer.note_end(intended)
-        parts.health_monitor.note_end(intended, finished.outcome)
+            with contained(judgement("the audit trail of actions", Hides.NOTHING)):
+                parts.cycle_runner.trail.note_end(intended, finished)
+        parts.cycle_runner.before_next_plan(forget_old_data)
         parts.triggers.request_cycle("action ended")
 
     parts.path_prober = SiteProber(

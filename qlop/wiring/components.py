@@ -9,11 +9,12 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from qlop.controller import ended_acceptance
-from qlop.controller.background import Silent, Tasks
+from qlop.controller.background import Task, Tasks
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.loop import Loop, Triggers
 from qlop.features.protections.plan import noticed_failovers
 from qlop.journal.orderbook import SqliteOrderBook
+from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.desired.state import Desired
 from qlop.model.features.dumps import DumpWork
 from qlop.model.history.folds.fold import HistoryFold
@@ -84,8 +85,8 @@ class Components:
     tasks: Tasks = field(default_factory=Tasks)
     sources: Tasks = field(default_factory=Tasks)
     """The tasks for the git repository. Their findings are part of each cycle's own status."""
-    additions: list[Callable[[Status, Desired | None], Status]] = field(default_factory=list)
-    """Each returns the status of a cycle with what only a task knows."""
+    additions: dict[str, Callable[[Status, Desired | None], Status]] = field(default_factory=dict)
+    """Each returns the status of a cycle with what only a task knows, and is named after that."""
     lease_findings: Callable[[], tuple[Finding, ...]] = field(default=tuple)
     loop: Loop | None = field(default=None)
 
@@ -98,7 +99,11 @@ class Components:
         """Run cycles until ``stop`` is called. Then wait for answers to calls that were sent."""
 
         def after_cycle(result: CycleResult, seconds: float) -> None:
-            self._follow_dead_nodes(result)
+            with contained(judgement("the old disks after a failover")):
+                self._follow_dead_nodes(result)
+            if self.executor is not None:
+                with contained(judgement("the running actions without a task", Hides.NOTHING)):
+                    self.executor.resume_lost()
             on_cycle(result, seconds)
 
         self.loop = Loop(
@@ -114,11 +119,11 @@ class Components:
         try:
             async with asyncio.TaskGroup() as group:
                 if self.executor is not None:
-                    self.cycle_runner.begin()
-                    self.executor.resume(group)
+                    self.cycle_runner.before_next_plan(self.cycle_runner.begin)
+                    self.cycle_runner.before_next_plan(partial(self.executor.resume, group))
                 for task in (*self.tasks, *self.sources):
-                    group.create_task(task.run())
-                    if self.git is not None and task is self.git:
+                    group.create_task(task.keep_running())
+                    if self.git is not None and task.run == self.git.run:
                         await self.git.await_first()
                 await self.loop.run()
                 if self.executor is not None:
@@ -134,7 +139,7 @@ class Components:
         """Give the orders that a failover needs, and end those that must not count at the next one."""
         inputs = result.inputs
         runner = self.cycle_runner
-        if inputs is None or not runner.is_leading():
+        if inputs is None or result.status.lacks_plan or not runner.is_leading():
             return
         # Beside a managing daemon, a watcher knows too little about the guests of these orders.
         is_only_watcher = runner.watching is not None and not self.settings.journal.exists()
@@ -159,7 +164,8 @@ class Components:
             self.observer.touch(vmid)
             self.triggers.request_cycle("guest stopped")
 
-        self.tasks.append(Silent(CrashWatch(self.api, self.clock, self.inputs, read_again).run))
+        watch = CrashWatch(self.api, self.clock, self.inputs, read_again)
+        self.tasks.append(Task("crashes between two cycles", watch.run, hides=Hides.NOTHING))
 
     def warn_early(self) -> None:
         """Add the task that warns before the daemon loses its access to the cluster."""
@@ -173,16 +179,20 @@ class Components:
             on_change=partial(self.triggers.request_cycle, "warnings about access changed"),
             answering=self.api.endpoints.answering,
         )
-        self.additions.append(watch.added_to)
-        self.tasks.append(Silent(watch.run))
+        self.additions["qlop's access to the cluster"] = watch.added_to
+        self.tasks.append(Task("qlop's access to the cluster", watch.run))
 
     @property
     def past(self) -> Past:
         """Return the journal, for a prediction."""
         return Past(copy_of_fold=self.copy_of_fold, records=self.records)
 
+    def has_plan(self) -> bool:
+        """Return whether the last cycle has made a plan."""
+        return self.cycle_runner.last is not None and self.cycle_runner.last.plan is not None
+
     def inputs(self) -> PlanInput | None:
-        """Return the input of the last plan."""
+        """Return the input of the last cycle."""
         return self.cycle_runner.last.inputs if self.cycle_runner.last is not None else None
 
     async def close(self) -> None:

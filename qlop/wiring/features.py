@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
-from qlop.controller.background import Silent, Task
+from qlop.controller.background import Task
 from qlop.features.backups.show import in_daemon as backups
 from qlop.features.balancer.show import in_daemon as balancer
 from qlop.features.drain.show import in_daemon as drain
@@ -35,6 +35,7 @@ from qlop.features.software.run import round_file
 from qlop.features.software.show import in_daemon as software
 from qlop.features.survive.show import in_daemon as survive
 from qlop.features.templates.show import in_daemon as templates
+from qlop.model.bugs import Hides, Part, PartKind, contained
 from qlop.model.features.firewall import AccessProbed, AccessStatus
 from qlop.model.features.load_tests import LoadTested
 from qlop.text.gauge import StatusGauge
@@ -57,8 +58,8 @@ def _gateways(parts: Components) -> Iterator[Task]:
     watch = GatewayWatch(parts.api, parts.clock, parts.settings.interval)
     if parts.recorded is not None:
         watch.trail = GatewayTrail(parts.recorded.trail.write, parts.state)
-    parts.additions.append(watch.added_to)
-    yield Silent(watch.run)
+    parts.additions["VPNs and web firewalls"] = watch.added_to
+    yield Task("VPNs and web firewalls", watch.run)
 
 
 def _load_tests(parts: Components) -> Iterator[Task]:
@@ -77,7 +78,7 @@ def _load_tests(parts: Components) -> Iterator[Task]:
         clock=parts.clock,
         request_cycle=partial(parts.triggers.request_cycle, "load test"),
     )
-    yield Silent(runner.run)
+    yield Task("the load tests", runner.run, hides=Hides.NOTHING)
 
 
 def _dumps(parts: Components) -> Iterator[Task]:
@@ -89,6 +90,7 @@ def _dumps(parts: Components) -> Iterator[Task]:
         access = DumpAccess(guests=settings.guest_ssh, dumps=settings.dumps, locks=locks)
     runner = parts.dumps = DumpRunner(
         inputs=parts.inputs,
+        has_plan=parts.has_plan,
         api=parts.api,
         access=access,
         clock=parts.clock,
@@ -102,8 +104,8 @@ def _dumps(parts: Components) -> Iterator[Task]:
     background.guest_tasks = runner.guest_tasks
     background.dumps = runner.stored
     background.verified_dumps = runner.verified
-    parts.additions.append(lambda status, _: replace(status, dumps=runner.statuses()))
-    yield Silent(runner.run)
+    parts.additions["the dumps"] = lambda status, _: replace(status, dumps=runner.statuses())
+    yield Task("the dumps", runner.run)
 
 
 def _firewall(parts: Components) -> Iterator[Task]:
@@ -118,28 +120,29 @@ def _firewall(parts: Components) -> Iterator[Task]:
         executor.note([record])
         parts.triggers.request_cycle("firewall probed")
 
-    yield Silent(partial(proof.run_probes, access, cycles.history, prober, parts.clock, note))
+    probes = partial(proof.run_probes, access, cycles.history, prober, parts.clock, note)
+    yield Task("the firewall rules", probes)
 
 
 def _software(parts: Components) -> Iterator[Task]:
     if parts.cycle_runner.watching is None:
-        parts.additions.append(round_file.RoundFile(parts.state).added_to)
+        parts.additions["the round of patching"] = round_file.RoundFile(parts.state).added_to
     yield from ()
 
 
 def _oversight(parts: Components) -> Iterator[Task]:
     site = SiteWatch(parts.api, parts.clock, parts.state, parts.settings.api.token_id)
-    parts.cycle_runner.features.add_watched = site.added_to
-    yield Silent(site.run)
+    parts.cycle_runner.features.watches["stops and hangs of guests"] = site.added_to
+    yield Task("stops and hangs of guests", site.run, hides=Hides.OUTAGES)
     snapshots = SnapshotLists(parts.api, parts.clock)
-    parts.additions.append(snapshots.added_to)
-    yield Silent(snapshots.run)
+    parts.additions["the snapshots of people"] = snapshots.added_to
+    yield Task("the snapshots of people", snapshots.run)
 
 
 def _protections(parts: Components) -> Iterator[Task]:
     watch = ProtectionWatch(new_checks(reads_smart=parts.settings.read_smart), parts.state)
     parts.cycle_runner.features.protections = watch
-    yield Silent(partial(watch.reads.run, parts.api, parts.clock))
+    yield Task("the protections", partial(watch.reads.run, parts.api, parts.clock))
 
 
 _DUMP_ROUTES = {**dumps.ROUTES, "POST /dumps": requests.start}
@@ -173,4 +176,7 @@ ROUTES = {key: handler for one in FEATURES for key, handler in one.routes.items(
 
 def add_tasks(parts: Components) -> None:
     """Add the tasks of all features."""
-    parts.tasks += [task for one in FEATURES if one.tasks for task in one.tasks(parts)]
+    for feature in FEATURES:
+        if feature.tasks is not None:
+            with contained(Part(PartKind.TASK, f"{feature.name}, until a restart", Hides.OUTAGES)):
+                parts.tasks += feature.tasks(parts)

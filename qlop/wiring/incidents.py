@@ -3,13 +3,14 @@
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.controller.background import Silent
+from qlop.controller.background import Task
 from qlop.features.oversight.run.boots import BootWatch
 from qlop.features.oversight.run.gaps import GapWatch
 from qlop.features.oversight.run.incident_log import IncidentLog
 from qlop.features.oversight.run.node_memory import NodeMemory
 from qlop.features.oversight.run.node_services import ServiceWatch
 from qlop.features.oversight.run.node_watch import NodeWatch
+from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.history.incident import Incident
 from qlop.state import table
 from qlop.state.store import StateFile, StateStore
@@ -19,7 +20,9 @@ from qlop.wiring.components import Components
 def follow(parts: Components, relieved_until: datetime | None) -> IncidentLog:
     """Add the task, after those of the features. Another qlop has worked until ``relieved_until``."""
     files = _Files(parts.state, parts.settings.api.token_id)
-    others = [run.last.at for run in parts.cycle_runner.history().runs[-1:]]
+    others = []
+    with contained(judgement("the journal")):
+        others = [run.last.at for run in parts.cycle_runner.history().runs[-1:]]
     if relieved_until is not None:
         others.append(relieved_until)
     watch = NodeWatch(
@@ -33,12 +36,10 @@ def follow(parts: Components, relieved_until: datetime | None) -> IncidentLog:
         save=files.save,
     )
     features = parts.cycle_runner.features
-    add_guests = features.add_watched
-    features.add_watched = lambda status, inputs: add_guests(
-        watch.with_nodes(status, inputs), inputs
-    )
-    parts.additions.append(lambda status, _: watch.with_incidents(status))
-    parts.tasks.append(Silent(watch.run))
+    # The watch of guests needs to know which nodes are silent.
+    features.watches = {"the services of nodes": watch.with_nodes, **features.watches}
+    parts.additions["the incidents"] = lambda status, _: watch.with_incidents(status)
+    parts.tasks.append(Task("the services of nodes", watch.run, hides=Hides.OUTAGES))
     return files.log
 
 

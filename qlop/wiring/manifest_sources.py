@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from qlop.controller.background import Task
 from qlop.controller.manifests import refresh
 from qlop.controller.manifests.earlier import manifests_of
 from qlop.controller.manifests.reader_process import COMMAND_DEADLINE_S, ManifestProcess
@@ -98,9 +99,9 @@ def add_git(
 ) -> "FleetMember | None":
     """Let ``watch`` request cycles. Return what exchanges reports with a fleet, if there is one."""
     parts.git = watch
-    parts.sources.append(watch)
+    parts.sources.append(Task("new commits", watch.run, watch.findings))
     if comments is not None:
-        parts.sources.append(comments)
+        parts.sources.append(Task("pull requests", comments.run, comments.findings))
     parts.cycle_runner.statuses.git_findings = parts.sources.findings
     parts.cycle_runner.records.manifests_of = partial(manifests_of, watch.mirror.source)
     watch.on_commit = partial(parts.triggers.request_read, "new commit")
@@ -110,5 +111,6 @@ def add_git(
     from qlop.controller.fleet_member import FleetMember  # noqa: PLC0415 - few sites use it
 
     member = FleetMember(parts.settings, watch)
-    parts.sources.insert(0, member)  # Its reports must not wait for the first fetch.
+    # Its reports must not wait for the first fetch.
+    parts.sources.insert(0, Task("the fleet", member.run, member.findings))
     return member

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
-from qlop.controller.background import Silent, Tasks, Work
+from qlop.controller.background import Task, Tasks
 from qlop.controller.checks_file import ChecksFileWatch
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.cycle import CycleRunner
@@ -28,6 +28,7 @@ from qlop.journal import sqlite
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
 from qlop.journal.orderbook import SqliteOrderBook, stored_renames
+from qlop.model.bugs import Hides
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.selection import (
     EVERYTHING,
@@ -145,8 +146,13 @@ def assemble(
     )
     on_orders = partial(triggers.request_cycle, "orders changed")
     orders = partial(cycle_runner.order_watch.watch, on_orders, clock)
-    runs: list[Work] = [observer.refresh_forever, observer.usage.run, health_monitor.run, orders]
-    runs.append(agents.run)
+    tasks = [
+        Task("the configurations of guests", observer.refresh_forever),
+        Task("the file systems and addresses of guests", observer.usage.run),
+        Task("the health of guests", health_monitor.run, hides=Hides.OUTAGES),
+        Task("new orders", orders, hides=Hides.NOTHING),
+        Task("the agents of booting VMs", agents.run, hides=Hides.NOTHING),
+    ]
     return Components(
         cycle_runner=cycle_runner,
         observer=observer,
@@ -164,7 +170,7 @@ def assemble(
         book=book,
         state=state,
         secrets=secrets,
-        tasks=Tasks(map(Silent, runs)),
+        tasks=Tasks(tasks),
     )
 
 

@@ -11,6 +11,8 @@ from qlop.controller.cycle import CycleResult
 from qlop.controller.keep import commit
 from qlop.controller.keep.edited_guest import EditedGuest
 from qlop.controller.keep.live_guest import LiveGuest, is_unnamed, live_guest
+from qlop.model import bugs
+from qlop.model.bugs import Part, PartKind
 from qlop.model.desired.manifest_edit import BulkEditor, Editor, ManifestEdit, WriteError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.offer import as_seen
@@ -18,7 +20,6 @@ from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.desired.state import Desired
 from qlop.model.history.by_hand import HandChange, HandState
 from qlop.model.ids import GuestName
-from qlop.model.messages.finding import Finding
 from qlop.model.messages.text import first_names, sentence
 from qlop.model.plan.keeping import LeftOut, Obstacle, Writing
 from qlop.model.plan.plan import NOTES, Plan, PlanInput
@@ -30,6 +31,8 @@ from qlop.rules.ownership.marks import config_of
 AFTER_OUTAGE, AFTER_REFUSAL = timedelta(minutes=1), timedelta(minutes=10)
 """The pauses before qlop tries to keep the same changes again."""
 _UNCOMPARED = "qlop can't compare this guest now."
+
+_KEEPING = Part(PartKind.TASK, "the commits of changes in PVE")
 
 log = structlog.get_logger(__name__)
 
@@ -96,10 +99,6 @@ class Keeper:
             was_rewritten=self.was_rewritten(),
             sent={**self._sent},
         )
-
-    def findings(self) -> tuple[Finding, ...]:
-        """Return nothing, because each guest shows its own obstacle."""
-        return ()
 
     def note_cycle(self) -> None:
         """Look at the new plan."""
@@ -200,9 +199,12 @@ class Keeper:
                 is_outage=not error.is_refusal,
                 stops_daemon=True,
             )
-        except Exception:  # The guests need the daemon more than this commit.
-            log.exception("changes not kept", guest=name)
+        except Exception as error:  # The guests need the daemon more than this commit.
+            if not bugs.failed(_KEEPING, error):
+                log.exception("changes not kept", guest=name)
             obstacle = Obstacle(changes=changes, why="This is a bug in qlop: see its log.")
+        else:
+            bugs.passed(_KEEPING)
         if obstacle is not None:
             log.warning("changes not kept yet", guest=name, reason=obstacle.why)
         pause = AFTER_REFUSAL if obstacle and not obstacle.is_outage else AFTER_OUTAGE

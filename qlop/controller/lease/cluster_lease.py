@@ -16,8 +16,9 @@ from contextlib import asynccontextmanager, contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from enum import Enum
 
-from qlop.controller.background import in_background
+from qlop.controller.background import Task, in_background
 from qlop.controller.lease.fence import Fence
+from qlop.model.bugs import Hides
 from qlop.model.cluster.privileges import LEASE_FREE, LEASE_HELD
 from qlop.model.messages.finding import Finding
 from qlop.model.reading import Absent, Known, Reading, Unknown
@@ -222,7 +223,9 @@ class ClusterLease:
     async def kept(self) -> AsyncIterator[None]:
         """Refresh the lease until the context ends. Then release it."""
         try:
-            async with in_background(self.run()):
+            async with in_background(
+                Task("the lease", self.run, hides=Hides.NOTHING).keep_running()
+            ):
                 with suppress(TimeoutError):
                     async with asyncio.timeout(FIRST_ANSWER_S):
                         await self._has_tried.wait()

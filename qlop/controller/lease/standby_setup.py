@@ -6,7 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from qlop.audit_trail.writer import Trail
-from qlop.controller.background import Tasks
+from qlop.controller.background import Task, Tasks
 from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.model.desired.commit import Commit
 from qlop.ports import ErrorKind, PortError
@@ -46,7 +46,9 @@ class StandbySetup:
         self._standby = standby.Standby(self._settings, lease, link.send, self._state)
         self._answer = partial(link.answer, receive=self._standby.receive)
         try:
-            async with tasks.running(self._standby):
+            async with tasks.running(
+                Task("the standby", self._standby.run, self._standby.findings)
+            ):
                 yield
         finally:
             self._standby = None

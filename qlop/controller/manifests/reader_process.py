@@ -20,6 +20,7 @@ from qlop.controller.manifests.delta import (
 )
 from qlop.controller.manifests.reader_copy import ReaderCopy
 from qlop.controller.manifests.reader_source import Source, crashed, name_of
+from qlop.model.bugs import Part, PartKind, contained
 from qlop.model.desired.manifest_files import SINGLE_READ, SourceTree, digest_of_tree
 from qlop.ports import Clock
 from qlop.sources.tree_process import hanging
@@ -228,11 +229,13 @@ class ManifestProcess:
         return worker
 
     async def _listen(self, worker: _Worker, reader: asyncio.StreamReader) -> None:
-        try:
+        with (
+            contained(Part(PartKind.JUDGEMENT, "new manifests")),
+            contextlib.suppress(asyncio.IncompleteReadError, OSError),
+        ):
             while True:
                 self._receive(worker, await workers.received(reader))
-        except (asyncio.IncompleteReadError, OSError):
-            self._handle_end(worker)
+        self._handle_end(worker)
 
     def _receive(self, worker: _Worker, message: Message) -> None:
         match message:

@@ -1,17 +1,19 @@
 """Make the status of a cycle from its plan."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 from qlop.controller.manifests.active import ActiveManifests
 from qlop.controller.status import cycle_warnings, status, working
 from qlop.controller.status.status import with_progress
+from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.ids import CycleId, OrderId, SubjectId
 from qlop.model.orders.active_orders import in_force
 from qlop.model.orders.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.status import seen_boots
-from qlop.model.status.status import NodeStatus, Status, SubjectStatus
+from qlop.model.status.status import BEFORE_FIRST_CYCLE, NodeStatus, Status, SubjectStatus
 
 
 class StatusBuilder:
@@ -49,28 +51,20 @@ class StatusBuilder:
         observed_at, reconciled_at = (
             (observed.taken_at, inputs.now) if observed.complete else times
         )
-        if last is not None and is_same_plan:
-            subjects, nodes = self._subjects, last.nodes
-        else:
-            found = status.subjects(inputs.desired, observed, inputs.history, plan)
-            found = working.with_lost_nodes(inputs, found)
-            subjects = working.with_earlier_outages(found, last.subjects if last else ())
-            self._subjects, nodes = subjects, _nodes(inputs, last)
-        other_health = status.of_unmanaged(observed)
-        return Status(
+        is_same_plan = is_same_plan and last is not None
+        report = Status(
             at=inputs.now,
             cycle=cycle,
             revision=inputs.desired.revision,
             observed_at=observed_at,
             reconciled_at=reconciled_at,
             leading=leading,
-            stalled=cycle_warnings.stalled(active, observed, plan, leading=leading),
+            stalled="",
             quorate=observed.quorate == Known(True),
             has_lost_quorum=observed.quorate == Known(False),
             zone=inputs.desired.cluster.policy.timezone,
-            nodes=nodes,
-            subjects=with_progress(subjects, progress),
-            objects=with_progress(status.objects(inputs.history, inputs.observed, plan), progress),
+            nodes=last.nodes if last is not None and is_same_plan else _nodes(inputs, last),
+            subjects=(),
             guests=observed.guests,
             desired=inputs.desired,
             listed_checks=observed.listed_checks,
@@ -81,27 +75,53 @@ class StatusBuilder:
             gaps=observed.gaps,
             skipped=observed.skipped,
             usage=observed.usage,
-            orders=self._orders(inputs),
+            orders=last.orders if last is not None else (),
+            lacks_orders=last is None or last.lacks_orders,
             by_hand=plan.by_hand,
             keeping=plan.keeping,
             timed_snapshots=plan.timed_snapshots,
-            deeds=None if inputs.history.is_empty else inputs.history.deeds,
-            boot_waits=seen_boots.still_waiting(inputs, subjects),
-            restore_tests=inputs.history.last_restore_tests,
             awaiting_approval=plan.awaiting_approval,
             offers=plan.offers,
             fuses=plan.fuses,
-            fuse_limit=status.fuse_limit(inputs.desired, plan),
-            windows=status.windows(inputs.desired, inputs.now),
-            unhealthy=working.reported_unhealthy(
-                inputs, subjects, last.unhealthy if last is not None else frozenset()
-            ),
-            other_health=other_health,
-            other_unhealthy=working.unhealthy_others(
-                inputs, other_health, last.other_unhealthy if last is not None else frozenset()
-            ),
             commit=active.commit,
         )
+        with contained(judgement("the managed guests", Hides.OUTAGES, stops_plan=True)):
+            if not is_same_plan:
+                self._subjects = _subjects(inputs, plan, last)
+            report = replace(report, subjects=with_progress(self._subjects, progress))
+        with contained(judgement("the failed health checks", Hides.OUTAGES, stops_plan=True)):
+            report = _with_failed_checks(report, inputs, last)
+        with contained(judgement("the orders in force", stops_plan=True)):
+            report = replace(report, orders=self._orders(inputs), lacks_orders=False)
+        with contained(judgement("the work of qlop", stops_plan=True)):
+            return replace(
+                report,
+                stalled=cycle_warnings.stalled(active, observed, plan, leading=leading),
+                objects=with_progress(status.objects(inputs.history, observed, plan), progress),
+                deeds=None if inputs.history.is_empty else inputs.history.deeds,
+                boot_waits=seen_boots.still_waiting(inputs, self._subjects),
+                restore_tests=inputs.history.last_restore_tests,
+                fuse_limit=status.fuse_limit(inputs.desired, plan),
+                windows=status.windows(inputs.desired, inputs.now),
+            )
+        return report
+
+
+def _subjects(inputs: PlanInput, plan: Plan, last: Status | None) -> tuple[SubjectStatus, ...]:
+    found = status.subjects(inputs.desired, inputs.observed, inputs.history, plan)
+    found = working.with_lost_nodes(inputs, found)
+    return working.with_earlier_outages(found, last.subjects if last else ())
+
+
+def _with_failed_checks(report: Status, inputs: PlanInput, last: Status | None) -> Status:
+    before = last or BEFORE_FIRST_CYCLE
+    other_health = status.of_unmanaged(inputs.observed)
+    return replace(
+        report,
+        unhealthy=working.reported_unhealthy(inputs, report.subjects, before.unhealthy),
+        other_health=other_health,
+        other_unhealthy=working.unhealthy_others(inputs, other_health, before.other_unhealthy),
+    )
 
 
 def _nodes(inputs: PlanInput, last: Status | None) -> tuple[NodeStatus, ...]:

@@ -36,7 +36,7 @@ _OF_HEALTH = frozenset({Hold.HEALING, Hold.UNHEALTHY})
 """Holds of unhealthy guests. These match their manifests, and have events of their own."""
 
 
-_OF_CLUSTER = frozenset({Hold.NO_QUORUM, Hold.OBSERVATION_INCOMPLETE})
+_OF_CLUSTER = frozenset({Hold.NO_QUORUM, Hold.OBSERVATION_INCOMPLETE, Hold.BUG})
 """Holds of all guests at once. There is one event for the cluster instead."""
 
 

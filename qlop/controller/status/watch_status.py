@@ -40,17 +40,21 @@ class WatchStatus:
     def _empty_plan(self, inputs: PlanInput) -> Plan:
         guests = inputs.observed.guests
         if self._last is None or self._last[0] is not guests:
-            listed = tuple(
-                Unmanaged(
-                    vmid=vmid,
-                    name=one.name,
-                    kind=one.kind,
-                    node=one.node,
-                    why=f"{one.power.value}; qlop only watches",
-                )
-                for vmid, one in sorted(guests.items())
-                if not one.template
-            )
-            revision = inputs.desired.revision
-            self._last = guests, Plan(revision=revision, actions=(), verdicts={}, unmanaged=listed)
+            self._last = guests, all_unmanaged(inputs, "qlop only watches")
         return self._last[1]
+
+
+def all_unmanaged(inputs: PlanInput, why: str = "qlop can't tell whose it is") -> Plan:
+    """Return a plan that only lists all guests as unmanaged."""
+    listed = tuple(
+        Unmanaged(
+            vmid=vmid,
+            name=guest.name,
+            kind=guest.kind,
+            node=guest.node,
+            why=f"{guest.power.value}; {why}",
+        )
+        for vmid, guest in sorted(inputs.observed.guests.items())
+        if not guest.template
+    )
+    return Plan(revision=inputs.desired.revision, actions=(), verdicts={}, unmanaged=listed)

@@ -213,8 +213,10 @@ def _with_manifest(
         )
     if troubled is not None and _is_left_to_people(outage, guest, troubled):
         return outage
-    outage = replace(outage, follows_plan=True)
     held = held_in(guest.verdict)
+    if held is not None and held.reason is Hold.BUG:
+        return _without_plan(outage, guest)
+    outage = replace(outage, follows_plan=True)
     if held is None and may_reset and outage.cause is Cause.UNHEALTHY:
         outage = replace(outage, remedy=trouble_text.reset_remedy(guest.name))
     elif held is None:
@@ -228,6 +230,16 @@ def _with_manifest(
     if outage.cause is Cause.UNHEALTHY and guest.health is not None:
         return _with_health(outage, guest.health)
     return outage
+
+
+def _without_plan(outage: Outage, guest: SubjectStatus) -> Outage:
+    """Return the outage of a guest that a bug keeps qlop from planning. People must act in PVE."""
+    if outage.cause is Cause.ON_OFFLINE_NODE and guest.node is not None:
+        return replace(outage, remedy=outage.remedy or trouble_text.offline_remedy(guest.node))
+    if outage.cause is Cause.UNHEALTHY and guest.health is not None:
+        return _with_health(replace(outage, remedy=_LOOK_INSIDE), guest.health)
+    detail = f"{outage.detail} A bug in qlop keeps it from starting the guest.".strip()
+    return replace(outage, detail=detail, remedy=outage.remedy or "Start the guest in PVE.")
 
 
 def seems_hung(status: Status, guest: SubjectStatus, troubled: TroubledGuest | None) -> bool:

@@ -168,6 +168,8 @@ class Problem:
     waits for the same proof."""
     is_news: bool = False
     """It tells of something that has happened, so it is sent although nobody is needed."""
+    is_unchecked: bool = False
+    """A bug keeps qlop from judging it. It is neither sent nor resolved."""
     told_by: tuple[str, ...] = ()
     """The keys of outages. If one of them was sent, it has told this news already."""
 

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
-from qlop.model.bugs import Bug
+from qlop.model.bugs import Bug, Hides, Part
 from qlop.model.desired.commit import Commit, Refused
 from qlop.model.desired.state import Desired, Exporter
 from qlop.model.evidence import Facts
@@ -38,11 +38,13 @@ from qlop.model.orders.timed_snapshot import TimedSnapshot
 from qlop.model.plan.keeping import Keeping
 from qlop.model.plan.plan import Planned, TrippedFuse
 from qlop.model.status.event import Event, EventKind
+from qlop.model.status.problem import Problem
 from qlop.model.times.windows import Opening
 from qlop.model.verdict import Converged, Hold, Verdict, held_in
 
 STANDBY_NOT_READY = "standby-not-ready"
 OLD_REVISION = "the newest manifests have errors; the last valid revision stays in force"
+STOPPED_BY_BUG = "a bug in qlop has ended the last cycle"
 ONLY_WATCHES = (
     "This qlop only watches, and changes nothing. To manage guests, run `qlop setup NODE`"
 )
@@ -317,8 +319,27 @@ class Status:
     """The daemon runs with ``--watch``. Its ``revision`` is empty, and all guests are unmanaged."""
     bugs: tuple[Bug, ...] = field(default=(), repr=False)
     """The recent errors that the daemon has contained."""
-    lacks_plan: bool = field(default=False, repr=False)
-    """A bug has ended the cycle, so the daemon has only watched the cluster."""
+    lacks_plan_since: datetime | None = field(default=None, repr=False)
+    """Since when a bug has ended each cycle, so that the daemon has only watched the cluster."""
+    watched_at: datetime | None = field(default=None, repr=False)
+    """When such a cycle has last read the whole cluster."""
+    lacks_orders: bool = field(default=False, repr=False)
+    """A bug hides the orders, so each risk may be an accepted one."""
+    unchecked: tuple[Problem, ...] = field(default=(), compare=False, repr=False)
+    """The problems that were open when a bug began to hide them."""
+    checked_keys: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
+    """The keys of the problems that were found without the ``hiding_parts``."""
+
+    @property
+    def lacks_plan(self) -> bool:
+        """Return whether a bug has ended the cycle."""
+        return self.lacks_plan_since is not None
+
+    @property
+    def hiding_parts(self) -> frozenset[Part]:
+        """Return the failing parts without which a problem may be missing."""
+        failing = (part for bug in self.bugs for part in bug.failing)
+        return frozenset(part for part in failing if part.hides is not Hides.NOTHING)
 
     @property
     def seen(self) -> WatchReport:
@@ -328,7 +349,7 @@ class Status:
     @property
     def is_read(self) -> bool:
         """Return whether this cycle has read the whole cluster, and the cluster has a quorum."""
-        return self.quorate and self.reconciled_at == self.at
+        return self.quorate and self.at in {self.reconciled_at, self.watched_at}
 
     @property
     def has_no_manifests(self) -> bool:

@@ -113,7 +113,7 @@ class WaitClock:
     def waits(self, status: Status) -> Mapping[str, Wait]:
         """Return ``Status.waits`` for the status of a new cycle."""
         self._first = self._first or status.at
-        is_read = status.is_read
+        is_read = status.is_read and not status.lacks_plan
         before, self._begun = self._begun, {} if is_read else self._begun
         unsettled: dict[str, Subject] = {
             one.name: one for one in status.everything if not isinstance(one.verdict, Converged)

@@ -16,6 +16,7 @@ from typing import NoReturn
 from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS, Downtime
 from qlop.model.action.verb import Verb
+from qlop.model.bugs import Hides, Part, PartKind, contained
 from qlop.model.desired.state import Desired
 from qlop.model.guest.checks_file import ChecksEntry
 from qlop.model.guest.guest import Power
@@ -57,6 +58,8 @@ _CHANGING = frozenset(
 
 _STARTS = frozenset({"qmstart", "vzstart"})
 _POLL_S = 0.05
+_RESULTS = Part(PartKind.READ, "the results of health checks", Hides.OUTAGES)
+_PAUSE_AFTER_BUG = timedelta(seconds=15)
 
 
 class HealthMonitor:
@@ -313,13 +316,30 @@ class HealthMonitor:
             if due > now:
                 return (due - now).total_seconds()
             heapq.heappop(self._due)
-            group.create_task(self._check(checked, number, turn), name=f"check {vmid}/{number}")
+            check = self._contained_check(checked, number, turn)
+            group.create_task(check, name=f"check {vmid}/{number}")
         return None
+
+    async def _contained_check(self, checked: CheckedGuest, number: int, turn: int) -> None:
+        """Run a check. After a bug, the health of its guest is unknown, and it is checked again."""
+        with contained(_RESULTS):
+            await self._check(checked, number, turn)
+            return
+        if checked.turn == turn:
+            self._schedule(checked, self._clock.now() + _PAUSE_AFTER_BUG)
+            checked.begin(self._clock.now(), None)
+            self._stale = True
+
+    async def _ask(self, checked: CheckedGuest, number: int) -> Answer:
+        check = checked.checks[number]
+        with contained(Part(PartKind.READ, f"health checks ({type(check).__name__})")):
+            return await self._runner.ask(checked, check)
+        return Answer(reply=Reply.NOT_SENT, text="a bug in qlop keeps it from running this check")
 
     async def _check(self, checked: CheckedGuest, number: int, turn: int) -> None:
         check, asked_at = checked.checks[number], self._clock.now()
         try:
-            answer = await self._runner.ask(checked, check)
+            answer = await self._ask(checked, number)
         except asyncio.CancelledError:
             heapq.heappush(self._due, (self._clock.now(), checked.vmid, number, turn))
             raise

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
 
+from qlop.model.bugs import Part, PartKind, contained
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig
@@ -71,8 +72,10 @@ async def ask(
     timeout_s: float = TIMEOUT_S,
 ) -> Known[T] | Unknown:
     """Return the parsed answer to one read, or the reason for its failure."""
-    answer = await read(api, call, timeout_s)
-    return parse(answer.value) if isinstance(answer, Known) else answer
+    with contained(Part(PartKind.READ, f"PVE's {call.route}")):
+        answer = await read(api, call, timeout_s)
+        return parse(answer.value) if isinstance(answer, Known) else answer
+    return Unknown(f"{call.path}: a bug in qlop keeps it from reading this")
 
 
 async def _versions(shell: RemoteShell | None) -> Known[str] | Unknown | None:

@@ -36,7 +36,9 @@ from qlop.features.dumps.run.job import (
 )
 from qlop.features.dumps.run.load_record import OrderedLoads
 from qlop.features.dumps.run.take import missing_bytes
+from qlop.model import bugs
 from qlop.model.archives.retention import Kept, Retention, approved_policy
+from qlop.model.bugs import Part, PartKind
 from qlop.model.evidence import Fact
 from qlop.model.features.dumps import (
     AcceptRequest,
@@ -99,6 +101,8 @@ class DumpRunner:
     ids: Ids
     on_event: Callable[[Event], None]
     request_cycle: Callable[[], None]
+    has_plan: Callable[[], bool] = lambda: True
+    """Loading an ordered dump replaces data, so it waits while a bug stops the cycles."""
     on_request: Callable[[DumpRequest, str], None] = lambda _request, _by: None
     give: Callable[[Order], None] = lambda _: None
     """Saves an order."""
@@ -247,7 +251,7 @@ class DumpRunner:
             # No dump is taken meanwhile: it would have the older data, and be the newest one.
             state.wanted = Due.NOTHING
             waits = state.failed is Due.NOTHING and now < (state.retry_at or now)
-            is_due = not waits and ordered_dump.is_ready(inputs, order)
+            is_due = not waits and self.has_plan() and ordered_dump.is_ready(inputs, order)
             return partial(self._ordered, state, order, inputs) if is_due else None
         wanted = due.due(self._approved(state.dump), state.archive.dumps, now)
         waits = state.retry_at is not None and now < state.retry_at and wanted is state.failed
@@ -258,10 +262,13 @@ class DumpRunner:
 
     async def _guarded(self, state: DumpState, work: Work) -> None:
         """Run ``work``. A bug in it must not end the daemon."""
+        part = Part(PartKind.TASK, f"the dump {state.dump.name}")
         try:
             await work()
+            bugs.passed(part)
         except Exception as error:
-            log.exception("dump broke", dump=state.dump.name)
+            if not bugs.failed(part, error):
+                log.exception("dump broke", dump=state.dump.name)
             self._failed(state, state.wanted, f"Internal error of qlop: {error}. See its log.")
         finally:
             state.doing = ""

@@ -13,6 +13,7 @@ from qlop.features.oversight.run.node_clocks import ClockWatch
 from qlop.features.oversight.run.node_memory import NodeMemory, SeenNode
 from qlop.features.oversight.run.node_services import ServiceWatch
 from qlop.features.oversight.run.stop_reads import TIMEOUT_S
+from qlop.model.bugs import Hides, Part, PartKind, contained
 from qlop.model.ids import NodeName
 from qlop.model.observed.node import OUTSIDE_CLUSTER
 from qlop.model.observed.state import Observed, ObservedTask
@@ -125,10 +126,14 @@ class NodeWatch:
             if self._inputs is None:
                 continue
             if self._inputs.observed.complete:
-                await self.boots.read_due(self._inputs)
-                await self._read_older_tasks(self._inputs.observed, self.clock.now())
-            await self.services.read_due(self._inputs.observed, self.clock.now())
-            await clocks.read_due(self._inputs.observed)
+                with contained(Part(PartKind.READ, "the boots of nodes", Hides.PROBLEMS)):
+                    await self.boots.read_due(self._inputs)
+                with contained(Part(PartKind.READ, "older tasks of PVE")):
+                    await self._read_older_tasks(self._inputs.observed, self.clock.now())
+            with contained(Part(PartKind.READ, "the services of nodes", Hides.OUTAGES)):
+                await self.services.read_due(self._inputs.observed, self.clock.now())
+            with contained(Part(PartKind.READ, "the clocks of nodes", Hides.PROBLEMS)):
+                await clocks.read_due(self._inputs.observed)
 
     async def _read_older_tasks(self, observed: Observed, now: datetime) -> None:
         """Read the lists of all nodes together: a guest may have been deleted on another one."""

@@ -14,6 +14,7 @@ from qlop.features.oversight.run.doubtful_runs import DoubtfulRuns
 from qlop.features.oversight.run.memory import load, memory_file
 from qlop.features.oversight.run.pools import PoolWatch
 from qlop.features.oversight.run.stops import StopWatch
+from qlop.model.bugs import Hides, Part, PartKind, contained
 from qlop.model.features.oversight import Unseen, WatchReport
 from qlop.model.guest.guest import Power
 from qlop.model.guest.trouble import Trouble
@@ -33,6 +34,8 @@ READ_PAUSE = timedelta(milliseconds=500)
 """The pause after each guest or node. It limits the calls for any number of guests."""
 IDLE_PAUSE = timedelta(seconds=5)
 SAVED_EVERY = timedelta(minutes=1)
+
+_Reader = Callable[[PlanInput, datetime], Awaitable[bool]]
 
 
 class SiteWatch:
@@ -209,19 +212,28 @@ class SiteWatch:
         """Read until this is cancelled. Save regularly, and at the end."""
         try:
             async with asyncio.TaskGroup() as group:
-                readers = self._stops, self._doubts, self._crashes, self._agents, self._pools
-                for reader in readers:
-                    group.create_task(self._read_forever(reader.read_next))
+                for part, read_next in self._readers():
+                    group.create_task(self._read_forever(part, read_next))
                 while True:
                     await self._clock.sleep(SAVED_EVERY)
                     self._save()
         finally:
             self._save()
 
-    async def _read_forever(
-        self, read_next: Callable[[PlanInput, datetime], Awaitable[bool]]
-    ) -> NoReturn:
+    def _readers(self) -> list[tuple[Part, _Reader]]:
+        return [
+            (Part(PartKind.READ, "the causes of stops", Hides.OUTAGES), self._stops.read_next),
+            (Part(PartKind.READ, "paused guests", Hides.OUTAGES), self._doubts.read_next),
+            (Part(PartKind.READ, "past crashes", Hides.PROBLEMS), self._crashes.read_next),
+            (Part(PartKind.READ, "hung guests", Hides.OUTAGES), self._agents.read_next),
+            (Part(PartKind.READ, "ZFS pools", Hides.PROBLEMS), self._pools.read_next),
+        ]
+
+    async def _read_forever(self, part: Part, read_next: _Reader) -> NoReturn:
         while True:
             inputs = self._inputs
-            has_read = inputs is not None and await read_next(inputs, self._clock.now())
+            has_read = False
+            if inputs is not None:
+                with contained(part):
+                    has_read = await read_next(inputs, self._clock.now())
             await self._clock.sleep(READ_PAUSE if has_read else IDLE_PAUSE)

@@ -16,25 +16,30 @@ from qlop.features.protections.plan.checks.backup_progress import BackupProgress
 from qlop.features.protections.plan.checks.backup_runs import BackupRuns
 from qlop.features.protections.plan.checks.twins import TwinCheck
 from qlop.features.protections.plan.look import Check
+from qlop.model.features.protections.report import Protection
 
 
-def new_checks(*, reads_smart: bool) -> list[Check]:
+def new_checks(*, reads_smart: bool) -> dict[Protection, Check]:
     """Return the checks, in the order of their problems. Some remember what they have seen."""
-    checks: list[Check] = []
-    # Guests
-    checks.append(replication.check)
-    checks.append(TwinCheck())
-
-    # Backups
-    checks += [BackupRuns(), BackupProgress()]
-
-    # The cluster
-    checks += [qdevice.QDeviceCheck(), ceph.check, services.check]
-
-    # Nodes and storages
-    checks += [thin_metadata.check, zfs_data.check]
-    if reads_smart:
-        checks.append(disk_health.check)
-    checks += [root_space.check, node_memory.check, storage_growth.check]
-
+    checks: dict[Protection, Check] = {
+        # Guests
+        Protection.REPLICATION: replication.check,
+        Protection.NO_TWINS: TwinCheck(),
+        # Backups
+        Protection.BACKUP_RUNS: BackupRuns(),
+        Protection.BACKUP_PROGRESS: BackupProgress(),
+        # The cluster
+        Protection.QDEVICE: qdevice.QDeviceCheck(),
+        Protection.CEPH: ceph.check,
+        Protection.SERVICES: services.check,
+        # Nodes and storages
+        Protection.THIN_METADATA: thin_metadata.check,
+        Protection.ZFS_DATA: zfs_data.check,
+        Protection.DISKS: disk_health.check,
+        Protection.ROOT_SPACE: root_space.check,
+        Protection.NODE_MEMORY: node_memory.check,
+        Protection.STORAGE_GROWTH: storage_growth.check,
+    }
+    if not reads_smart:
+        del checks[Protection.DISKS]
     return checks

@@ -1,7 +1,7 @@
 """Give each cycle the state of all protections."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -10,7 +10,9 @@ from typing import Final
 from qlop.features.protections.plan import ledger, replica_starts
 from qlop.features.protections.plan.look import Check, Look
 from qlop.features.protections.run.side_reads import SideReads
-from qlop.model.features.protections.report import ProtectionReport, Sight
+from qlop.features.protections.show.words import NAMES
+from qlop.model.bugs import Part, PartKind, contained
+from qlop.model.features.protections.report import Protection, ProtectionReport, Sight
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.status import Status
 from qlop.ports import Clock, PveApi
@@ -25,7 +27,9 @@ LOOKS_EVERY: Final = timedelta(seconds=55)
 class ProtectionWatch:
     """Runs the checks. They get answers to their own reads only while ``reads`` runs."""
 
-    def __init__(self, checks: Sequence[Check], store: StateStore | None = None) -> None:
+    def __init__(
+        self, checks: Mapping[Protection, Check], store: StateStore | None = None
+    ) -> None:
         self.reads = SideReads()
         self._checks = checks
         self._file = StateFile(store, table.PROTECTIONS, ProtectionReport) if store else None
@@ -44,9 +48,10 @@ class ProtectionWatch:
         basis = observed.guests, observed.tasks, observed.replication, inputs.orders, online
         is_old = self._looked_at is None or abs(inputs.now - self._looked_at) >= LOOKS_EVERY
         if is_old or self.reads.has_news or basis != self._basis:
+            self._looked_at = None  # After a bug, the old report is no result.
+            self._look(status, inputs)
             self._basis = basis
             self._looked_at = inputs.now
-            self._look(status, inputs)
         return replace(status, protections=self._report)
 
     def with_failovers(self, status: Status, inputs: PlanInput) -> Status:
@@ -77,8 +82,22 @@ class ProtectionWatch:
         before = self._report
         look = Look(inputs=inputs, status=status, answers=self.reads, before=before)
         sights: list[Sight] = []
-        for check in self._checks:
-            sights += check(look)
+        for protection, check in self._checks.items():
+            sights += _sights(protection, check, look)
         self.reads.end_look(inputs.now)
         report = ledger.updated(before, sights, inputs.now)
         self._report = replace(report, is_reading=self.reads.is_reading)
+
+
+def _sights(protection: Protection, check: Check, look: Look) -> list[Sight]:
+    """Return what a check sees. After a bug in it, its faults stay, and nothing is known to work."""
+    with contained(Part(PartKind.PROTECTION, NAMES[protection])):
+        return [*check(look)]
+    before = look.before
+    nodes = {seen.seen_on for seen in before.breakages.values() if seen.protection is protection}
+    nodes |= {spot.node for spot in before.blind_spots if spot.protection is protection}
+    memo = before.memos.get(protection)
+    return [
+        Sight(protection=protection, node=node, is_hidden=True, memo=memo)
+        for node in nodes | {None}
+    ]

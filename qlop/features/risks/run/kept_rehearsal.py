@@ -102,7 +102,7 @@ class KeptRehearsal:
                 steps = self._rehearse(basis.inputs, basis.cycle)
                 while (rows := _advance(steps)) is None:  # noqa: ASYNC110 - this is the work
                     await asyncio.sleep(REST_S)
-            except Exception as error:  # noqa: BLE001 - it fails the next cycle, not the daemon
+            except Exception as error:  # noqa: BLE001 - the next cycle reports it
                 self._error = error
             else:
                 self._basis, self._rows = basis, rows

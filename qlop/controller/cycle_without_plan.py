@@ -1,0 +1,103 @@
+"""Watch the cluster after a bug has ended a cycle: the ordinary status, without a plan.
+
+Any step may have the same bug, so each has a result to fall back on. Nothing is written or sent.
+"""
+
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Final
+
+from qlop.controller.cycle import CycleResult, CycleRunner
+from qlop.controller.cycle_reads import ONLY_GUESTS
+from qlop.controller.features import site_without_manifests
+from qlop.controller.manifests.active import ActiveManifests
+from qlop.controller.status import status
+from qlop.controller.status.watch_status import NO_MANIFESTS, all_unmanaged
+from qlop.model.bugs import Hides, attempt, contained, judgement
+from qlop.model.history.records import History
+from qlop.model.ids import CycleId
+from qlop.model.observed.state import Observed
+from qlop.model.plan.plan import PlanInput
+from qlop.model.status.status import STOPPED_BY_BUG, Status
+from qlop.planner.unplanned import all_unplanned
+
+_WATCH: Final = judgement("the cluster", Hides.OUTAGES)
+_MANIFESTS: Final = judgement("the manifests")
+_READS: Final = judgement("the data that the manifests need")
+_JOURNAL: Final = judgement("the journal")
+_OWNERS: Final = judgement("which guests qlop manages", Hides.OUTAGES)
+
+
+@dataclass(slots=True)
+class CyclesWithoutPlan:
+    """Makes the result of each failed cycle of ``runner``."""
+
+    runner: CycleRunner
+    _history: History | None = None
+    """The last history that could be read."""
+
+    async def result(self) -> CycleResult:
+        """Read the cluster, unless the failed cycle has done that, and publish its status."""
+        runner = self.runner
+        now = runner.clock.now()
+        last = runner.last.status if runner.last is not None else None
+        cycle = CycleId(attempt(judgement("the id of a cycle"), runner.ids.cycle_id, ""))
+        since = last.lacks_plan_since if last is not None else None
+
+        result = None
+        if runner.watching is None:  # A watcher has just failed at these very steps.
+            with contained(_WATCH):
+                result = await self._watched(now, cycle)
+        if result is None:
+            result = CycleResult(status=_blind(now, cycle, last), plan=None, inputs=None)
+        report = replace(result.status, lacks_plan_since=since or now)
+        return runner.publish(replace(result, status=report))
+
+    async def _watched(self, now: datetime, cycle: CycleId) -> CycleResult:
+        runner = self.runner
+        active = attempt(_MANIFESTS, runner.manifests.in_force, NO_MANIFESTS)
+        with contained(_JOURNAL):
+            self._history = runner.history()
+        observed = runner.observed or await self._observe(active, now)
+        inputs = self._inputs(active, observed, now)
+        plan = attempt(_OWNERS, lambda: all_unplanned(inputs), None) or all_unmanaged(inputs)
+        report = runner.statuses.without_plan(inputs, plan, active, runner.daemon_state(cycle))
+        # Without the journal, nobody knows which dumps may be deleted.
+        is_known = active.desired is not None and self._history is not None
+        return CycleResult(status=report, plan=None, inputs=inputs if is_known else None)
+
+    async def _observe(self, active: ActiveManifests, now: datetime) -> Observed:
+        runner = self.runner
+        wanted = ONLY_GUESTS
+        with contained(_READS):
+            if active.desired is None:
+                wanted = runner.features.reads_of_watcher()
+            else:
+                asked = runner.reads.with_other_questions(runner.questions)
+                wanted = runner.wanted_reads(active.desired, now, asked)
+        return await runner.observer.observe(wanted)
+
+    def _inputs(self, active: ActiveManifests, observed: Observed, now: datetime) -> PlanInput:
+        runner = self.runner
+        builder = runner.input_builder
+        desired = active.desired
+        if desired is None:
+            desired = site_without_manifests(observed, now, builder.cluster_ahead()).desired
+        return builder.for_plan(
+            active,
+            desired,
+            observed,
+            now,
+            orders=runner.order_watch.read(),
+            history=self._history or History(),
+            is_acting=runner.executor is not None,
+            checks_journal=runner.journal_check.is_due,
+            runs_load_tests=False,
+        )
+
+
+def _blind(now: datetime, cycle: CycleId, last: Status | None) -> Status:
+    """Return the last known data, because the bug also keeps qlop from reading the cluster."""
+    return status.blind(
+        at=now, cycle=cycle, leading=True, stalled=STOPPED_BY_BUG, findings=(), before=last
+    )
