@@ -36,7 +36,7 @@ from qlop.features.oversight.run.incident_log import IncidentLog
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model import bugs
-from qlop.model.bugs import Hides, contained, judgement
+from qlop.model.bugs import Hides, Part, PartKind, attempt, contained, judgement
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.selection import (
@@ -308,8 +308,14 @@ class Daemon:
     async def _run_parts(self, parts: Components) -> None:
         self._parts = parts
         features.add_tasks(parts)
-        self._incidents = incidents.follow(parts, self._relieved_until)
-        parts.warn_early()
+        with contained(
+            Part(PartKind.TASK, "the services of nodes, until a restart", Hides.OUTAGES)
+        ):
+            self._incidents = incidents.follow(parts, self._relieved_until)
+        with contained(
+            Part(PartKind.TASK, "the end of the token, until a restart", Hides.PROBLEMS)
+        ):
+            parts.warn_early()
         parts.cycle_runner.features.lists_backups = True
         parts.cycle_runner.features.report_risks()
         parts.tasks.append(parts.cycle_runner.features.rehearsals(parts.triggers.request_cycle))
@@ -403,10 +409,10 @@ class Daemon:
             status=_shown(last.status, now) if last is not None else None,
             inputs=inputs,
             plan=last.plan if last is not None else None,
-            dumps=work.statuses() if work is not None else (),
+            dumps=attempt(judgement("the dumps"), work.statuses, ()) if work is not None else (),
             dump_work=work,
             events=tuple(self._events),
-            journal_error=self._journal_error(),
+            journal_error=attempt(judgement("the journal's disk"), self._journal_error, ""),
             records=parts.records if parts is not None else self._stored_records,
             incidents=lambda: self._incidents.incidents,
             orders=self._book.records,
@@ -416,7 +422,7 @@ class Daemon:
             bugs=self._bugs.bugs(),
             fleet=self._fleet.status if self._fleet is not None else None,
             uptime=self._uptime.counted if self._uptime else ServiceUptime(),
-            pve_url=self._pve_url(),
+            pve_url=attempt(judgement("the link to PVE", Hides.NOTHING), self._pve_url, ""),
             compare=comparison,
             foresee=foresight.foresee,
         )
@@ -535,7 +541,9 @@ class Daemon:
         assert self._notifier is not None, "only an active daemon has cycles"
         with contained(judgement("the state files", Hides.NOTHING)):
             self._state.flush()
-        status = self._with_additions(parts, result)
+        status = result.status
+        with contained(judgement("what the tasks of qlop know")):
+            status = self._with_additions(parts, result)
         self._bugs.end_cycle()
         status, problems = self._problems.judged(status)
         result = replace(result, status=status)

@@ -1,6 +1,6 @@
 """Run one cycle: load, observe, plan, audit, act, publish. Read this file first."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Protocol
@@ -33,7 +33,7 @@ from qlop.model.desired.state import Desired
 from qlop.model.history.action_nodes import waiting_for_node
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
-from qlop.model.ids import ActionId, CycleId, VmId
+from qlop.model.ids import ActionId, CycleId, NodeName, VmId
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import FIRST, Questions
@@ -61,6 +61,9 @@ class ObserverPort(Protocol):
 
     async def observe(self, wanted: WantedReads) -> Observed:
         """Return the current state of the cluster, including what could not be read."""
+
+    async def online_nodes(self) -> Mapping[NodeName, bool]:
+        """Return which nodes are online, with one call. Empty if this is unknown."""
 
     def touch(self, vmid: VmId) -> None:
         """Read this guest again in the next observation."""

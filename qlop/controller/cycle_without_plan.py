@@ -15,10 +15,10 @@ from qlop.controller.status import status
 from qlop.controller.status.watch_status import NO_MANIFESTS, all_unmanaged
 from qlop.model.bugs import Hides, attempt, contained, judgement
 from qlop.model.history.records import History
-from qlop.model.ids import CycleId
+from qlop.model.ids import CycleId, NodeName
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import PlanInput
-from qlop.model.status.status import STOPPED_BY_BUG, Status
+from qlop.model.status.status import STOPPED_BY_BUG, NodeStatus, Status
 from qlop.planner.unplanned import all_unplanned
 
 _WATCH: Final = judgement("the cluster", Hides.OUTAGES)
@@ -45,13 +45,18 @@ class CyclesWithoutPlan:
         since = last.lacks_plan_since if last is not None else None
 
         result = None
-        if runner.watching is None:  # A watcher has just failed at these very steps.
-            with contained(_WATCH):
+        with contained(_WATCH):
+            if runner.watching is None:  # A watcher has just failed at these very steps.
                 result = await self._watched(now, cycle)
         if result is None:
-            result = CycleResult(status=_blind(now, cycle, last), plan=None, inputs=None)
-        report = replace(result.status, lacks_plan_since=since or now)
-        return runner.publish(replace(result, status=report))
+            result = CycleResult(
+                status=await self._blind(now, cycle, last), plan=None, inputs=None
+            )
+        result = replace(result, status=replace(result.status, lacks_plan_since=since or now))
+        with contained(judgement("the events of cycles", Hides.NOTHING)):
+            runner.publish(result)
+        runner.last = result
+        return result
 
     async def _watched(self, now: datetime, cycle: CycleId) -> CycleResult:
         runner = self.runner
@@ -95,9 +100,20 @@ class CyclesWithoutPlan:
             runs_load_tests=False,
         )
 
+    async def _blind(self, now: datetime, cycle: CycleId, last: Status | None) -> Status:
+        """Return the last known data, because the bug also hides the guests. Only nodes are new."""
+        report = status.blind(
+            at=now, cycle=cycle, leading=True, stalled=STOPPED_BY_BUG, findings=(), before=last
+        )
+        report = replace(report, only_watches=self.runner.watching is not None)
+        with contained(judgement("which nodes are online", Hides.OUTAGES)):
+            online = await self.runner.observer.online_nodes()
+            nodes = tuple(_bare_node(name, is_online=online[name]) for name in sorted(online))
+            return replace(report, nodes=nodes or report.nodes)
+        return report
 
-def _blind(now: datetime, cycle: CycleId, last: Status | None) -> Status:
-    """Return the last known data, because the bug also keeps qlop from reading the cluster."""
-    return status.blind(
-        at=now, cycle=cycle, leading=True, stalled=STOPPED_BY_BUG, findings=(), before=last
+
+def _bare_node(name: NodeName, *, is_online: bool) -> NodeStatus:
+    return NodeStatus(
+        name=name, online=is_online, guests=0, memory_bytes=0, memory_promised_bytes=0
     )

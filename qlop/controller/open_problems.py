@@ -7,10 +7,10 @@ fail may be one of that part, so it stays open until the part works again.
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from qlop.model.bugs import Bug, Part, attempt, judgement
+from qlop.model.bugs import Bug, Hides, Part, attempt, contained, judgement
 from qlop.model.status.problem import Problem
 from qlop.model.status.status import Status
-from qlop.problems.bugs import CODE
+from qlop.problems import bugs
 from qlop.problems.ends import Evidence
 from qlop.problems.find import problems_of
 
@@ -28,11 +28,17 @@ class OpenProblems:
 
     def judged(self, status: Status) -> tuple[Status, Sequence[Problem]]:
         """Return the finished status, and its problems."""
+        with contained(judgement("the list of problems", Hides.OUTAGES)):
+            return self._judged(status)
+        status = replace(status, bugs=self._read_bugs())
+        return status, [*bugs.offline_nodes(status), *bugs.problems(status)]
+
+    def _judged(self, status: Status) -> tuple[Status, Sequence[Problem]]:
         status = replace(status, bugs=self._read_bugs(), unchecked=(), checked_keys=frozenset())
         problems = problems_of(status)
-        bugs = self._read_bugs()  # The judgements have just run, and may have failed or recovered.
-        if bugs or status.bugs:
-            status = self._with_hidden(replace(status, bugs=bugs), problems)
+        latest = self._read_bugs()  # The judgements have just run, and may have failed.
+        if latest or status.bugs:
+            status = self._with_hidden(replace(status, bugs=latest), problems)
             problems = problems_of(status)
         else:
             self._seen_without = {}
@@ -49,7 +55,7 @@ class OpenProblems:
         gone = [
             problem
             for problem in self._last
-            if problem.needs_person and problem.key not in present and problem.code != CODE
+            if problem.needs_person and problem.key not in present and problem.code != bugs.CODE
         ]
         hidden = attempt(_ENDS, lambda: _hidden(gone, status), gone)
         return replace(status, unchecked=tuple(map(_as_unchecked, hidden)))

@@ -8,7 +8,7 @@ hand. So ``refresh_forever`` slowly reads all configurations again, independentl
 """
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import NoReturn
@@ -20,7 +20,7 @@ from qlop.model.bugs import Hides, Part, PartKind, contained
 from qlop.model.cluster.cluster_object import moved_by_ha
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import AnyIntended, ObjectIntended
-from qlop.model.ids import VmId
+from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.account import TokenRights
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import UsageSeries
@@ -225,6 +225,12 @@ class Observer:
                 # For how long the disks and the network of these guests have been idle.
                 observed = replace(observed, silent_s=self._silence.take(rows, wanted.silence_of))
         return observed
+
+    async def online_nodes(self) -> Mapping[NodeName, bool]:
+        """Return which nodes are online, with one call. Empty if this is unknown."""
+        call = read_calls.cluster_status()
+        found = await api_reads.ask(self._api, call, parse_resources.parse_cluster_status)
+        return found.value.online if isinstance(found, Known) else {}
 
     async def usage_series(
         self, guest: ObservedGuest, period: str

@@ -37,8 +37,9 @@ def problems(status: Status) -> Problems:
 
 def offline_nodes(status: Status) -> Problems:
     """Yield the offline nodes in a bare form, because a bug stops their judgement."""
+    in_maintenance = {drain.node for drain in status.drains}
     for node in status.nodes:
-        if not node.online:
+        if node.seen and not node.online and node.name not in in_maintenance:
             subject = f"{SubjectKind.NODE.value}/{node.name}"
             title = f"Node {node.name} is offline."
             yield Problem(
@@ -80,10 +81,10 @@ def _failing_cycles(status: Status) -> Problem:
     )
     if status.only_watches:
         title = "A bug keeps qlop from watching the cluster."
-        stopped = "qlop sends no alarm about guests or nodes."
+        stopped = "qlop sends no alarm about guests."
         going_on = "Guests keep running, and PVE's own backup jobs and HA go on."
         remedy = "Restart qlop. Until it works again, check the guests in PVE."
-    elif any(map(_blinds, status.bugs)):
+    elif not status.is_read or any(map(_blinds, status.bugs)):
         going_on = (
             "Guests keep running, and PVE's own backup jobs and HA go on. qlop may miss an outage,"
             " so check the guests in PVE."

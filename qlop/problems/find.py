@@ -123,6 +123,8 @@ def _add_outages(found: _Found, status: Status, records: Callable[[], GuestRecor
     """Add what is down: the cluster, nodes, networks, guests, then routes."""
     found.add("the quorum", lambda: guests.cluster_down(status), Hides.OUTAGES)
     if not status.is_read:
+        if status.lacks_plan and not status.has_lost_quorum:
+            found += bugs.offline_nodes(status)
         return
     if not found.add("the nodes", lambda: nodes.down(status), Hides.OUTAGES):
         found += bugs.offline_nodes(status)
