@@ -432,8 +432,11 @@ def _all_held(builder: PlanBuilder, held: Held) -> Plan:
 def _built(builder: PlanBuilder) -> Plan:
     """Return the builder's decisions as a plan, with the lists of guests that every plan has."""
     for name in sorted(builder.unplanned & builder.inputs.desired.guests.keys()):
+        want = builder.inputs.desired.guests[name]
+        if name not in builder.verdicts:  # The plan has ended before the guests.
+            unplanned.hold_guest(builder, want)
         with builder.planning(name):
-            unplanned.watch_stop(builder, builder.inputs.desired.guests[name])
+            unplanned.watch_stop(builder, want)
     deleted = deleted_by_hand.find(builder)
     off = left_off.find(builder)  # Before `build`, because it may ask for another plan.
     built = builder.build(unmanaged_guests.unmanaged(builder), unreadable_guest.unknown(builder))

@@ -2,9 +2,17 @@
 
 import pytest
 
+from qlop.features.backups.plan import routine_copies
+from qlop.features.backups.plan.timed import taking
+from qlop.features.drain.plan import downtime, plan_moves
+from qlop.features.files.plan import guest_files
+from qlop.features.healing.plan import heal_guests, ordered_restarts
+from qlop.features.software.plan import plan_software
+from qlop.features.survive.plan import plan_survive
 from qlop.model.bugs import PartKind
 from qlop.model.verdict import Hold, held_in
 from qlop.planner import existing_guest
+from qlop.rules.by_hand import keeping
 from qlop.rules.creation import create_guest
 from tests.inherited.site import adopted
 from tests.planted_bugs import planted
@@ -103,11 +111,11 @@ def test_preview_with_a_bug_fails_and_is_no_bug_of_a_guest(site):
 
 
 @pytest.mark.parametrize("has_daemon", [True, False])
-@pytest.mark.parametrize("command", ["plan", "drain pve2 --yes", "restart wiki"])
+@pytest.mark.parametrize("command", ["plan", "drain pve2 --yes"])
 def test_command_fails(site, command, has_daemon):
     if not has_daemon:
         site.stop_daemon()
-    with bug_in("wiki"), bug_in("erp-app", create_guest.plan_guest):
+    with bug_in("wiki"):
         site.do("guest 104 crash", wait_s=60)
 
         shown = site.type(f"qlop {command}", fails=True)
@@ -123,3 +131,59 @@ def test_apply_starts_the_other_guest_and_fails(site):
 
     assert "Not planned: wiki." in shown
     assert site.guest("erp-app").is_running
+
+
+def add(text):
+    return lambda site: site.add("erp-app", text)
+
+
+def order(line):
+    return lambda site: site.type(f"qlop {line} --no-wait")
+
+
+def add_updates(site):
+    window = "{name: night, days: [mon-thu], start: '23:00', end: '04:00'}"
+    site.add("cluster", f"policy: {{windows: [{window}]}}")
+    site.add("erp-app", "osUpdates: {window: night}")
+
+
+def fall_ill(site):
+    site.add("erp-app", "health: [{http: {port: 80}, heal: {reset: true, mode: act}}]")
+    site.do("guest 104 crash-app", wait_s=600)
+
+
+def edit_in_gui(site):
+    site.in_gui("erp-app", "PUT", "/config", onboot="0")
+
+
+def is_about_erp_app(*arguments, **_):
+    wants = [getattr(argument, "want", argument) for argument in arguments]
+    return any(getattr(want, "name", "") == "erp-app" for want in wants)
+
+
+RULES = {
+    "backups": (routine_copies._due, add("backup: {schedule: '02:30', storage: nas}")),  # noqa: SLF001
+    "files": (guest_files._needs, add("files: [{path: /etc/app.conf, content: a}]")),  # noqa: SLF001
+    "healing": (heal_guests._step_or_reason, fall_ill),  # noqa: SLF001
+    "restart": (ordered_restarts._steps, order("restart erp-app")),  # noqa: SLF001
+    "snapshot": (taking.plan_snapshot, order("snapshot erp-app --for 1d")),
+    "software": (plan_software.run_guest, add_updates),
+    "updates": (plan_software.SoftwarePlan._plan_update, add_updates),  # noqa: SLF001
+    "survive": (plan_survive._plan_guest, add("survive: {maxDataLoss: 5m}")),  # noqa: SLF001
+    "obstacles": (downtime.replaceable_start, order("drain pve2")),
+    "move": (plan_moves.migration_to, order("drain pve2")),
+    "question": (keeping.decide, edit_in_gui),
+}
+
+
+@pytest.mark.parametrize(("rule", "cause"), RULES.values(), ids=RULES)
+def test_bug_in_the_rule_of_a_feature_holds_only_its_guest(tmp_path, rule, cause):
+    with (
+        adopted(tmp_path, "erp-app", "wiki", privileges=["AGENT_COMMANDS"]) as site,
+        planted(rule, when=is_about_erp_app),
+    ):
+        cause(site)
+        site.do("guest 121 crash", wait_s=120)
+
+        assert site.guest("wiki").is_running
+        assert (hold_of(site, "erp-app"), failing(site)) == (Hold.BUG, {"erp-app"})

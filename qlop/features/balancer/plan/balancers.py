@@ -21,6 +21,7 @@ from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.verdict import Act, Held, held_in
+from qlop.rules.builder.guest_errors import GUEST_HOLD
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import in_sequence, on_guest, precondition_of
 from qlop.rules.ownership.marks import config_of
@@ -76,6 +77,8 @@ def _plan_change(
         return held_in(verdict.verdict)
     if is_done:
         return None
+    if name in builder.unplanned:
+        return GUEST_HOLD
     planned, history = _action(builder, balancer, wanted, leaving), builder.inputs.history
     held = suspend.hold_of(builder, [planned]) or availability.why_unavailable(
         builder, name, balancer.guest

@@ -14,8 +14,10 @@ from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.features.drain.plan.awaited_starts import Starts
 from qlop.features.drain.show.drain import guest_lines, guest_text, summary_text
+from qlop.model import bugs
 from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import Verb
+from qlop.model.bugs import Part, PartKind
 from qlop.model.features.drain import DrainState, GuestMove, MoveState, NodeDrain
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.ids import ActionId, NodeName, ServiceName, VmId
@@ -45,6 +47,7 @@ class _Guest(BaseModel):
     orphan: bool
     service: ServiceName
     health: dict[str, object] | None
+    reason: str = ""
 
 
 class DaemonStatus(BaseModel):
@@ -196,7 +199,12 @@ def daemon_status(poll: DaemonPoll) -> DaemonStatus:
     Raises:
         CommandError: if the daemon does not answer.
     """
-    return status_in(poll.ask("status") if poll.has_daemon() else None)
+    status = status_in(poll.ask("status") if poll.has_daemon() else None)
+    for guest in status.guests:
+        if guest.reason == Hold.BUG.value:  # The command goes on, and fails at its end.
+            error = RuntimeError("the daemon can't plan this guest, see `qlop doctor`")
+            bugs.failed(Part(PartKind.GUEST, guest.name), error)
+    return status
 
 
 def status_in(answer: DaemonReply | Refusal | None) -> DaemonStatus:
