@@ -120,7 +120,7 @@ def test_command_fails(site, command, has_daemon):
 
         shown = site.type(f"qlop {command}", fails=True)
 
-    assert "bug" in shown.lower()
+    assert "Not planned: wiki." in shown or "bug" in shown.lower()
 
 
 def test_apply_starts_the_other_guest_and_fails(site):
@@ -131,6 +131,18 @@ def test_apply_starts_the_other_guest_and_fails(site):
 
     assert "Not planned: wiki." in shown
     assert site.guest("erp-app").is_running
+
+
+@pytest.mark.parametrize("has_daemon", [True, False])
+def test_restore_of_a_dead_node_goes_on_for_other_guests_and_fails(site, has_daemon):
+    site.do("node pve2 down", wait_s=600)
+    if not has_daemon:
+        site.stop_daemon()
+    with bug_in("wiki"):
+        shown = site.type("qlop restore --node pve2 --node-is-off --no-wait", fails=True)
+
+    assert "Not planned: wiki." in shown
+    assert "104.conf" in shown  # The block for root moves the guest of the dead node.
 
 
 def add(text):

@@ -136,10 +136,8 @@ def ask(builder: PlanBuilder) -> None:
     for vmid, found in builder.watched.items():
         with builder.planning(found.name):
             if found.changes or found.name in builder.inputs.writing.left_out:
-                want, guest = (
-                    builder.inputs.desired.guests[found.name],
-                    builder.inputs.observed.guests,
-                )
+                want = builder.inputs.desired.guests[found.name]
+                guest = builder.inputs.observed.guests
                 want = unnamed.as_named(want, guest[vmid], found)
                 live = Fields(want, guest[vmid], config_of(guest[vmid]))
                 is_answered = _is_answered(builder, live, found)
