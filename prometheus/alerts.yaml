@@ -114,8 +114,15 @@ groups:
         annotations:
           summary: A cycle of qlop failed because of a bug.
           description: >-
-            qlop tries again. Report the traceback in the log: `journalctl -u qlop -g
-            "cycle failed"`.
+            qlop tries again. Run `qlop status`. `qlop doctor` prints the data for a bug report.
+
+      - alert: QlopPartFailed
+        expr: increase(qlop_bugs_total{part!="cycle"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A bug has stopped a part of qlop ({{ $labels.part }}).
+          description: >-
+            The other parts go on. Run `qlop status`. `qlop doctor` prints the data for a bug report.
 
       - alert: QlopGitFailing
         expr: qlop_git_failing == 1

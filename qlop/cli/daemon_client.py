@@ -43,9 +43,23 @@ class Refusal:
 NO_DAEMON: Final = Refusal(message="No daemon runs on this machine. Run `systemctl start qlop`.")
 
 
-def ask(socket: Path, *parts: str, timeout_s: float = TIMEOUT_S) -> DaemonReply | Refusal | None:
-    """Return the answer to ``GET /parts…``; None if no daemon runs."""
-    return _exchange(socket, "GET", parts, b"", timeout_s)
+def ask(
+    socket: Path, *parts: str, timeout_s: float = TIMEOUT_S, may_lack_parts: bool = False
+) -> DaemonReply | Refusal | None:
+    """Return the answer to ``GET /parts…``; None if no daemon runs.
+
+    A bug may leave lists of a status empty. No command may decide by those, so that is a refusal.
+    """
+    reply = _exchange(socket, "GET", parts, b"", timeout_s)
+    if has_value(reply, "not_shown") and not may_lack_parts:
+        return Refusal(message="A bug in qlop hides a part of the status. Run `qlop doctor`.")
+    return reply
+
+
+def has_value(reply: DaemonReply | Refusal | None, key: str) -> bool:
+    """Return whether the document of a reply has a key that is neither false nor empty."""
+    document = reply.document if isinstance(reply, DaemonReply) else None
+    return isinstance(document, dict) and bool(document.get(key))
 
 
 def send(

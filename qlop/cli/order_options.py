@@ -24,6 +24,7 @@ from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model import units
 from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import LONG_COPIES
+from qlop.model.bugs import handled_by
 from qlop.model.guest.guest import Power
 from qlop.model.ids import ActionId, OrderId
 from qlop.model.messages.labels import NO_LABELS, Label, Labels
@@ -160,6 +161,24 @@ def active_orders(given: OrderOptions) -> Orders:
     file = options.orders_of(given.config, given.overrides)
     with contextlib.closing(SqliteOrderBook(file)) as book:
         return in_force(book.orders(), datetime.now(UTC))
+
+
+def listed_orders(given: OrderOptions) -> Sequence[Order]:
+    """Return the orders in force, also if a bug stops ``active_orders``.
+
+    Raises:
+        PortError: if they can't be read.
+    """
+    daemon = options.socket_of(given.config, given.overrides)
+    answer = daemon_client.ask(daemon, "orders")
+    if answer is not None:
+        return _orders_in(answer, daemon)
+    from qlop.cli.own_bugs import OwnBugs
+    from qlop.web import bug_query
+
+    file = options.orders_of(given.config, given.overrides)
+    with contextlib.closing(SqliteOrderBook(file)) as book, handled_by(OwnBugs()):
+        return bug_query.orders_in_force(book.records(), datetime.now(UTC))
 
 
 def give(orders: Iterable[Order], given: OrderOptions, *, as_json: bool) -> int:

@@ -55,6 +55,8 @@ def _show(socket: Path, route: str, timeout_s: float = TIMEOUT_S) -> int | None:
     status, text = local_socket.request(socket, f"GET /{route}?as={form}", b"", timeout_s)
     if status != 200 or (b" UTC" in text and not _knows_zone(socket)):
         return None
+    if route == "status" and b"Not checked because of a bug" in text:
+        return None  # The complete command line knows the exit code.
     output.write(sys.stdout, output.fitted(sys.stdout, text.decode()))
     return 0
 

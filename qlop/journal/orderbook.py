@@ -17,9 +17,8 @@ from pathlib import Path
 from qlop.journal import order_json
 from qlop.journal.replica import Replica
 from qlop.journal.sqlite_file import BUSY_TIMEOUT_S, SqliteFile, open_read_only
-from qlop.model.bugs import contained, judgement
-from qlop.model.orders.active_orders import Orders, fold
-from qlop.model.orders.orders import Order
+from qlop.model.orders.active_orders import Orders, fold, not_revoked
+from qlop.model.orders.orders import Order, Rename, RenameCluster
 from qlop.model.orders.renames import Renamings
 from qlop.ports import PortError
 
@@ -59,13 +58,12 @@ def replica(path: Path) -> Replica:
 
 def stored_renames(path: Path) -> Renamings:
     """Return the renames in the order book at ``path``, or none if it can't be read."""
-    with (
-        contextlib.closing(SqliteOrderBook(path)) as book,
-        contained(judgement("new orders", stops_plan=True)),
-        contextlib.suppress(PortError),
-    ):
-        return book.orders().renames
-    return ()
+    with contextlib.closing(SqliteOrderBook(path)) as book:
+        try:
+            orders = not_revoked(book.records())
+        except PortError:
+            return ()
+    return tuple(order for order in orders if isinstance(order, Rename | RenameCluster))
 
 
 class SqliteOrderBook:

@@ -42,7 +42,14 @@ class _Failure:
 class BugLog:
     """The handler of the daemon. Threads use it too, so it iterates only over copies."""
 
-    def __init__(self, now: Callable[[], datetime], count: Callable[[PartKind], None]) -> None:
+    def __init__(
+        self,
+        now: Callable[[], datetime],
+        count: Callable[[PartKind], None],
+        *,
+        is_logged: bool = True,
+    ) -> None:
+        self._is_logged = is_logged
         self._now = now
         self._count = count
         self._failures: dict[tuple[str, str], dict[Part, _Failure]] = {}
@@ -57,7 +64,7 @@ class BugLog:
         cause = _first_cause(error)
         frames = traceback.extract_tb(cause.__traceback__)
         signature = (type(cause).__name__, _place(frames))
-        if signature not in self._logged:
+        if self._is_logged and signature not in self._logged:
             log.error(LOGGED_AS, part=part.name, kind=part.kind.value, exc_info=error)
         self._logged[signature] = now
         failures = self._failures.setdefault(signature, {})

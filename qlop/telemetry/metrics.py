@@ -23,7 +23,7 @@ from prometheus_client import (
 )
 
 from qlop.model.action.verb import Verb
-from qlop.model.bugs import PartKind
+from qlop.model.bugs import Part, PartKind, attempt
 from qlop.model.history.records import Outcome
 from qlop.model.status.event import EventKind
 from qlop.model.status.green_words import unknown_where_unproven
@@ -36,6 +36,18 @@ M = TypeVar("M", Counter, Gauge, Histogram)
 CYCLE_BUCKETS_S = (0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60)
 ACTION_BUCKETS_S = (0.5, 1, 2.5, 5, 10, 30, 60, 120, 300, 900, 1800, 3600)
 CALL_BUCKETS_S = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
+
+NEED_PLAN = frozenset(
+    {
+        "approvals_wanted", "approval_waiting", "fuses_blown",
+        "guests_ready", "guests_drifted", "guests_held", "guests_warned", "guest_ready",
+        "guest_held", "hold_needs_person", "tombstone_end_timestamp_seconds", "objects",
+        "guests_backup", "backup_keys_missing", "backup_oldest_timestamp_seconds",
+    }
+)  # fmt: skip
+"""The gauges without a series while a bug prevents the plan. They would look good, or alert for each guest."""
+
+_ALL_GAUGES = Part(PartKind.GAUGE, "the metrics of the status")
 
 
 class CycleOutcome(Enum):
@@ -207,8 +219,15 @@ class Metrics:
 
     def render(self, now: datetime | None = None) -> bytes:
         """Return all metrics in the text format of Prometheus, without what is outdated ``now``."""
+        of_status = attempt(_ALL_GAUGES, lambda: self._render_gauges(now), b"")
+        return of_status + generate_latest(self._registry)
+
+    def _render_gauges(self, now: datetime | None) -> bytes:
         status = self._status if now is None else unknown_where_unproven(self._status, now)
-        return gauge.render(self._gauges, status) + generate_latest(self._registry)
+        gauges = self._gauges
+        if status.lacks_plan:
+            gauges = [known for known in gauges if known.name not in NEED_PLAN]
+        return gauge.render(gauges, status)
 
     def families(self) -> tuple[Family, ...]:
         """Return the descriptions of all metrics."""

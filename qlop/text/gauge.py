@@ -10,6 +10,7 @@ from datetime import datetime
 from enum import Enum
 from typing import TypeVar
 
+from qlop.model.bugs import Part, PartKind, contained
 from qlop.model.status.status import Status
 
 Series = Iterable[tuple[tuple[str, ...], float | None]]
@@ -76,19 +77,27 @@ def timestamp(at: datetime | None) -> float:
 
 
 def render(gauges: Iterable[StatusGauge], status: Status) -> bytes:
-    """Return the series of all ``gauges``."""
+    """Return the series of all ``gauges``. A gauge with a bug has none."""
     lines: list[str] = []
     label_texts: dict[tuple[str, ...], dict[tuple[str, ...], str]] = {}
     for gauge in gauges:
-        name, texts = f"qlop_{gauge.name}", label_texts.setdefault(gauge.labels, {(): ""})
-        lines.append(f"# HELP {name} {gauge.help}\n# TYPE {name} gauge\n")
-        for values, number in gauge.series(status):
-            if number is None:
-                continue
-            if values not in texts:
-                texts[values] = _label_text(gauge.labels, values)
-            lines.append(f"{name}{texts[values]} {float(number)}\n")
+        texts = label_texts.setdefault(gauge.labels, {(): ""})
+        with contained(Part(PartKind.GAUGE, f"the metric qlop_{gauge.name}")):
+            lines += _lines(gauge, status, texts)
     return "".join(lines).encode(errors="replace")
+
+
+def _lines(gauge: StatusGauge, status: Status, texts: dict[tuple[str, ...], str]) -> list[str]:
+    """Return the lines of a gauge. ``texts`` keeps the text of its labels for other gauges."""
+    name = f"qlop_{gauge.name}"
+    lines = [f"# HELP {name} {gauge.help}\n# TYPE {name} gauge\n"]
+    for values, number in gauge.series(status):
+        if number is None:
+            continue
+        if values not in texts:
+            texts[values] = _label_text(gauge.labels, values)
+        lines.append(f"{name}{texts[values]} {float(number)}\n")
+    return lines
 
 
 def _label_text(names: tuple[str, ...], values: tuple[str, ...]) -> str:

@@ -5,27 +5,38 @@ from dataclasses import replace
 from qlop.model.plan.plan import Plan
 from qlop.model.status.status import ONLY_WATCHES
 from qlop.model.status.view import View
+from qlop.model.verdict import SubjectVerdict
 from qlop.render import explain, history
 from qlop.render.explanation import Explanation, explanations_of, selection_for
 from qlop.text import line, subject_names
 from qlop.text.route import Answer, NoAnswerError
+from qlop.web import bug_query
 
 
 def no_plan(view: View) -> NoAnswerError:
     """Return the answer of a daemon that has no plan."""
     if view.status is not None and view.status.only_watches:
         return NoAnswerError(404, f"There is no plan. {ONLY_WATCHES}.\n")
+    if bug_query.cycles_fail(view):
+        return NoAnswerError(
+            503, f"{bug_query.STOPS_ALL}, so there is no plan", remedy="run `qlop status`"
+        )
     return NoAnswerError(503, "no plan yet")
 
 
 def plan_to_explain(view: View) -> Plan:
-    """Return the last plan. That of a watcher is empty."""
+    """Return the last plan. That of a watcher is empty, and after a bug it has only the holds."""
     if view.plan is not None:
         return view.plan
-    if view.inputs is None or view.status is None or not view.status.only_watches:
+    status = view.status
+    if view.inputs is None or status is None or not (status.only_watches or status.lacks_plan):
         raise no_plan(view)
     revision = view.inputs.desired.revision
-    return Plan(revision=revision, actions=(), verdicts={}, unmanaged=view.status.unmanaged)
+    verdicts = {
+        guest.name: SubjectVerdict(subject=guest.name, vmid=guest.vmid, verdict=guest.verdict)
+        for guest in status.subjects
+    }
+    return Plan(revision=revision, actions=(), verdicts=verdicts, unmanaged=status.unmanaged)
 
 
 def explanations(view: View, name: str, *, with_note: bool = True) -> Answer:

@@ -13,8 +13,10 @@ from qlop.model.status.view import View
 from qlop.model.times.local_time import parse_since, utc_text
 from qlop.ports import PortError
 from qlop.render import history, history_folding
+from qlop.render.shown_parts import ShownParts
 from qlop.text import line
 from qlop.text.route import Answer, NoAnswerError
+from qlop.web import bug_query
 
 
 def _orders(view: View) -> Sequence[Order]:
@@ -67,7 +69,21 @@ def _begin(view: View, since: str | None) -> datetime | None:
 def changes(
     view: View, typed: str | None = None, since: str | None = None, *, is_whole: bool = False
 ) -> Answer:
-    """Return who changed what. Only the text folds routine backups, unless it ``is_whole``."""
+    """Return who changed what. While cycles fail, the text ends with the orders in force."""
+    orders = []
+    if bug_query.cycles_fail(view):
+        newest = bug_query.newest_orders(view.orders, view.now)
+        orders = bug_query.order_lines(newest, is_whole=is_whole)
+    parts = ShownParts("the history")
+    found = parts.make("changes", lambda: _changes(view, typed, since, is_whole=is_whole), None)
+    if found is None:
+        raise NoAnswerError(503, f"A bug stops the daemon's history.\n{line.plain(orders)}")
+    document, lines = found
+    return document, [*lines, *orders]
+
+
+def _changes(view: View, typed: str | None, since: str | None, *, is_whole: bool) -> Answer:
+    """Return the history. Only the text folds routine backups, unless it ``is_whole``."""
     begin = _begin(view, since)
     name, lines = None, []
     if typed is not None:

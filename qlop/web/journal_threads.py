@@ -1,6 +1,7 @@
 """Answer in other threads what needs the journal, so that the cycles go on."""
 
 import asyncio
+import contextvars
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final, TypeVar
@@ -19,4 +20,5 @@ _THREADS = ThreadPoolExecutor(3, thread_name_prefix="journal")
 
 async def run(answer: Callable[[], T]) -> T:
     """Return the result of ``answer``. It may use a ``View``, but nothing else of the daemon."""
-    return await asyncio.get_running_loop().run_in_executor(_THREADS, answer)
+    context = contextvars.copy_context()  # It has the handler of bugs.
+    return await asyncio.get_running_loop().run_in_executor(_THREADS, context.run, answer)

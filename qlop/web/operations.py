@@ -9,6 +9,7 @@ from pydantic import SecretStr
 
 from qlop.journal import order_json
 from qlop.journal.json_values import RecordError
+from qlop.model.bugs import Part, PartKind, contained
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.orders.orders import Order, with_proven_user
 from qlop.model.plan.preview import Review
@@ -25,6 +26,8 @@ from qlop.web.bodies import document_answer, orders_answer, sent_json, text_answ
 
 BODY_S = 10.0
 """How long a client may take to send its manifests. The next request for a plan must wait."""
+
+_PREVIEW = Part(PartKind.PAGE, "the preview of a plan")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -124,13 +127,18 @@ class Operations:
                 return text_answer(f"The manifests did not arrive within {BODY_S:.0f} s.\n", 408)
             except ValueError as error:
                 return text_answer(f"The request is not valid JSON: {error}\n", 400)
-            try:
-                review = Review(sent.get("review", "") if isinstance(sent, dict) else "")
-                found = await self.control.preview(await self._manifests_in(sent), review)
-            except ValueError as error:
-                return text_answer(f"The request does not contain valid manifests: {error}\n", 400)
-            except PortError as error:
-                return text_answer(f"{error}\n", 409)
+            with contained(_PREVIEW) as attempt:
+                try:
+                    review = Review(sent.get("review", "") if isinstance(sent, dict) else "")
+                    found = await self.control.preview(await self._manifests_in(sent), review)
+                except ValueError as error:
+                    return text_answer(
+                        f"The request does not contain valid manifests: {error}\n", 400
+                    )
+                except PortError as error:
+                    return text_answer(f"{error}\n", 409)
+        if attempt.has_failed:
+            return text_answer("A bug in qlop has stopped the daemon's plan\n", 503)
         view = self.control.view()
         old = health.why_old("observed the cluster", found.seen_at, view)
         found = replace(found, problem=found.problem or old)

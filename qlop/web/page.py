@@ -28,13 +28,14 @@ from qlop.render import commit_report, event, history, plan
 from qlop.render.offer import offer_document
 from qlop.render.page import answers, approvals, commits, guests, overview, services
 from qlop.render.page.labels import with_labels
+from qlop.render.shown_parts import ShownParts, not_checked_text
 from qlop.render.status import fleet
 from qlop.render.status.situation import Fields, Situation, situation_of
 from qlop.text import line
 from qlop.text.json_value import Plain, json_value
 from qlop.text.labelled import labelled
 from qlop.version import full_version
-from qlop.web import health, history_query, journal_threads, page_orders
+from qlop.web import bug_query, health, history_query, journal_threads, page_orders
 from qlop.web.authorization import Caller, Refusal, Right
 
 STATIC = Path(__file__).parent / "static"
@@ -50,6 +51,7 @@ FORM_BYTES_MAX = 4096
 PLOTS_S = 6.0
 """How long to wait for PVE's statistics. The page waits a little longer."""
 
+_PAGE = "the page"
 _TYPES = {
     ".html": "text/html",
     ".js": "text/javascript",
@@ -114,10 +116,29 @@ class Page:
     async def _view(self, request: web.Request) -> web.Response:
         caller, view = await self._find_caller(request), self._control.view()
         hangs = bool(health.why_not_alive(view))
-        situation = situation_of(view.status, view.inputs, now=view.now, is_old=hangs)
+        situation = situation_of(
+            view.status,
+            view.inputs,
+            now=view.now,
+            is_old=hangs,
+            has_failed_cycle=bug_query.cycles_fail(view),
+            place=_PAGE,
+        )
         situation = replace(situation, has_open_lists="whole" in request.query)
+        parts = situation.parts
+        name = request.match_info["view"]
+        content: Fields = parts.make(
+            f"view {name}", lambda: _VIEWS[name](view, situation, request.query), {}
+        )
+        if name == "guest":
+            content["patch"] = parts.make(
+                "patch", lambda: _patch_offer(view, request.query, caller), None
+            )
+        headline = parts.make("headline", lambda: overview.headline(situation), None)
         site = {
-            **overview.headline(situation),
+            **(headline or overview.unknown_headline(situation)),
+            "not_checked": situation.not_checked,
+            "not_shown": [*dict.fromkeys(parts.failed)],
             "cluster": view.inputs.desired.cluster.name if view.inputs is not None else "",
             "version": full_version(),
             "has_status": view.status is not None,
@@ -128,9 +149,6 @@ class Page:
             if view.plan
             else 0,
         }
-        content = _VIEWS[request.match_info["view"]](view, situation, request.query)
-        if request.match_info["view"] == "guest":
-            content = {**content, "patch": _patch_offer(view, request.query, caller)}
         return _answer(
             view, site=site, content=content, caller=_caller_fields(caller), files=self._digest
         )
@@ -140,25 +158,13 @@ class Page:
         guest = _record_in(view, request.query)
         if guest is None:
             raise web.HTTPNotFound
-        try:
-            orders = guests.orders_for(view.orders(), guest)
-            name = guest.name if guest.declared else str(guest.vmid)
-            without_orders = replace(view, orders=tuple)  # The page has those of its node too.
-            actions = await journal_threads.run(
-                lambda: history_query.entries(without_orders, name)
-            )
-            entries = history.with_orders(actions, orders)
-        except PortError as error:
-            return _answer(view, changes=[], problem=str(error))
-        return _answer(view, changes=guests.change_rows(entries, view.labels), problem="")
+        changes, problem = await _from_journal("changes", lambda: _last_changes(view, guest))
+        return _answer(view, changes=changes, problem=problem)
 
     async def _reports(self, _: web.Request) -> web.Response:
         view = self._control.view()
-        try:
-            reports = await journal_threads.run(lambda: _last_reports(view))
-        except PortError as error:
-            return _answer(view, reports=[], read_at=view.now, problem=str(error))
-        return _answer(view, reports=reports, read_at=view.now, problem="")
+        reports, problem = await _from_journal("commits", lambda: _last_reports(view))
+        return _answer(view, reports=reports, read_at=view.now, problem=problem)
 
     async def _patch(self, request: web.Request) -> web.Response:
         """Answer with the edit that keeps the changes by hand. It has lines of the manifests."""
@@ -333,7 +339,9 @@ def _overview(view: View, situation: Situation, query: Mapping[str, str]) -> Fie
     wanted = _filter_in(query)
     wanted = replace(wanted, search=_searched(view, wanted.search))
     shown = overview.overview(situation, wanted, query.get("since", ""))
-    return {**shown, "without_manifest": answers.without_manifest(situation)}
+    return shown | situation.parts.fields(
+        {"without_manifest": lambda: answers.without_manifest(situation)}
+    )
 
 
 def _services(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:
@@ -364,11 +372,22 @@ def _guest(view: View, situation: Situation, query: Mapping[str, str]) -> Fields
 
 
 def _plan(view: View, situation: Situation, _: Mapping[str, str]) -> Fields:
-    lines = labelled(plan.plan_lines(view.plan), view.labels) if view.plan is not None else []
-    return {
-        "approvals": approvals.approval_rows(situation, situation.status.awaiting_approval),
-        "lines": situation.folded(line.document(lines), limit=PLAN_LINES_SHOWN),
-    }
+    return situation.parts.fields(
+        {
+            "approvals": lambda: approvals.approval_rows(
+                situation, situation.status.awaiting_approval
+            ),
+            "lines": lambda: situation.folded(
+                line.document(_plan_lines(view)), limit=PLAN_LINES_SHOWN
+            ),
+        }
+    )
+
+
+def _plan_lines(view: View) -> list[line.Line]:
+    if bug_query.cycles_fail(view):
+        return [line.line(line.Span(f"{bug_query.STOPS_ALL}.", line.Tone.BAD))]
+    return labelled(plan.plan_lines(view.plan), view.labels) if view.plan is not None else []
 
 
 def _events(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:
@@ -399,6 +418,23 @@ def _fleet(view: View, _situation: Situation, _: Mapping[str, str]) -> Fields:
 def _commits(_view: View, _situation: Situation, _: Mapping[str, str]) -> Fields:
     """Return nothing, because a view is polled. ``/page/reports`` reads the journal."""
     return {}
+
+
+async def _from_journal(name: str, read: Callable[[], list[Fields]]) -> tuple[list[Fields], str]:
+    """Return the rows of a part that reads the journal, or none and the reason."""
+    try:
+        rows = await journal_threads.run(lambda: ShownParts(_PAGE).make(name, read, None))
+    except PortError as error:
+        return [], str(error)
+    return ([], not_checked_text([name])) if rows is None else (rows, "")
+
+
+def _last_changes(view: View, guest: GuestRecord) -> list[Fields]:
+    orders = guests.orders_for(view.orders(), guest)
+    name = guest.name if guest.declared else str(guest.vmid)
+    without_orders = replace(view, orders=tuple)  # The page has those of its node too.
+    actions = history_query.entries(without_orders, name)
+    return guests.change_rows(history.with_orders(actions, orders), view.labels)
 
 
 def _last_reports(view: View) -> list[Fields]:

@@ -8,7 +8,7 @@ from qlop.model.history.selection import (
     WITHOUT_BACKUPS,
     Selection,
 )
-from qlop.model.orders.active_orders import fold, in_force
+from qlop.model.orders.active_orders import fold
 from qlop.model.orders.orders import Order
 from qlop.model.orders.renames import with_new_names
 from qlop.model.status.guest_names import AmbiguousNameError
@@ -27,7 +27,7 @@ from qlop.text.json_value import Plain, json_value
 from qlop.text.labelled import labelled
 from qlop.text.line import in_zone
 from qlop.text.route import Answer, NoAnswerError, Routes
-from qlop.web import explain_query, history_query, status_query
+from qlop.web import bug_query, explain_query, history_query, status_query
 from qlop.web.bodies import orders_answer
 
 
@@ -71,7 +71,9 @@ def _read_orders(view: View) -> Sequence[Order]:
 
 
 def _orders(view: View) -> Answer:
-    return orders_answer([*in_force(fold(_read_orders(view)), view.now)], book=view.order_book())
+    return orders_answer(
+        bug_query.orders_in_force(_read_orders(view), view.now), book=view.order_book()
+    )
 
 
 def _order(view: View, wanted: str) -> Answer:

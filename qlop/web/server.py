@@ -18,6 +18,7 @@ from qlop.text.route import Routes
 from qlop.web import (
     assistant,
     authorization,
+    bug_query,
     discover_requests,
     local_socket,
     monitoring,
@@ -112,7 +113,7 @@ def local_application(
             return text_answer(f"{error}\n", 409)
         return document_answer(request, answer, [*map(line.line, answer.splitlines())])
 
-    app = _application(control, routes, caller, is_local=True)
+    app = _application(control, {**routes, "GET /bugs": bug_query.report}, caller, is_local=True)
     for name, command in (commands or {}).items():
         app.router.add_post(f"/{name}", partial(run, command))
     return app

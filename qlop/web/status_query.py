@@ -1,20 +1,29 @@
 """Answer ``qlop status``, with or without a daemon."""
 
-from functools import partial
 from zoneinfo import ZoneInfo
 
+from qlop.descriptions.order import order_document
 from qlop.model.status.view import View
 from qlop.model.times.local_time import parse_since
 from qlop.render.status import status
 from qlop.render.status.briefing.briefing import briefing_of
 from qlop.render.status.situation import situation_of
 from qlop.text import line
+from qlop.text.json_value import Plain
 from qlop.text.route import LateAnswer, NoAnswerError
-from qlop.web import health
+from qlop.text.wrap import wrapped
+from qlop.web import bug_query, health
 
 
 def briefing(view: View, since: str | None = None, *, is_whole: bool = False) -> LateAnswer:
     """Return what is down, what needs a person, what waits, and what qlop has done."""
+    has_failed_cycle = bug_query.cycles_fail(view)
+    orders = bug_query.newest_orders(view.orders, view.now) if has_failed_cycle else None
+    if view.status is None and has_failed_cycle:
+        listed = line.plain(bug_query.order_lines(orders, is_whole=is_whole))
+        raise NoAnswerError(
+            503, f"{bug_query.STOPS_ALL}. For a report, run `qlop doctor`.\n{listed}"
+        )
     if view.status is None:
         raise NoAnswerError(503)
     now, stale_after = view.now, health.stale_after(view)
@@ -22,9 +31,19 @@ def briefing(view: View, since: str | None = None, *, is_whole: bool = False) ->
         begin = None if since is None else parse_since(since, ZoneInfo(view.status.zone), now)
     except ValueError as error:
         raise NoAnswerError(400, f"--since {line.printable(since or '')}: {error}\n") from None
-    situation = situation_of(view.status, now=now, is_old=False)
+    situation = situation_of(view.status, now=now, is_old=False, has_failed_cycle=has_failed_cycle)
     parts = briefing_of(situation, since=begin, stale_after=stale_after)
-    return (
-        partial(status.briefing_document, situation, parts),
-        status.situation_lines(situation, parts, is_whole=is_whole),
+    lines = situation.parts.lines(
+        "the text", lambda: status.situation_lines(situation, parts, is_whole=is_whole)
     )
+    lines += situation.parts.lines(
+        "the orders", lambda: wrapped(bug_query.order_lines(orders, is_whole=is_whole))
+    )
+
+    def document() -> Plain:
+        found = status.briefing_document(situation, parts)
+        if orders and not found["orders"]:
+            found["orders"] = [*map(order_document, orders)]
+        return found
+
+    return document, lines

@@ -15,6 +15,7 @@ FIRST_SCREENS = {
     # The beginning of the warning in bold, and then the commands.
     "attack": ("Isolate the guest", "qlop suspend app", "--swap --no-wait", "qlop revoke ID"),
     "back-in-time": ("Repeat the lost commits", "qlop plan", "qlop approve"),
+    "bug-in-qlop": ("qlop starts no guest", "qlop status", "qlop revoke ID", "qlop doctor"),
     "damaged-database": ("Users are disconnected", "qlop restore-dump", "--replace"),
     "damaged-guest": ("If the newest backup has the damage", "app --swap", "app --undo"),
     "dead-node": ("Pull the power", "qlop restore --node pve3", "pve3 is off"),

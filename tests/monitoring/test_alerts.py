@@ -416,6 +416,7 @@ async def test_steady_growth_fires_alerts_but_not_during_a_backup(tmp_path: Path
         (["StorageFillingFast storage=nas"], [one | filled(nas, at / 40) for at, one in steady]),
         ([], [one | filled(nas, at / 40) | busy for at, one in steady]),
         (["CycleFailed"], [one | {failed: at} for at, one in steady]),
+        (["PartFailed"], [found | {'qlop_bugs_total{part="page"}': at} for at, found in steady]),
     ]
 
     check(

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import contextvars
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import replace
@@ -50,7 +51,7 @@ def serving(control: Control, tokens: Path = Path("/nowhere")) -> Iterator[str]:
             await asyncio.wrap_future(end)
 
     with ThreadPoolExecutor() as pool:
-        served = pool.submit(asyncio.run, serve())
+        served = pool.submit(contextvars.copy_context().run, asyncio.run, serve())
         try:
             yield f"http://127.0.0.1:{port.result(TIMEOUT_S)}/"
         finally:

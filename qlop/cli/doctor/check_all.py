@@ -2,10 +2,13 @@
 
 import asyncio
 import contextlib
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from typing import TypeVar
 
 from qlop.cli import read_cluster
 from qlop.cli.doctor import (
     backups,
+    bugs,
     cluster,
     connection,
     discovery,
@@ -24,8 +27,10 @@ from qlop.cli.doctor import (
     token,
 )
 from qlop.cli.doctor.connection import Connection
+from qlop.cli.own_bugs import OwnBugs
 from qlop.controller.lease import lease_setup
 from qlop.controller.manifests.active import ActiveManifests
+from qlop.model.bugs import Part, PartKind, attempt, contained, handled_by
 from qlop.model.messages.check_result import (
     CheckedArea,
     CheckResult,
@@ -39,21 +44,74 @@ from qlop.model.observed.state import Observed
 from qlop.model.reading import Unknown
 from qlop.ports import PortError
 from qlop.pve.http.client import ProxmoxerApi
+from qlop.render.shown_parts import not_checked_text
 from qlop.settings.settings import Settings
 from qlop.sources import tree_process
+from qlop.text.json_value import Document
 from qlop.wiring import manifest_sources
+
+T = TypeVar("T")
 
 
 async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
-    """Return the results of all areas. Nothing is changed."""
-    about_lease, is_standby = await other_daemons.check_options(settings)
-    api = (lease_setup.api_settings(settings) if is_standby else settings).api
-    connected, manifests, ssh, notify = await asyncio.gather(
-        connection.check(api),
-        _read_manifests(settings),
-        machine.check_ssh(settings),
-        reporting.check_notifications(settings),
+    """Return the results of all areas. Nothing is changed. A bug ends only its own check."""
+    own = OwnBugs()
+    with handled_by(own):
+        areas, connected, manifests = await _areas(settings)
+        daemon: Document = await _in_thread("the daemon", {}, bugs.of_daemon, settings)
+        state = str(daemon.get("state", ""))
+        if own.bugs() and not state:
+            state = await _in_thread(
+                "the orders", "", bugs.stored_state, settings, manifests.commit
+            )
+    if found := bugs.results(daemon, own.bugs(), state, connected.version):
+        areas.append(CheckedArea(name="for bugs", results=tuple(found)))
+    return tuple(areas)
+
+
+async def _check(name: str, otherwise: T, work: Callable[[], Awaitable[T]]) -> T:
+    """Return the result of a check, or ``otherwise`` if a bug ends it."""
+    with contained(Part(PartKind.READ, f"the check of {name}")):
+        return await work()
+    return otherwise
+
+
+async def _in_thread(name: str, otherwise: T, work: Callable[..., T], *values: object) -> T:
+    return await _check(name, otherwise, lambda: asyncio.to_thread(work, *values))
+
+
+async def _results(
+    name: str, work: Callable[[], Awaitable[Sequence[CheckResult]]]
+) -> list[CheckResult]:
+    otherwise: Sequence[CheckResult] = _not_checked(name)
+    return [*await _check(name, otherwise, work)]
+
+
+def _results_now(name: str, work: Callable[[], Iterable[CheckResult]]) -> list[CheckResult]:
+    part = Part(PartKind.READ, f"the check of {name}")
+    return attempt(part, lambda: [*work()], _not_checked(name))
+
+
+def _not_checked(name: str) -> list[CheckResult]:
+    return [skipped(not_checked_text([name]))]
+
+
+async def _areas(settings: Settings) -> tuple[list[CheckedArea], Connection, ActiveManifests]:
+    """Return the areas, with the connection and the manifests that they have used."""
+    no_lease: tuple[list[CheckResult], bool] = _not_checked("the lease"), False
+    about_lease, is_standby = await _check(
+        "the lease", no_lease, lambda: other_daemons.check_options(settings)
     )
+    api = (lease_setup.api_settings(settings) if is_standby else settings).api
+    no_connection = Connection(answers=(), results=tuple(_not_checked("the connection")))
+    no_manifests = ActiveManifests(desired=None, findings=(), is_current=False)
+    connected, manifests, ssh, notify = await asyncio.gather(
+        _check("the connection", no_connection, lambda: connection.check(api)),
+        _check("the manifests", no_manifests, lambda: _read_manifests(settings)),
+        _results("SSH", lambda: machine.check_ssh(settings)),
+        _results("the notifications", lambda: reporting.check_notifications(settings)),
+    )
+    desired = manifests.desired
     areas = [CheckedArea(name="the connection", results=connected.results)]
     observed = None
     if about_lease:
@@ -63,32 +121,54 @@ async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
         skip = skipped(f"{reason}, so the cluster is not checked.")
         areas.append(CheckedArea(name="the cluster", results=(skip,)))
     else:
-        found, observed = await _cluster_areas(settings, connected, manifests)
+        unread = CheckedArea(name="the cluster", results=tuple(_not_checked("the cluster")))
+        no_cluster: tuple[list[CheckedArea], Observed | None] = [unread], None
+        found, observed = await _check(
+            "the cluster", no_cluster, lambda: _cluster_areas(settings, connected, manifests)
+        )
         areas += found
     if connected.version is not None:
         usable = connected.only_usable(api)
-        if early := await early_warnings.check(usable, settings, manifests.desired, observed):
+        if early := await _results(
+            "future problems", lambda: early_warnings.check(usable, settings, desired, observed)
+        ):
             areas.append(CheckedArea(name="future problems", results=tuple(early)))
-    ssh += await drain.check(settings, observed)
-    ssh += guest_logins.check(settings, manifests.desired)
+    ssh += await _results("drains", lambda: drain.check(settings, observed))
+    ssh += _results_now("logins to guests", lambda: guest_logins.check(settings, desired))
     local = await asyncio.to_thread(_machine_results, settings)
-    about_manifests = cluster.check_manifests(manifests.desired, manifests.findings, observed)
-    about_manifests += machine.check_secrets(settings.secrets, manifests.desired)
-    about_manifests += await other_daemons.check_fleet(settings)
+    about_manifests = await _manifest_results(settings, manifests, observed)
+    areas.append(CheckedArea(name="the manifests", results=tuple(about_manifests)))
+    areas.append(CheckedArea(name="this machine", results=(*local, *ssh, *notify)))
+    return areas, connected, manifests
+
+
+async def _manifest_results(
+    settings: Settings, manifests: ActiveManifests, observed: Observed | None
+) -> list[CheckResult]:
+    desired = manifests.desired
+    results = _results_now(
+        "the content of the manifests",
+        lambda: cluster.check_manifests(desired, manifests.findings, observed),
+    )
+    results += _results_now(
+        "the secrets", lambda: machine.check_secrets(settings.secrets, desired)
+    )
+    results += await _results("the fleet", lambda: other_daemons.check_fleet(settings))
     if settings.git is not None:
         if manifests.commit is not None:
             text = f"{settings.git.url} can be fetched. The newest commit is {manifests.commit.id[:12]}."
-            about_manifests.append(passed(text))
+            results.append(passed(text))
     elif not any(finding.code == tree_process.HANGS for finding in manifests.findings):
         root = settings.desired_state
-        about_manifests += await asyncio.to_thread(machine.check_repository, root)
-    if manifests.desired is not None:
-        about_manifests.append(await keeping.check(settings, manifests.desired))
-    return (
-        *areas,
-        CheckedArea(name="the manifests", results=tuple(about_manifests)),
-        CheckedArea(name="this machine", results=(*local, *ssh, *notify)),
-    )
+        results += await _results(
+            "the repository", lambda: asyncio.to_thread(machine.check_repository, root)
+        )
+    if desired is not None:
+        name = "changes by hand"
+        results.append(
+            await _check(name, _not_checked(name)[0], lambda: keeping.check(settings, desired))
+        )
+    return results
 
 
 async def _read_manifests(settings: Settings) -> ActiveManifests:
@@ -103,12 +183,12 @@ async def _read_manifests(settings: Settings) -> ActiveManifests:
 
 def _machine_results(settings: Settings) -> list[CheckResult]:
     return [
-        *machine.check_service(settings),
-        *page.check(settings),
-        *machine.check_space(settings),
-        *discovery.check(settings),
-        reporting.check_outside_monitor(settings),
-        *reporting.check_trail(settings.log.audit_socket),
+        *_results_now("the service", lambda: machine.check_service(settings)),
+        *_results_now("the page", lambda: page.check(settings)),
+        *_results_now("the disk space", lambda: machine.check_space(settings)),
+        *_results_now("the discovery", lambda: discovery.check(settings)),
+        *_results_now("the outside monitor", lambda: [reporting.check_outside_monitor(settings)]),
+        *_results_now("the audit trail", lambda: reporting.check_trail(settings.log.audit_socket)),
     ]
 
 
@@ -123,32 +203,36 @@ async def _cluster_areas(
     except PortError as error:
         failed = failure(f"The cluster could not be read: {error}")
         return [CheckedArea(name="the cluster", results=(failed,))], None
+    desired = manifests.desired
+    version = connected.version
     with contextlib.closing(ProxmoxerApi(api_settings)) as api:
-        privileges = await _privilege_results(api, settings, connected, manifests)
-        rules = await firewall.check(api, settings, manifests.desired)
-        keys = await backups.check(api)
+        privileges = await _results(
+            "the API token", lambda: _privilege_results(api, settings, connected, manifests)
+        )
+        rules = await _results("the firewall", lambda: firewall.check(api, settings, desired))
+        keys = await _results("the keys of backups", lambda: backups.check(api))
         agents: list[CheckResult] = []
         servers: list[CheckResult] = []
-        if manifests.desired is not None:
+        if desired is not None:
             agents, servers = await asyncio.gather(
-                guest_agents.check(api, manifests.desired, observed),
-                dumps.check(api, settings, manifests.desired, observed),
+                _results("guest agents", lambda: guest_agents.check(api, desired, observed)),
+                _results("database dumps", lambda: dumps.check(api, settings, desired, observed)),
             )
     areas = [
         CheckedArea(
             name="the cluster",
             results=(
-                *cluster.check_cluster(observed),
+                *_results_now("the nodes", lambda: cluster.check_cluster(observed)),
                 *_endpoint_results(connected, observed),
                 *keys,
             ),
         ),
         CheckedArea(name="the API token", results=tuple(privileges)),
     ]
-    if manifests.desired is not None and connected.version is not None:
-        results = images.check(manifests.desired, observed, connected.version)
+    if desired is not None and version is not None:
+        results = _results_now("images", lambda: images.check(desired, observed, version))
         if results:
-            areas.append(CheckedArea(name="images", results=results))
+            areas.append(CheckedArea(name="images", results=tuple(results)))
     if rules:
         areas.append(CheckedArea(name="the firewall", results=tuple(rules)))
     if agents:

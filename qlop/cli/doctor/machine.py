@@ -30,7 +30,7 @@ _OF_DAEMON = ("git-", "notification-", "secret-", "gateway-", "vpn-")
 
 def check_service(settings: Settings) -> list[CheckResult]:
     """Return whether the daemon answers, and the problems that it reports."""
-    reply = daemon_client.ask(settings.socket_file, "status")
+    reply = daemon_client.ask(settings.socket_file, "status", may_lack_parts=True)
     match reply:
         case None:
             return [

@@ -3,7 +3,7 @@
 ``fold`` builds ``Orders`` from the records; ``in_force`` removes orders that have ended.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from itertools import chain
@@ -177,6 +177,13 @@ def fold(records: Iterable[Order]) -> Orders:
         else:
             active[order.id] = order
     return orders_of(active.values())
+
+
+def not_revoked(records: Sequence[Order]) -> list[Order]:
+    """Return the orders that nobody has revoked. People can list these even if ``fold`` has a bug."""
+    revoked = {order.order for order in records if isinstance(order, kind.Revoke)}
+    given = (order for order in records if not isinstance(order, kind.Revoke))
+    return [order for order in given if order.id not in revoked]
 
 
 def _ended_snapshots(order: Order, active: Iterable[Order]) -> list[OrderId]:

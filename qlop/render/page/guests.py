@@ -122,38 +122,50 @@ def guest_view(view: View, situation: Situation, guest: GuestRecord) -> Fields:
     status, declared = situation.status, guest.declared
     waiting = [one for one in status.awaiting_approval if asked_about(one) == guest.name]
     survive = (one for one in status.survive if one.guest == guest.name)
+    cards = situation.parts.fields(
+        {
+            "outage": lambda: guest.outage if guest.state is State.DOWN else None,
+            "verdict": lambda: _verdict_card(declared) if declared else None,
+            "comparison": lambda: view.compare(view, declared) if declared else None,
+            "health": lambda: guest_checks.shown_health(guest),
+            "checks": lambda: {
+                "without_result": guest_checks.without_result(guest),
+                "command": guest_checks.discover_command(status, guest),
+            },
+            "backup": lambda: guest.backup,
+            "snapshots": lambda: guest.snapshots,
+            "lock": lambda: {"name": guest.lock, "stuck_since": guest.stuck_since},
+            "uptime": lambda: uptime.of_guest(view, situation, guest),
+            "survive": lambda: next(
+                (outlook_document(outlook, situation.now) for outlook in survive), None
+            ),
+            "disks": lambda: [
+                (disk.mountpoint, disk.used_bytes, disk.total_bytes) for disk in guest.file_systems
+            ],
+            "approvals": lambda: approval_rows(situation, waiting),
+            "orders": lambda: order_rows(
+                situation, [order for order in status.orders if _concerns(order, guest)]
+            ),
+        }
+    )
+    make = situation.parts.make
     return {
         "guest": {
             **guest_row(situation, guest),
             "service": declared.service if declared else None,
             "may_restart": declared is not None and guest.power is Power.RUNNING,
-            "answers": answers.of_guest(situation, guest),
+            "answers": make("answers", lambda: answers.of_guest(situation, guest), []),
             "addresses": guest.addresses,
             "pve_url": _pve_url(view, guest),
-            "snapshot": guest_buttons.snapshot_target(guest),
-            "reset": guest_buttons.reset_target(situation, guest.name),
-            "timed_snapshots": guest_buttons.timed_rows(guest),
+            "snapshot": make("snapshot", lambda: guest_buttons.snapshot_target(guest), None),
+            "reset": make(
+                "reset", lambda: guest_buttons.reset_target(situation, guest.name), None
+            ),
+            "timed_snapshots": make(
+                "timed_snapshots", lambda: guest_buttons.timed_rows(guest), []
+            ),
         },
-        "outage": guest.outage if guest.state is State.DOWN else None,
-        "verdict": _verdict_card(declared) if declared else None,
-        "comparison": view.compare(view, declared) if declared else None,
-        "health": guest_checks.shown_health(guest),
-        "checks": {
-            "without_result": guest_checks.without_result(guest),
-            "command": guest_checks.discover_command(status, guest),
-        },
-        "backup": guest.backup,
-        "snapshots": guest.snapshots,
-        "lock": {"name": guest.lock, "stuck_since": guest.stuck_since},
-        "uptime": uptime.of_guest(view, situation, guest),
-        "survive": next((outlook_document(one, situation.now) for one in survive), None),
-        "disks": [
-            (disk.mountpoint, disk.used_bytes, disk.total_bytes) for disk in guest.file_systems
-        ],
-        "approvals": approval_rows(situation, waiting),
-        "orders": order_rows(
-            situation, [order for order in status.orders if _concerns(order, guest)]
-        ),
+        **cards,
     }
 
 

@@ -3,7 +3,7 @@
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 
 from qlop.features.dumps.show.dumps import summary_rows
 from qlop.features.gateways.show import gateways
@@ -64,6 +64,19 @@ def headline(situation: Situation) -> Fields:
     }
 
 
+def unknown_headline(situation: Situation) -> Fields:
+    """Return what the page needs after a bug in ``headline``. It then shows no state as current."""
+    return {
+        "now": situation.now,
+        "zone": situation.status.zone,
+        "is_current": False,
+        "revision": "",
+        "only_watches": situation.status.only_watches,
+        "foreign_orders": [],
+        "nodes_absent": [],
+    }
+
+
 def _foreign_orders(status: Status) -> list[str]:
     """Return the orders for a managing daemon, which a watcher beside it can't end."""
     orders = status.orders if status.only_watches else ()
@@ -73,32 +86,35 @@ def _foreign_orders(status: Status) -> list[str]:
 def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
     """Return the overview, with the ``wanted`` guests. ``since`` is a key of ``DONE_PERIODS``."""
     period = DONE_PERIODS.get(since, DONE_PERIODS[""])
-    incidents = incidents_of(situation)
+    incidents = situation.parts.make("outages", lambda: incidents_of(situation), ())
     in_banner = {one.problem.key for one in incidents if one.problem.outage is None}
     in_banner |= {warning.key for one in incidents for warning in one.warnings}
     others = tuple(one for one in situation.problems if one.key not in in_banner)
     briefing = briefing_of(replace(situation, problems=others), since=situation.now - period)
     rows = (*briefing.down, *briefing.needs_you, *briefing.waits)
     told = {note.order for row in rows for note in row.notes}
-    status, guests = situation.status, by_urgency(situation)
-    on_node = defaultdict[str | None, list[RatedGuest]](list)
-    for state, guest in guests:
-        on_node[guest.node].append((state, guest))
-    storages = sorted(
-        status.usage.storages, key=lambda one: -one.used_bytes / (one.total_bytes or 1)
+    status = situation.status
+    guests = cache(partial(by_urgency, situation))
+    return situation.parts.fields(
+        {
+            "outages": lambda: situation.folded(
+                incidents, partial(_incident, situation, briefing)
+            ),
+            "totals": lambda: _totals(situation, guests()),
+            "parts": lambda: four_parts(situation, briefing),
+            "orders": lambda: order_rows(
+                situation, [order for order in status.orders if order.id not in told]
+            ),
+            "nodes": lambda: _nodes(situation, guests()),
+            "guests": lambda: guest_list(situation, guests(), wanted),
+            "storages": lambda: _storages(situation),
+            "dumps": lambda: situation.folded(
+                line.document(summary_rows(status.dumps, situation.now))
+            ),
+            "gateways": lambda: situation.folded(line.document(gateways.summary_rows(status))),
+            "patching": lambda: patching.document(status.patching) if status.patching else None,
+        }
     )
-    return {
-        "outages": situation.folded(incidents, partial(_incident, situation, briefing)),
-        "totals": _totals(situation, guests),
-        "parts": four_parts(situation, briefing),
-        "orders": order_rows(situation, [one for one in status.orders if one.id not in told]),
-        "nodes": [_node(situation, node, on_node[node.name]) for node in status.nodes],
-        "guests": guest_list(situation, guests, wanted),
-        "storages": situation.folded(storages, _storage, STORAGES_SHOWN),
-        "dumps": situation.folded(line.document(summary_rows(status.dumps, situation.now))),
-        "gateways": situation.folded(line.document(gateways.summary_rows(status))),
-        "patching": patching.document(status.patching) if status.patching else None,
-    }
 
 
 def _incident(situation: Situation, briefing: Briefing, incident: Incident) -> Fields:
@@ -143,7 +159,9 @@ def _totals(situation: Situation, guests: Sequence[RatedGuest]) -> Fields:
     return {
         "up": (up, len(serving)),
         "online": (sum(node.online for node in status.nodes), len(status.nodes)),
-        "converged": (status.ready, status.wanted - not_adopted),
+        "converged": (0, 0)
+        if situation.not_checked
+        else (status.ready, status.wanted - not_adopted),
         "not_adopted": not_adopted,
     }
 
@@ -152,6 +170,13 @@ def _should_work(guest: GuestRecord) -> bool:
     if guest.declared is not None:
         return guest.declared.is_in_service or guest.state is State.DOWN
     return guest.state is not State.OFF
+
+
+def _nodes(situation: Situation, guests: Sequence[RatedGuest]) -> list[Fields]:
+    on_node = defaultdict[str | None, list[RatedGuest]](list)
+    for state, guest in guests:
+        on_node[guest.node].append((state, guest))
+    return [_node(situation, node, on_node[node.name]) for node in situation.status.nodes]
 
 
 def _node(situation: Situation, node: NodeStatus, guests: Sequence[RatedGuest]) -> Fields:
@@ -179,6 +204,14 @@ def _drain(drain: NodeDrain) -> Fields:
         "moved": drain.moved,
         "total": drain.moved + len(drain.guests),
     }
+
+
+def _storages(situation: Situation) -> Fields:
+    storages = sorted(
+        situation.status.usage.storages,
+        key=lambda storage: -storage.used_bytes / (storage.total_bytes or 1),
+    )
+    return situation.folded(storages, _storage, STORAGES_SHOWN)
 
 
 def _storage(storage: StorageUsage) -> Fields:

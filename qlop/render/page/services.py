@@ -51,7 +51,9 @@ def service_list(view: View, situation: Situation, wanted: Filter) -> Fields:
             "state": states[name],
             "guests": len(desired.services[name].guests),
             "address": addresses.get(name, ""),
-            "uptime": uptime.of_service(view, situation, name),
+            "uptime": situation.parts.make(
+                "uptime", lambda: uptime.of_service(view, situation, name), None
+            ),
         },
     )
 
@@ -75,6 +77,31 @@ def service_view(view: View, situation: Situation, name: ServiceName) -> Fields:
     def related(others: list[ServiceName]) -> Fields:
         return situation.folded(others, lambda other: (other, states[other]), GUESTS_SHOWN)
 
+    cards = situation.parts.fields(
+        {
+            "uptime": lambda: uptime.of_service(view, situation, name),
+            "guests": lambda: first_rows(
+                guests,
+                lambda guest: guest_row(situation, situation.records.of(guest)),
+                GUESTS_SHOWN,
+            ),
+            "needs": lambda: related(sorted(service.depends_on)),
+            "needed_by": lambda: related(users),
+            "publishes": lambda: related(routed),
+            "route": lambda: _route(situation, name, _published(desired), states),
+            "access": lambda: _access(situation, service),
+            "backup": lambda: _backup(situation, service),
+            "survive": lambda: {
+                "is_declared": service.survive is not None,
+                "data_loss_max": _span(service.survive.data_loss_max if service.survive else None),
+                "guests": situation.folded(
+                    survive, lambda outlook: outlook_document(outlook, situation.now)
+                ),
+            },
+            "approvals": lambda: approval_rows(situation, waiting),
+            "orders": lambda: order_rows(situation, orders),
+        }
+    )
     return {
         "service": {
             "name": name,
@@ -83,23 +110,7 @@ def service_view(view: View, situation: Situation, name: ServiceName) -> Fields:
             "owner": service.annotations.get("owner", ""),
             "manifest": service.origin.file,
         },
-        "uptime": uptime.of_service(view, situation, name),
-        "guests": first_rows(
-            guests, lambda guest: guest_row(situation, situation.records.of(guest)), GUESTS_SHOWN
-        ),
-        "needs": related(sorted(service.depends_on)),
-        "needed_by": related(users),
-        "publishes": related(routed),
-        "route": _route(situation, name, _published(desired), states),
-        "access": _access(situation, service),
-        "backup": _backup(situation, service),
-        "survive": {
-            "is_declared": service.survive is not None,
-            "data_loss_max": _span(service.survive.data_loss_max if service.survive else None),
-            "guests": situation.folded(survive, lambda one: outlook_document(one, situation.now)),
-        },
-        "approvals": approval_rows(situation, waiting),
-        "orders": order_rows(situation, orders),
+        **cards,
     }
 
 

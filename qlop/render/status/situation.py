@@ -1,7 +1,7 @@
 """Decide the state of each guest and node on the page."""
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from enum import Enum
 from typing import TypeVar
@@ -24,6 +24,7 @@ from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
 from qlop.model.status.waits import need_in
 from qlop.model.verdict import Act, Hold, held_in
 from qlop.problems.find import problems_of
+from qlop.render.shown_parts import ShownParts, not_checked_in
 
 ROWS_MAX = 10
 """Lists have only their first rows, so that an update is small in a cluster of any size."""
@@ -77,6 +78,9 @@ class Situation:
     records: GuestRecords
     labels: Labels = NO_LABELS
     has_open_lists: bool = False
+    not_checked: tuple[str, ...] = ()
+    """The failing parts of the daemon. With any, nothing may say that all is well."""
+    parts: ShownParts = field(default_factory=ShownParts, compare=False)
 
     def folded(
         self,
@@ -144,10 +148,19 @@ class Situation:
 
 
 def situation_of(
-    status: Status | None, inputs: PlanInput | None = None, *, now: datetime, is_old: bool
+    status: Status | None,
+    inputs: PlanInput | None = None,
+    *,
+    now: datetime,
+    is_old: bool,
+    has_failed_cycle: bool = False,
+    place: str = "the status",
 ) -> Situation:
     """Return the situation. ``status`` is None before the first cycle."""
-    problems = problems_of(status, now) if status is not None else ()
+    parts = ShownParts(place)
+    problems: tuple[Problem, ...] = ()
+    if status is not None:
+        problems = parts.make("the problems", lambda: problems_of(status, now), problems)
     found = {one.subject: one.outage for one in problems if one.outage is not None}
     urgent = [one for one in problems if one.needs_person and one.proof is not Proof.RISK]
     of_backups = [one for one in problems if one.code in _OF_BACKUPS]
@@ -157,7 +170,9 @@ def situation_of(
     return Situation(
         status=known,
         now=now,
-        is_current=status is not None and is_read and not is_old,
+        is_current=status is not None and is_read and not is_old and not parts.failed,
+        not_checked=(*not_checked_in(known, has_failed_cycle=has_failed_cycle), *parts.failed),
+        parts=parts,
         problems=problems,
         outages=found,
         needing_person={name: one for one in reversed(urgent) for name in one.subjects},

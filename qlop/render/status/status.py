@@ -1,5 +1,6 @@
 """Show the status: the four parts of the briefing, and on request the tables."""
 
+from collections.abc import Callable
 from datetime import datetime, timedelta
 
 from qlop.descriptions.order import order_document, order_lines, order_text, with_end
@@ -21,6 +22,7 @@ from qlop.model.status.commit_outcomes import awaiting_boot
 from qlop.model.status.down import outages
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.needs import Need
+from qlop.model.status.outage import Outage
 from qlop.model.status.problem import Proof
 from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
@@ -34,6 +36,7 @@ from qlop.render.finding import finding_document, finding_lines
 from qlop.render.guest_checks import shown_health
 from qlop.render.guest_record import record_document
 from qlop.render.plan import approval_document, matching_text, verdict_document
+from qlop.render.shown_parts import ShownParts, not_checked_text
 from qlop.render.status.briefing.briefing import Briefing, briefing_of
 from qlop.render.status.briefing.lines import SHOW_ALL, briefing_lines
 from qlop.render.status.situation import Situation, situation_of
@@ -69,19 +72,35 @@ def situation_lines(situation: Situation, briefing: Briefing, *, is_whole: bool)
     """Return ``status_lines`` for a caller that also needs the briefing."""
     status, now = situation.status, situation.now
     if status.risks is not None and status.has_no_manifests:
-        return wrapped(_without_manifests(status, _safe_lines(status, is_whole=is_whole)))
-    footer = wrapped(_footer(situation, is_whole=is_whole))
+        safe = situation.parts.lines(risks.TITLE, lambda: _safe_lines(status, is_whole=is_whole))
+        return wrapped(_without_manifests(status, [*_not_checked_lines(situation), *safe]))
+    parts = situation.parts
+    footer = parts.lines("the footer", lambda: wrapped(_footer(situation, is_whole=is_whole)))
     height = None if is_whole else SCREEN_LINES - len(footer)
-    lines = briefing_lines(
-        briefing, now=now, zone=status.zone, height=height, labels=situation.labels
+    lines = parts.lines(
+        "the four parts",
+        lambda: briefing_lines(
+            briefing,
+            now=now,
+            zone=status.zone,
+            height=height,
+            labels=situation.labels,
+            parts=parts,
+        ),
     )
     if not is_whole:
         return [*lines, *footer]
-    for title, section in _tables(situation).items():
-        if section:
+    for title, work in _tables(situation).items():
+        if section := parts.lines(title, work):
             shown = [line(), line(Span(title, Tone.STRONG)), *labelled(section, situation.labels)]
             lines += wrapped(in_zone(shown, status.zone, now))
     return [*lines, line(), *footer]
+
+
+def _not_checked_lines(situation: Situation) -> list[Line]:
+    if not situation.not_checked:
+        return []
+    return [line("  ", Span(not_checked_text(situation.not_checked), Tone.WARN))]
 
 
 def _safe_lines(status: Status, *, is_whole: bool) -> list[Line]:
@@ -110,35 +129,41 @@ def _without_manifests(status: Status, safe: list[Line]) -> list[Line]:
     ]
 
 
-def _tables(situation: Situation) -> dict[str, list[Line]]:
+def _tables(situation: Situation) -> dict[str, Callable[[], list[Line]]]:
     """Return the sections that describe the cluster, by title."""
     status, now = situation.status, situation.now
     kept = [one for one in situation.problems if one.hold and one.need is Need.INFO]
     return {
-        risks.TITLE: _safe_lines(status, is_whole=True),
-        "Accepted risks (to end one: `qlop revoke ID`)": [
+        risks.TITLE: lambda: [*_not_checked_lines(situation), *_safe_lines(status, is_whole=True)],
+        "Accepted risks (to end one: `qlop revoke ID`)": lambda: [
             line("  ", Span(one.id, Tone.DIM), f"  {order_text(one, situation.labels)}")
             for one in status.orders
             if isinstance(one, Accept)
         ],
-        "Kept": [line(f"  {', '.join(one.subjects)}: {one.message} {one.remedy}") for one in kept],
-        "Maintenance": drain_lines(status.drains),
-        "Orders (to end one: `qlop revoke ID`)": order_lines(
+        "Kept": lambda: [
+            line(f"  {', '.join(problem.subjects)}: {problem.message} {problem.remedy}")
+            for problem in kept
+        ],
+        "Maintenance": lambda: drain_lines(status.drains),
+        "Orders (to end one: `qlop revoke ID`)": lambda: order_lines(
             with_end(status.orders), now=now, labels=situation.labels
         ),
-        "Guests": tables.guests_lines(status),
-        "Nodes": tables.nodes_lines(status),
-        "If a node fails": outlook_lines(status.survive, now)
-        + failure_lines(status.node_failures),
-        "Rebalancing": [line("  ", status.balance)] if status.balance else [],
-        "Other objects": tables.objects_lines(status),
-        "Database dumps": narrow_table(summary_rows(status.dumps, now)),
-        "VPN and WAF": narrow_table(gateways.summary_rows(status)),
-        "Backups": [line(f"  {names}: {text}") for names, text in dependent_rows(status)],
-        "Snapshots by people": tables.snapshots_lines(situation.records, now),
-        "Unknown whether managed": tables.others_lines(status, status.unknown, now),
-        "Unmanaged": tables.others_lines(status, status.unmanaged, now),
-        "Notes": [line("  ", *shown) for one in status.findings for shown in finding_lines(one)],
+        "Guests": lambda: tables.guests_lines(status),
+        "Nodes": lambda: tables.nodes_lines(status),
+        "If a node fails": lambda: (
+            outlook_lines(status.survive, now) + failure_lines(status.node_failures)
+        ),
+        "Rebalancing": lambda: [line("  ", status.balance)] if status.balance else [],
+        "Other objects": lambda: tables.objects_lines(status),
+        "Database dumps": lambda: narrow_table(summary_rows(status.dumps, now)),
+        "VPN and WAF": lambda: narrow_table(gateways.summary_rows(status)),
+        "Backups": lambda: [line(f"  {names}: {text}") for names, text in dependent_rows(status)],
+        "Snapshots by people": lambda: tables.snapshots_lines(situation.records, now),
+        "Unknown whether managed": lambda: tables.others_lines(status, status.unknown, now),
+        "Unmanaged": lambda: tables.others_lines(status, status.unmanaged, now),
+        "Notes": lambda: [
+            line("  ", *shown) for finding in status.findings for shown in finding_lines(finding)
+        ],
     }
 
 
@@ -158,7 +183,7 @@ def _footer(situation: Situation, *, is_whole: bool) -> list[Line]:
         ]
     role = "active" if status.leading else "standby: another qlop is active"
     texts = (
-        f"{matching if situation.is_current else ''} {more}".strip(),
+        f"{matching if situation.is_current and not situation.not_checked else ''} {more}".strip(),
         commit_text(status.commit) if status.commit is not None else "",
         f"revision {short_revision(status)} · {role}{read} · now {local_text(now, status.zone)}",
     )
@@ -168,17 +193,33 @@ def _footer(situation: Situation, *, is_whole: bool) -> list[Line]:
 def briefing_document(situation: Situation, briefing: Briefing) -> Document:
     """Return ``status_document`` with the four parts, as ``qlop status --json`` prints it."""
     status = situation.status
-    problems: list[Plain] = [*map(problem_document, situation.problems)]
-    document = status_document(status)
-    if status.only_watches:
-        document["down"] = json_value([*situation.outages.values()])
-    else:
-        broken = (problem for problem in situation.problems if problem.proof is Proof.PROTECTION)
-        if more := [problem.outage for problem in broken if problem.fails_probe]:
-            document["down"] = json_value([*outages(status), *more])
-    document["checked_guests"] = json_value(checked_guests(status, situation.records))
-    document["all_guests"] = [*map(record_document, situation.records)]
-    return {**document, "problems": problems, "briefing": json_value(briefing)}
+    parts = situation.parts
+    lists: dict[str, Callable[[], Plain]] = {
+        "down": lambda: json_value(_down(situation)),
+        "all_guests": lambda: [*map(record_document, situation.records)],
+        "problems": lambda: [*map(problem_document, situation.problems)],
+    }
+    document = status_document(status, parts)
+    document["checked_guests"] = parts.make(
+        "checked_guests", lambda: json_value(checked_guests(status, situation.records)), None
+    )
+    document |= {key: parts.make(key, work, []) for key, work in lists.items()}
+    document["briefing"] = json_value(briefing)
+    if situation.not_checked or parts.failed:
+        document["lacks_plan"] = status.lacks_plan
+        document["not_checked"] = [*situation.not_checked]
+        document["not_shown"] = [*dict.fromkeys(parts.failed)]
+    return document
+
+
+def _down(situation: Situation) -> list[Outage | None]:
+    if situation.status.only_watches:
+        return [*situation.outages.values()]
+    broken = (problem for problem in situation.problems if problem.proof is Proof.PROTECTION)
+    return [
+        *outages(situation.status),
+        *(problem.outage for problem in broken if problem.fails_probe),
+    ]
 
 
 def parse_unmanaged(document: Plain) -> tuple[Unmanaged, ...]:
@@ -197,9 +238,14 @@ def parse_unmanaged(document: Plain) -> tuple[Unmanaged, ...]:
     )
 
 
-def status_document(status: Status) -> Document:
-    """Return the status for JSON."""
+def status_document(status: Status, parts: ShownParts | None = None) -> Document:
+    """Return the status for JSON. A list is empty if ``parts`` has it as failed."""
     records = GuestRecords(status)
+    make = (parts or ShownParts()).make
+
+    def listed(key: str, work: Callable[[], Plain]) -> Document:
+        return {key: make(key, work, [])}
+
     return {
         "at": json_value(status.at),
         "cycle": status.cycle,
@@ -213,32 +259,46 @@ def status_document(status: Status) -> Document:
         "quorate": status.quorate,
         "ready": status.ready,
         "wanted": status.wanted,
-        "down": json_value(outages(status)),
+        **listed("down", lambda: json_value(outages(status))),
         "zone": status.zone,
         "nodes": json_value(status.nodes),
-        "guests": [_subject_document(status, one, records.of(one)) for one in status.subjects],
-        "awaiting_boot": [*dict.fromkeys(one.guest for one in awaiting_boot(status))],
-        "objects": [_object_document(item) for item in status.objects],
-        "dumps": [summary_document(dump) for dump in status.dumps],
+        **listed(
+            "guests",
+            lambda: [
+                _subject_document(status, guest, records.of(guest)) for guest in status.subjects
+            ],
+        ),
+        **listed(
+            "awaiting_boot",
+            lambda: [*dict.fromkeys(outcome.guest for outcome in awaiting_boot(status))],
+        ),
+        **listed("objects", lambda: [_object_document(item) for item in status.objects]),
+        **listed("dumps", lambda: [summary_document(dump) for dump in status.dumps]),
         "unmanaged": json_value(status.unmanaged),
-        "gateways": [gateways.summary_document(one) for one in status.gateways],
+        **listed(
+            "gateways", lambda: [gateways.summary_document(gateway) for gateway in status.gateways]
+        ),
         "unknown": json_value(status.unknown),
-        "findings": [finding_document(finding) for finding in status.findings],
+        **listed("findings", lambda: [finding_document(finding) for finding in status.findings]),
         "gaps": [*status.gaps],
-        "orders": [order_document(order) for order in status.orders],
-        "asks": [approval_document(planned) for planned in status.awaiting_approval],
-        "offers": [approval_document(planned) for planned in status.offers],
+        **listed("orders", lambda: [order_document(order) for order in status.orders]),
+        **listed(
+            "asks", lambda: [approval_document(planned) for planned in status.awaiting_approval]
+        ),
+        **listed("offers", lambda: [approval_document(planned) for planned in status.offers]),
         "node_failures": json_value(status.node_failures),
         "risks": json_value(status.risks),
-        "protections": [*summary.documents(status.protections)],
-        "survive": [outlook_document(one, status.at) for one in status.survive],
+        **listed("protections", lambda: [*summary.documents(status.protections)]),
+        **listed(
+            "survive", lambda: [outlook_document(outlook, status.at) for outlook in status.survive]
+        ),
         "balance": status.balance,
         "balance_hold": json_value(status.balance_hold),
         "drains": json_value(status.drains),
         "fuses": json_value(status.fuses),
         "fuse_limit": status.fuse_limit,
         "windows": json_value(status.windows),
-        "backups": backup_document(status),
+        **listed("backups", lambda: backup_document(status)),
     }
 
 

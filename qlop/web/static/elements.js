@@ -99,6 +99,13 @@ export function Fact({ title, tone = "dim", value, children }) {
   </section>`;
 }
 
+export const hasFailed = (...keys) => keys.some((key) => state.site.not_shown.includes(key));
+
+// Draw a part, unless a bug in the daemon has ended one of its keys.
+export function part(keys, title, draw) {
+  return hasFailed(...keys.split(" ")) ? html`<${Fact} title=${title} tone="warn" value=${t("Not checked")} />` : draw();
+}
+
 // A section with the first rows of a list. It is hidden if the list is empty.
 export function ListSection({ title, list, row, tone = "" }) {
   if (!list.total) return null;

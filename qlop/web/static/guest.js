@@ -3,7 +3,7 @@
 import { Answers, besideAnswers } from "./answers.js";
 import { Comparison } from "./comparison.js";
 import { DiscoverButton } from "./discover.js";
-import { Badge, Fact, Message, Meter, Reason, Remedy, Section, Spans, html, serviceLink } from "./elements.js";
+import { Badge, Fact, Message, Meter, Reason, Remedy, Section, Spans, html, part, serviceLink } from "./elements.js";
 import { size, t, time } from "./format.js";
 import { addressText, backupAge } from "./guest_list.js";
 import { TimedSnapshots, WorkButton } from "./guest_work.js";
@@ -38,23 +38,28 @@ export function Guest({ guest, outage, verdict, health, checks, backup, snapshot
       </div>
     </div>
     <div class="grid">
-      ${verdict && verdictCard(guest, verdict, outage)}${(verdict || node) && healthCard(health, checks)}${backupCard(guest, backup)}
-      ${node && snapshotCard(snapshots)}${lock.name && lockCard(lock)}${survive && surviveCard(survive, outage)}
+      ${part("answers snapshot reset", t("Buttons"), () => null)}
+      ${part("verdict", t("Verdict"), () => verdict && verdictCard(guest, verdict, outage))}
+      ${part("health checks", t("Health"), () => (verdict || node) && healthCard(health, checks))}
+      ${part("backup", t("Last backup"), () => backupCard(guest, backup))}
+      ${part("snapshots", t("Snapshots"), () => node && snapshotCard(snapshots))}
+      ${part("lock", t("Lock"), () => lock.name && lockCard(lock))}
+      ${part("survive", t("If its node dies"), () => survive && surviveCard(survive, outage))}
     </div>
-    <${Approvals} list=${approvals} />
-    <${TimedSnapshots} rows=${guest.timed_snapshots} />
-    <${Orders} list=${orders} />
-    ${patch && html`<${Patch} name=${name} isAsked=${approvals.rows.some((one) => one.undo)} ...${patch} />`}
-    ${comparison && html`<${Comparison} ...${comparison} isWaiting=${["changing", "waiting"].includes(guest.state)} />`}
-    ${uptime && html`<${Uptime} of=${uptime} />`}
+    ${part("approvals", t("Waiting for approval"), () => html`<${Approvals} list=${approvals} />`)}
+    ${part("timed_snapshots", t("Kept for an update"), () => html`<${TimedSnapshots} rows=${guest.timed_snapshots} />`)}
+    ${part("orders", t("Orders in force"), () => html`<${Orders} list=${orders} />`)}
+    ${patch && html`<${Patch} name=${name} isAsked=${approvals?.rows.some((one) => one.undo)} ...${patch} />`}
+    ${part("comparison", t("Manifest"), () => comparison && html`<${Comparison} ...${comparison} isWaiting=${["changing", "waiting"].includes(guest.state)} />`)}
+    ${part("uptime", t("Uptime in 30 days"), () => uptime && html`<${Uptime} of=${uptime} />`)}
     ${node && html`<${Plots} key=${vmid} name=${name} />`}
-    ${node && html`<${Section} title=${t("Disk space")}>
+    ${part("disks", t("Disk space"), () => node && html`<${Section} title=${t("Disk space")}>
       <div class="card grid storages">
         ${!disks.length && html`<p class="minor">${t("Not read")}</p>`}
         ${disks.map(([path, used, whole]) => html`<${Meter} label=${path} share=${used / whole} text="${size(used)} / ${size(whole)}" />`)}
       </div>
-    <//>`}
-    <${Changes} name=${name} version=${[lastEvent, guest.verdict, guest.state, ...orders.rows.map(({ id }) => id)].join()} />
+    <//>`)}
+    <${Changes} name=${name} version=${[lastEvent, guest.verdict, guest.state, ...(orders?.rows ?? []).map(({ id }) => id)].join()} />
   `;
 }
 

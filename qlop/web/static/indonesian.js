@@ -266,6 +266,8 @@ export default {
   "only reports": "hanya melaporkan",
   "certificate valid until {time}": "sertifikat berlaku hingga {time}",
   "Not checked": "Tidak diperiksa",
+  "Not all is checked, because qlop has a bug": "Tidak semua diperiksa, karena ada bug di qlop",
+  "Buttons": "Tombol",
   "Healthy": "Sehat",
   "Unhealthy": "Tidak sehat",
   "Not in the manifest": "Tidak diatur di manifes",

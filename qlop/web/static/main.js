@@ -1,7 +1,7 @@
 // Draw the page: its header, the sign-in form, and the current view.
 
 import { Commits, InForce } from "./commits.js";
-import { Icon, Message, Section, html, printedLine } from "./elements.js";
+import { Icon, Message, Section, hasFailed, html, part, printedLine } from "./elements.js";
 import { Events } from "./events.js";
 import { Fleet } from "./fleet.js";
 import { keepingFocus } from "./focus.js";
@@ -37,10 +37,13 @@ function Page() {
 
 function view() {
   // Above all clusters, the summary of this one would mislead.
-  const hasSummary = state.content && (state.route.view === "overview" || (state.route.view === "fleet" && !state.isLost));
+  const key = `view ${state.route.view}`;
+  const isShown = state.content && !hasFailed(key);
+  const hasSummary = isShown && (state.route.view === "overview" || (state.route.view === "fleet" && !state.isLost));
   return html`
     ${!hasSummary && html`<${ShortSummary} site=${state.site} />`}
-    ${state.content && html`<${VIEWS[state.route.view]} ...${state.content} />`}
+    ${isShown && html`<${VIEWS[state.route.view]} ...${state.content} />`}
+    ${state.content && !isShown && html`<h1>${t("Not checked")}</h1>`}
   `;
 }
 
@@ -111,12 +114,12 @@ function Plan({ approvals, lines }) {
   return html`
     <h1>${t("Plan")}</h1>
     <${InForce} site=${state.site} />
-    <${Approvals} list=${approvals} />
-    <${Section} title=${t("What qlop does next")}>
+    ${part("approvals", t("Waiting for approval"), () => html`<${Approvals} list=${approvals} />`)}
+    ${part("lines", t("What qlop does next"), () => html`<${Section} title=${t("What qlop does next")}>
       <div class="card">
         ${lines.total ? html`<pre><${Folded} list=${lines} row=${printedLine} tag="span" shown=${200} onPhone=${30} /></pre>` : t("No plan yet.")}
       </div>
-    <//>
+    <//>`)}
   `;
 }
 

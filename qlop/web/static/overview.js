@@ -2,7 +2,7 @@
 
 import { WithoutManifest } from "./answers.js";
 import { InForce } from "./commits.js";
-import { Badge, Chip, ListSection, Message, Meter, Section, Spans, html } from "./elements.js";
+import { Badge, Chip, ListSection, Message, Meter, Section, Spans, html, part } from "./elements.js";
 import { Folded } from "./folded.js";
 import { size, t } from "./format.js";
 import { GuestList, showGuests } from "./guest_list.js";
@@ -16,22 +16,23 @@ export function Overview({ outages, totals, parts, orders, nodes, storages, gues
   return html`
     <${Summary} outages=${outages} totals=${totals} />
     <${InForce} site=${state.site} />
-    <${OpenParts} ...${parts} isCalm=${headline().tone === "good"} />
-    <${Orders} title=${t("Other orders in force")} list=${orders} />
-    <${WithoutManifest} list=${withoutManifest} />
-    <${Section} title=${t("Nodes")} count=${nodes.length}>
+    ${part("outages", t("Down"), () => null)}
+    ${part("parts", t("Needs you"), () => html`<${OpenParts} ...${parts} isCalm=${headline().tone === "good"} />`)}
+    ${part("orders", t("Other orders in force"), () => html`<${Orders} title=${t("Other orders in force")} list=${orders} />`)}
+    ${part("without_manifest", t("Not adopted yet"), () => html`<${WithoutManifest} list=${withoutManifest} />`)}
+    ${part("nodes", t("Nodes"), () => html`<${Section} title=${t("Nodes")} count=${nodes.length}>
       <div class="grid ${nodes.length > 6 ? "dense" : ""}">${nodes.map(nodeCard)}</div>
-    <//>
-    <${ReportParts} ...${parts} />
-    <${Patching} round=${patching} />
-    ${storages.total > 0 && html`<${Section} title=${t("Storage")} count=${storages.total}>
+    <//>`)}
+    ${part("parts", t("Safe?"), () => html`<${ReportParts} ...${parts} />`)}
+    ${part("patching", t("Patching"), () => html`<${Patching} round=${patching} />`)}
+    ${part("storages", t("Storage"), () => storages.total > 0 && html`<${Section} title=${t("Storage")} count=${storages.total}>
       <div class="card grid dense storages">
         <${Folded} list=${storages} row=${(storage) => usedMeter(storage.name, storage.space)} tag="p" shown=${12} onPhone=${2} />
       </div>
-    <//>`}
-    <${ListSection} title=${t("VPN and WAF")} list=${gateways} row=${(spans) => html`<${Spans} of=${spans} />`} />
-    <${ListSection} title=${t("Database dumps")} list=${dumps} row=${(spans) => html`<${Spans} of=${spans} />`} />
-    <${GuestList} list=${guests} nodes=${nodes} />
+    <//>`)}
+    ${part("gateways", t("VPN and WAF"), () => html`<${ListSection} title=${t("VPN and WAF")} list=${gateways} row=${(spans) => html`<${Spans} of=${spans} />`} />`)}
+    ${part("dumps", t("Database dumps"), () => html`<${ListSection} title=${t("Database dumps")} list=${dumps} row=${(spans) => html`<${Spans} of=${spans} />`} />`)}
+    ${part("guests", t("Guests"), () => html`<${GuestList} list=${guests} nodes=${nodes ?? []} />`)}
   `;
 }
 

@@ -53,7 +53,7 @@ function approvalRows(list) {
 function Part({ title, count, tone = "", none, choice, children }) {
   return html`<section aria-label=${title} class=${count > 0 ? tone : ""}>
     <div class="head"><h2>${title} ${count > 0 && html`<span class="count">${number(count)}</span>`}</h2>${choice}</div>
-    <ul class="rows">${count === 0 ? html`<li class="none">${(isCurrent() && none) || t("Not read")}</li>` : children}</ul>
+    <ul class="rows">${count === 0 ? html`<li class="none">${state.site.not_checked.length ? t("Not checked") : (isCurrent() && none) || t("Not read")}</li>` : children}</ul>
   </section>`;
 }
 
@@ -81,6 +81,7 @@ function names(list) {
 // The messages are English. In another language, their topic comes first.
 function topicOf(topic) {
   const word = {
+    "not-checked": t("Not checked"),
     fuse: t("Fuse"),
     survive: t("If its node dies"),
     spare: t("No room for a failure"),

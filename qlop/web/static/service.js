@@ -1,6 +1,6 @@
 // Show the services: as a list, and one with its uptime, guests, route, access, backups and promise.
 
-import { Badge, Chip, Fact, Message, Remedy, Section, guestLink, html, moreText, searchField, serviceLink } from "./elements.js";
+import { Badge, Chip, Fact, Message, Remedy, Section, guestLink, html, moreText, part, searchField, serviceLink } from "./elements.js";
 import { Folded } from "./folded.js";
 import { t } from "./format.js";
 import { shownName } from "./names.js";
@@ -15,7 +15,7 @@ export function Services({ services }) {
       <p class="name"><a href=${serviceLink(service.name)}><b>${shownName(service.name)}</b></a> <${Badge} of=${service.state} /></p>
       <p class="minor">${t("{count} guest|{count} guests", { count: service.guests })}${service.address && ` · ${service.address}`}</p>
     </div>
-    <${SmallUptime} of=${service.uptime} />
+    ${service.uptime ? html`<${SmallUptime} of=${service.uptime} />` : html`<p class="minor">${t("Not checked")}</p>`}
   </li>`;
   return html`
     <h1>${t("Services")}</h1>
@@ -38,17 +38,24 @@ export function Service({ service, uptime, guests, route, access, backup, surviv
       <div class="name"><h1>${shownName(service.name)}</h1><${Badge} of=${service.state} /></div>
       <p class="minor">${facts.filter(Boolean).join(" · ")}</p>
     </div>
-    <${Uptime} key=${service.name} of=${uptime} />
-    <${Approvals} list=${approvals} />
-    <${Section} title=${t("Guests")} count=${guests.total}>
+    ${part("uptime", t("Uptime in 30 days"), () => html`<${Uptime} key=${service.name} of=${uptime} />`)}
+    ${part("approvals", t("Waiting for approval"), () => html`<${Approvals} list=${approvals} />`)}
+    ${part("guests", t("Guests"), () => html`<${Section} title=${t("Guests")} count=${guests.total}>
       <div class="card guests">
         ${guestTable(guests)}
         ${guests.total > guests.rows.length && html`<p class="pages"><a href="#/?${new URLSearchParams({ search: service.name })}">${moreText(guests)}</a></p>`}
       </div>
-    <//>
-    <div class="grid">${routeCard(route, related.publishes)}${accessCard(access)}${dependencyCard(related)}</div>
-    <div class="grid">${backupCard(backup)}${surviveCard(survive)}</div>
-    <${Orders} list=${orders} />
+    <//>`)}
+    <div class="grid">
+      ${part("route publishes", t("Published as"), () => routeCard(route, related.publishes))}
+      ${part("access", t("Who may reach it"), () => accessCard(access))}
+      ${part("needs needed_by", t("Dependencies"), () => dependencyCard(related))}
+    </div>
+    <div class="grid">
+      ${part("backup", t("Backups"), () => backupCard(backup))}
+      ${part("survive", t("If its node dies"), () => surviveCard(survive))}
+    </div>
+    ${part("orders", t("Orders in force"), () => html`<${Orders} list=${orders} />`)}
   `;
 }
 

@@ -1,7 +1,7 @@
 // Say at the top of the page what is down, and why.
 
 import { Answers, besideAnswers } from "./answers.js";
-import { Chip, Icon, Message, Remedy, guestLink, html, moreText } from "./elements.js";
+import { Chip, Icon, Message, Remedy, guestLink, hasFailed, html, moreText } from "./elements.js";
 import { Folded } from "./folded.js";
 import { number, t, time } from "./format.js";
 import { shownName } from "./names.js";
@@ -19,6 +19,8 @@ export function headline() {
   if (isLost) return bad(t("qlop does not answer"), checkDaemon);
   if (site.hangs) return bad(t("qlop has stopped checking the cluster"), checkDaemon);
   if (!site.has_status) return { tone: "warn", title: t("qlop has not read the cluster yet") };
+  const unchecked = { tone: "warn", title: t("Not all is checked, because qlop has a bug") };
+  if (hasFailed("headline")) return unchecked;
   if (site.cluster_cause) return bad(outageTitle({ cause: site.cluster_cause }));
   const down = [
     site.nodes_down && t("{count} node is offline|{count} nodes are offline", { count: site.nodes_down }),
@@ -29,6 +31,7 @@ export function headline() {
     site.guests_down && t("{count} guest is down|{count} guests are down", { count: site.guests_down }),
   ].filter(Boolean);
   if (down.length) return bad(down.join(", "));
+  if (failedParts().length) return unchecked;
   const { total: count, rows: [name] } = site.guests_unknown;
   if (count) return { tone: "warn", title: t("The state of {name} is unknown|The state of {count} guests is unknown", { count, name: shownName(name) }) };
   const { total: off, rows: [first] } = site.guests_left_off;
@@ -36,6 +39,8 @@ export function headline() {
   if (site.problem) return { tone: "warn", title: t("Nothing is down, but qlop has a problem") };
   return { tone: "good", title: t("Nothing is down") };
 }
+
+const failedParts = () => [...new Set([...state.site.not_checked, ...state.site.not_shown])];
 
 function absentTitle(nodes) {
   return t("Node {node} is not in the cluster|{count} nodes are not in the cluster", { node: nodes[0], count: nodes.length });
@@ -74,7 +79,9 @@ function checkedText() {
 
 function daemonProblem(remedy) {
   const problem = !state.isLost && (state.site.hangs || !state.site.cluster_cause) && state.site.problem;
-  return (problem || remedy) && html`<li><div>
+  const failed = !state.isLost && failedParts().join(", ");
+  return (problem || remedy || failed) && html`<li><div>
+    ${failed && html`<p><b>${t("Not checked")}:</b> <${Message} text=${failed} /></p>`}
     ${problem && html`<p><b>qlop:</b> <${Message} text=${problem} /></p>`}
     <${Remedy} text=${remedy} lang=${state.language} />
   </div></li>`;
@@ -88,10 +95,10 @@ export function Summary({ outages, totals }) {
     <div class="headline">
       <${Icon} name=${tone} />
       <div><h1 aria-live="polite">${title}</h1><p>${checkedText()}</p></div>
-      ${isCurrent() && figures(totals)}
+      ${isCurrent() && totals && figures(totals)}
     </div>
-    ${(problem || unknown || outages.total > 0) && html`<ul class="rows">
-      ${problem} <${Folded} list=${outages} row=${outageRow} onPhone=${5} />
+    ${(problem || unknown || outages?.total > 0) && html`<ul class="rows">
+      ${problem} ${outages && html`<${Folded} list=${outages} row=${outageRow} onPhone=${5} />`}
       ${unknown}
     </ul>`}
   </div>`;

@@ -1,5 +1,6 @@
 """``qlop revoke``: end orders."""
 
+import contextlib
 from collections.abc import Sequence
 from typing import Annotated
 
@@ -13,6 +14,7 @@ from qlop.command_rules import revoking
 from qlop.descriptions.order import order_text
 from qlop.model.orders import orders as kind
 from qlop.model.orders.orders import REVOKED_FOR, Order, Revoke
+from qlop.ports import PortError
 from qlop.text.line import line
 
 Name = Annotated[
@@ -43,16 +45,18 @@ def revoke(
     """End an order now, such as an approval, a suspension or a drain.
 
     If the name matches orders of different kinds, the command ends none of them. It lists their
-    ids, so that you can choose one.
+    ids, so that you can choose one. Without a name, it lists all orders in force.
 
     With the name of a drained node, the command ends the drain or maintenance, and waits until the
     guests have returned to the node.
 
     Exit codes: 0 done, 3 some guests can't return, 1 error.
     """
+    if name is None and not (everything or as_json):
+        _show_orders(given)
     if everything == (name is not None) or (everything and stay):
         raise typer.BadParameter("give either NAME or --all: `qlop status --all` lists the orders")
-    active = [*order_options.active_orders(given)]
+    active = order_options.listed_orders(given)
     if name is None:
         return _revoke(_only_freezes(active, given), given, as_json=as_json)
     if chosen := [order for order in active if order.id == name]:
@@ -76,6 +80,14 @@ def revoke(
     if not chosen:
         raise CommandError(f"no order {name} is in force", revoking.in_force_text(active))
     return _revoke(chosen, given, as_json=as_json)
+
+
+def _show_orders(given: OrderOptions) -> None:
+    from qlop.web import bug_query
+
+    with contextlib.suppress(PortError):  # The missing name is the error of this command.
+        orders = bug_query.newest_first(order_options.listed_orders(given))
+        terminal.show(bug_query.order_lines(orders, is_whole=True))
 
 
 def _only_freezes(active: Sequence[Order], given: OrderOptions) -> Sequence[Order]:

@@ -56,6 +56,10 @@ def history(
     if begin:
         path += ["since", begin]
     reply = daemon_client.ask(socket, *path, timeout_s=HISTORY_S)
+    if isinstance(reply, daemon_client.Refusal) and reply.status == 503:
+        for text in (*reply.message.splitlines(), "The history below is read from its files."):
+            terminal.show_note(text)
+        reply = None
     if reply is None:
         from qlop.cli import stored_history, without_daemon
         from qlop.web import history_query

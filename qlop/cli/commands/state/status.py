@@ -3,6 +3,7 @@
 import contextlib
 import time
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -54,7 +55,8 @@ def status(
     a token that only reads is enough.
 
     If the daemon is running, the status comes from the daemon. Otherwise the command reads the
-    cluster.
+    cluster. The exit code is 1 if a bug hides a part of the status, or has ended each cycle of the
+    daemon.
     """
     if since is not None and not since.strip("./ "):
         raise typer.BadParameter("--since needs a time, such as friday or 3d")
@@ -72,13 +74,23 @@ def status(
         reply, code = _status_now(config, overrides, since, is_whole=is_whole, as_json=as_json)
         if not (fresh or as_json):
             terminal.show_note("no daemon answers, so the cluster was read now")
+    if _is_failure(reply):
+        code = options.ERROR
     daemon_client.show(_unmanaged_part(reply) if unmanaged else reply, as_json=as_json)
     return code
 
 
+def _is_failure(reply: DaemonReply | Refusal) -> bool:
+    """Return whether a bug hides a part, or has prevented each plan since the daemon's start."""
+    has_value = partial(daemon_client.has_value, reply)
+    return has_value("not_shown") or (has_value("lacks_plan") and not has_value("reconciled_at"))
+
+
 def _ask(socket: Path, since: str | None, *, is_whole: bool) -> DaemonReply | Refusal | None:
     path = ("status", "all") if is_whole else ("status",)
-    reply = daemon_client.ask(socket, *path, *(() if since is None else ("since", since)))
+    reply = daemon_client.ask(
+        socket, *path, *(() if since is None else ("since", since)), may_lack_parts=True
+    )
     if since is None or not isinstance(reply, Refusal):
         return reply
     if reply.status == 400:

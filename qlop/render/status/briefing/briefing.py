@@ -1,7 +1,8 @@
 """Answer four questions: what needs a person, what waits, what was done, and whether data is safe."""
 
 from collections import Counter
-from dataclasses import dataclass
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from qlop.features.oversight.show.in_daemon import unseen_text
@@ -9,9 +10,10 @@ from qlop.model.messages.text import first_names
 from qlop.model.status.outage import CLUSTER
 from qlop.model.status.problem import Doubt
 from qlop.model.units import counted
+from qlop.render.shown_parts import NOT_CHECKED, not_checked_text
 from qlop.render.status.briefing.done import done_rows
 from qlop.render.status.briefing.present import present_rows
-from qlop.render.status.briefing.rows import Row
+from qlop.render.status.briefing.rows import Row, not_checked_note
 from qlop.render.status.briefing.safe import Safety, safety_of
 from qlop.render.status.situation import Situation
 from qlop.text.duration import age_text
@@ -55,21 +57,48 @@ def briefing_of(
     """Return the briefing. Data older than ``stale_after`` is called old."""
     status, now = situation.status, situation.now
     since = since or now - DONE_FOR
-    down, needs_you, waits = present_rows(situation)
-    doubt = _doubt(situation, stale_after)
-    headline, tone = _headline(situation, doubt)
+    parts = situation.parts
+    unlisted = [_instead("DOWN"), _instead("NEEDS YOU"), _instead("WAITS")]
+    down, needs_you, waits = parts.make("the rows", lambda: present_rows(situation), unlisted)
+    done = parts.make(
+        "DONE", lambda: done_rows(status, since, situation.problems), _instead("DONE")
+    )
+    safe = parts.make("SAFE?", lambda: _safe(situation), (_not_checked(["SAFE?"]),))
+    doubt = parts.make("the age of the data", lambda: _doubt(situation, stale_after), "")
+    unknown = (not_checked_text(["the headline"]), Tone.BAD)
+    headline, tone = parts.make("the headline", lambda: _headline(situation, doubt), unknown)
     return Briefing(
         headline=headline,
         tone=tone,
-        is_current=situation.is_current and not doubt,
+        is_current=situation.is_current and not doubt and not situation.not_checked,
         down=down,
         needs_you=needs_you,
         waits=waits,
-        done=done_rows(status, since, situation.problems),
+        done=done,
         done_since=since,
-        safe=(*safety_of(status, now, situation.problems), *_unseen(situation)),
+        safe=safe,
         has_manifests=status.revision is not None and not status.only_watches,
     )
+
+
+def _instead(part: str) -> tuple[Row, ...]:
+    return (Row(names=(), notes=(not_checked_note(part),)),)
+
+
+def _not_checked(names: Iterable[str]) -> Safety:
+    return Safety(topic=NOT_CHECKED, text=not_checked_text(names), tone=Tone.WARN)
+
+
+def _safe(situation: Situation) -> tuple[Safety, ...]:
+    """Return the lines of SAFE?. None is green while a part of the daemon fails."""
+    found = (*safety_of(situation.status, situation.now, situation.problems), *_unseen(situation))
+    if not situation.not_checked:
+        return found
+    plain = (
+        replace(safety, tone=Tone.PLAIN) if safety.tone is Tone.GOOD else safety
+        for safety in found
+    )
+    return (_not_checked(situation.not_checked), *plain)
 
 
 def _unseen(situation: Situation) -> tuple[Safety, ...]:
@@ -83,12 +112,16 @@ def _doubt(situation: Situation, stale_after: timedelta) -> str:
     if observed_at is None:
         return "The cluster has not been read yet."
     is_hanging = not situation.is_current and CLUSTER not in situation.outages
-    if (age := situation.now - observed_at) > stale_after or is_hanging:
+    if (age := situation.now - observed_at) > stale_after or (
+        is_hanging and not situation.not_checked
+    ):
         return f"The following data is OLD: the cluster was read {age_text(age)} ago."
     return ""
 
 
 def _headline(situation: Situation, doubt: str) -> tuple[str, Tone]:
+    if failed := dict.fromkeys((*situation.not_checked, *situation.parts.failed)):
+        doubt = f"{doubt}\n{not_checked_text(failed)}".strip()
     if (cluster := situation.outages.get(CLUSTER)) is not None:
         return f"{doubt}\n{cluster.message}".strip(), Tone.BAD
     if situation.outages:

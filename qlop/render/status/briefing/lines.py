@@ -10,6 +10,7 @@ from qlop.model.messages.text import names_text, short
 from qlop.model.times.local_time import utc_text
 from qlop.problems import accepted
 from qlop.render.plan import MESSAGE_LENGTH_MAX
+from qlop.render.shown_parts import NOT_CHECKED, ShownParts
 from qlop.render.status.briefing.briefing import DONE_FOR, Briefing
 from qlop.render.status.briefing.rows import Note, Row
 from qlop.text.line import Line, Span, Tone, in_zone, line
@@ -29,21 +30,28 @@ Block = list[Line]
 
 
 def briefing_lines(
-    briefing: Briefing, *, now: datetime, zone: str, height: int | None, labels: Labels = NO_LABELS
+    briefing: Briefing,
+    *,
+    now: datetime,
+    zone: str,
+    height: int | None,
+    labels: Labels = NO_LABELS,
+    parts: ShownParts | None = None,
 ) -> list[Line]:
     """Return the lines. WAITS and DONE are shortened to fit ``height``. With None, nothing is.
 
     What is down or needs a person may take more lines than that.
     """
+    parts = parts or ShownParts()
     is_whole, done = height is None, briefing.done or ()
     layout = _Layout(
         (*briefing.needs_you, *briefing.waits, *done), zone, now, labels, is_whole=is_whole
     )
     first = [
         *wrapped(line(Span(text, briefing.tone)) for text in briefing.headline.splitlines()),
-        *layout.each_kind(briefing.down, is_down=True),
+        *parts.lines("the text of DOWN", lambda: layout.each_kind(briefing.down, is_down=True)),
         _title("NEEDS YOU", briefing.needs_you, is_read=briefing.is_current),
-        *layout.each_kind(briefing.needs_you),
+        *parts.lines("the text of NEEDS YOU", lambda: layout.each_kind(briefing.needs_you)),
     ]
     safe = [line("  ", Span(one.text, one.tone)) for one in briefing.safe]
     last = [line(Span("SAFE?", Tone.STRONG)), *wrapped(in_zone(safe, zone, now))]
@@ -62,13 +70,15 @@ def briefing_lines(
     room = None if height is None else height - len(first) - len(last) - 2
     if room is not None and (briefing.down or briefing.needs_you):
         room = max(room, _ROOM_MIN)
-    waits = layout.within(briefing.waits, room and room - min(3 * len(done), room // 2))
+    for_waits = room and room - min(3 * len(done), room // 2)
+    waits = parts.lines("the text of WAITS", lambda: layout.within(briefing.waits, for_waits))
+    for_done = None if room is None else room - len(waits)
     return [
         *first,
         _title("WAITS", briefing.waits, is_read=briefing.is_current),
         *waits,
         *in_zone([line(*done_title, Span(f" {past}", Tone.DIM))], zone, now),
-        *layout.within(done, None if room is None else room - len(waits)),
+        *parts.lines("the text of DONE", lambda: layout.within(done, for_done)),
         *last,
     ]
 
@@ -83,6 +93,8 @@ def _count(rows: Sequence[Row]) -> int:
 
 
 def _title(title: str, rows: Sequence[Row], *, is_read: bool) -> Line:
+    if any(note.topic == NOT_CHECKED for row in rows for note in row.notes):
+        return line(Span(f"{title} (not checked)", Tone.STRONG))
     return line(Span(f"{title} ({_count(rows) if rows or is_read else 'not read'})", Tone.STRONG))
 
 

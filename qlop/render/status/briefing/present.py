@@ -1,6 +1,6 @@
 """Sort the problems into rows: what is down, what needs a person and what only waits."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from qlop.model.messages.text import names_text
 from qlop.model.outcomes.key_outcome import grouped
@@ -9,7 +9,14 @@ from qlop.model.status.needs import Need
 from qlop.model.status.outage import CLUSTER, with_guests
 from qlop.model.status.problem import Problem, Proof
 from qlop.model.times.local_time import utc_text
-from qlop.render.status.briefing.rows import Entry, Note, Row, about, rows_by_part
+from qlop.render.status.briefing.rows import (
+    Entry,
+    Note,
+    Row,
+    about,
+    not_checked_note,
+    rows_by_part,
+)
 from qlop.render.status.situation import Situation
 
 _FIRST_WAITS = ("order", "snapshot", "drain", "deletion")
@@ -23,13 +30,18 @@ def present_rows(situation: Situation) -> list[tuple[Row, ...]]:
     shown = [one for one in situation.problems if one.is_shown and one.outage is None]
     risks = [one for one in shown if one.proof is Proof.RISK]
     others = [one for one in shown if one.proof is not Proof.RISK]
-    waiting = sorted((one for one in others if not one.needs_person), key=_rank)
+    waiting = [problem for problem in others if not problem.needs_person]
+    urgent = [problem for problem in others if problem.needs_person]
+
+    def part(name: str, entries: Callable[[], Iterable[Entry]]) -> list[Entry]:
+        return situation.parts.make(name, lambda: [*entries()], [("", not_checked_note(name))])
+
     down, needed, waits = rows_by_part(
-        _outages(situation),
-        (entry for one in others if one.needs_person for entry in _entries(one)),
-        (*(entry for one in waiting for entry in _entries(one)), *_boots(situation)),
+        part("DOWN", lambda: _outages(situation)),
+        part("NEEDS YOU", lambda: _all_entries(urgent)),
+        part("WAITS", lambda: (*_all_entries(sorted(waiting, key=_rank)), *_boots(situation))),
     )
-    (at_risk,) = rows_by_part(entry for one in risks for entry in _entries(one))
+    (at_risk,) = rows_by_part(part("risks of backups", lambda: _all_entries(risks)))
     return [down, (*needed, *at_risk), waits]
 
 
@@ -38,6 +50,10 @@ def _rank(problem: Problem) -> int:
     if problem.code in _FIRST_WAITS:
         return _FIRST_WAITS.index(problem.code)
     return len(_FIRST_WAITS) + (problem.need is not Need.INTENDED)
+
+
+def _all_entries(problems: Iterable[Problem]) -> list[Entry]:
+    return [entry for problem in problems for entry in _entries(problem)]
 
 
 def _entries(problem: Problem) -> list[Entry]:

@@ -7,6 +7,7 @@ from qlop.model.ids import OrderId
 from qlop.model.orders.timed_snapshot import TimedSnapshot
 from qlop.model.plan.plan import Planned
 from qlop.model.verdict import Hold
+from qlop.render.shown_parts import NOT_CHECKED, not_checked_text
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,6 +55,11 @@ def rows_by_part(*parts: Iterable[Entry]) -> list[tuple[Row, ...]]:
         tuple(Row(names=tuple(names), notes=found) for found, names in part.items())
         for part in shared
     ]
+
+
+def not_checked_note(part: str) -> Note:
+    """Return the note that stands in the place of a part with a bug."""
+    return Note(topic=NOT_CHECKED, message=not_checked_text([part]))
 
 
 def about(names: Sequence[str], note: Note) -> list[Entry]:

@@ -1,0 +1,76 @@
+"""Answer what people need while qlop has a bug: the orders in force, and the data for a report."""
+
+import platform
+from collections.abc import Callable, Sequence
+from datetime import datetime
+from typing import Final
+
+from qlop.descriptions.order import order_text
+from qlop.model.bugs import Part, PartKind, contained
+from qlop.model.orders.active_orders import fold, in_force, not_revoked
+from qlop.model.orders.orders import Order
+from qlop.model.status.view import View
+from qlop.ports import PortError
+from qlop.render import bug_report
+from qlop.text.line import Line, Span, Tone, line
+from qlop.text.route import Answer
+from qlop.version import full_version
+
+STOPS_ALL: Final = "A bug in qlop stops all changes"
+ORDERS_SHOWN: Final = 10
+
+_ORDERS: Final = Part(PartKind.PAGE, "the list of orders")
+
+
+def cycles_fail(view: View) -> bool:
+    """Return whether a bug has ended the last cycle."""
+    return bool(view.cycle_error) or (view.status is not None and view.status.lacks_plan)
+
+
+def orders_in_force(records: Sequence[Order], now: datetime) -> list[Order]:
+    """Return the orders in force. After a bug, the list also has those that later ones replace."""
+    with contained(_ORDERS):
+        return [*in_force(fold(records), now)]
+    return [order for order in not_revoked(records) if now < order.until]
+
+
+def newest_orders(read: Callable[[], Sequence[Order]], now: datetime) -> list[Order] | None:
+    """Return the orders in force, the newest first. None if they can't be read."""
+    try:
+        return newest_first(orders_in_force(read(), now))
+    except PortError:  # The status has the reason.
+        return None
+
+
+def newest_first(orders: Sequence[Order]) -> list[Order]:
+    """Return orders in the sequence in which a person should suspect them."""
+    return sorted(orders, key=lambda order: order.at, reverse=True)
+
+
+def order_lines(orders: Sequence[Order] | None, *, is_whole: bool) -> list[Line]:
+    """Return the orders with their ids, below a title. Empty if there is none."""
+    if not orders:
+        return []
+    shown = orders if is_whole else orders[:ORDERS_SHOWN]
+    lines = [
+        line(Span("Orders in force, newest first (to end one: `qlop revoke ID`)", Tone.STRONG))
+    ]
+    lines += [line(f"  {order.id}  {order_text(order)}") for order in shown]
+    if len(shown) < len(orders):
+        lines.append(line(f"  and {len(orders) - len(shown)} more: `qlop revoke`"))
+    return lines
+
+
+def versions_text() -> str:
+    """Return the versions of this process."""
+    return f"qlop {full_version()}, Python {platform.python_version()}"
+
+
+def report(view: View) -> Answer:
+    """Return the daemon's part of a bug report."""
+    commit = view.status.commit if view.status is not None else None
+    state = bug_report.state_text(
+        commit.id if commit else "", newest_orders(view.orders, view.now)
+    )
+    bugs = [*map(bug_report.bug_text, view.bugs)]
+    return {"versions": versions_text(), "state": state, "bugs": [*bugs]}, []

@@ -1,0 +1,141 @@
+"""A bug in a gauge, in the page or in the status hides only its part, and commands help with it."""
+
+import json
+
+import pytest
+
+from qlop.cli.doctor import machine
+from qlop.controller import order_watch
+from qlop.model.orders import active_orders
+from qlop.planner import planner
+from qlop.render import status_tables
+from qlop.render.page import overview
+from qlop.render.status.briefing import done
+from qlop.text import gauge
+from qlop.web import local_socket
+from tests.inherited.site import adopted
+from tests.planted_bugs import planted
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
+
+SECRET = "planted-secret"
+
+
+def get(site, path, expected=200):
+    (socket,) = site.root.rglob("*.sock")
+    code, body = local_socket.request(socket, f"GET {path}", b"", 60)
+    assert code == expected, body
+    assert SECRET not in body.decode()
+    return body.decode()
+
+
+def typed(site, line, *, fails=False):
+    shown = site.type(line, fails=fails)
+    assert SECRET not in shown
+    return " ".join(shown.split())
+
+
+def suspend(site, name):
+    site.type(f"qlop suspend {name} --for 2h --reason private-reason")
+    return site.view().orders()[-1].id
+
+
+def test_bug_in_a_gauge_the_page_or_the_status_hides_only_that_part(tmp_path):
+    with adopted(tmp_path, "wiki") as site:
+        with planted(gauge.timestamp):
+            metrics = get(site, "/metrics")
+        assert "qlop_last_observation_timestamp_seconds" not in metrics
+        assert "qlop_guests_ready 1.0" in metrics
+        assert 'qlop_bugs_total{part="gauge"} 0.0' not in metrics
+
+        with planted(overview.guest_list):
+            page = json.loads(get(site, "/page/overview"))
+        assert page["site"]["not_shown"] == ["guests"]
+        assert len(page["content"]["nodes"]) == 3
+
+        with planted(done.done_rows), planted(status_tables.nodes_lines):
+            shown = typed(site, "qlop status --all", fails=True)
+            plain = typed(site, "qlop status", fails=True)
+            document = json.loads(site.type("qlop status --json", fails=True))
+        assert "DONE (not checked)" in plain
+        assert "Nothing is down" not in plain
+        assert "Nodes Not checked because of a bug: Nodes." in shown
+        assert "SAFE? Backups:" in shown
+        assert document["not_shown"] == ["DONE"]
+        assert [guest["name"] for guest in document["guests"]] == ["wiki"]
+
+        assert "Nothing is down" in typed(site, "qlop status")
+
+
+@pytest.mark.parametrize("function", [active_orders.fold, order_watch.with_true_ends])
+def test_orders_are_listed_and_revoked_while_their_code_has_a_bug(tmp_path, function):
+    with adopted(tmp_path, "erp-app", "wiki") as site:
+        older = suspend(site, "wiki")
+        with planted(function):
+            newer = suspend(site, "--all")
+            site.wait(60)
+            for line, fails in (("status", False), ("history", False), ("revoke", True)):
+                shown = typed(site, f"qlop {line}", fails=fails)
+                assert shown.rindex(newer) < shown.rindex(older)
+            assert "Ended: freeze" in typed(site, f"qlop revoke {newer}")
+
+            site.stop_daemon()
+            shown = typed(site, "qlop revoke", fails=True)
+            assert older in shown
+            assert newer not in shown
+            assert "Ended: suspend" in typed(site, f"qlop revoke {older}")
+            assert "order: suspend" in typed(site, "qlop history")
+
+
+def test_views_say_that_there_is_no_plan(tmp_path):
+    with adopted(tmp_path, "wiki") as site, planted(planner.plan):
+        suspend(site, "wiki")
+        site.wait(60)
+
+        shown = typed(site, "qlop status")
+        assert "Not checked because of a bug: the plan." in shown
+        assert "Nothing is down" not in shown
+        assert "1/1" not in shown
+        assert "bug" in typed(site, "qlop explain wiki")
+        assert "A bug in qlop stops all changes" in get(site, "/plan", 503)
+        for view in ("overview", "guest", "service", "services", "plan", "events", "commits"):
+            page = json.loads(get(site, f"/page/{view}?name=wiki"))
+            assert page["site"]["not_checked"] == ["the plan"]
+            assert page["site"]["not_shown"] == []
+        metrics = get(site, "/metrics")
+        assert "qlop_stalled 1.0" in metrics
+        assert "qlop_guest_ready" not in metrics
+        assert "qlop_guest_down{" in metrics
+
+        site.stop_daemon()
+        site.start_daemon()
+        site.wait(60)
+        assert "Orders in force" in typed(site, "qlop status", fails=True)
+
+
+def test_doctor_prints_a_bug_report_without_secrets(tmp_path):
+    with adopted(tmp_path, "wiki") as site:
+        order = suspend(site, "wiki")
+        with planted(gauge.timestamp):
+            get(site, "/metrics")
+
+        with planted(machine.check_space):
+            shown = typed(site, "qlop doctor", fails=True)
+            site.stop_daemon()
+            alone = typed(site, "qlop doctor", fails=True)
+
+        assert "The daemon has met a bug: PlantedBugError in qlop/text/gauge.py" in shown
+        assert "the metric qlop_last_observation_timestamp_seconds (gauge)" in shown
+        assert "The daemon has met" not in alone
+        for output in (shown, alone):
+            checks, report = output.split("CHECKING FOR BUGS")
+            assert "Not checked because of a bug: the disk space." in checks
+            assert "CHECKING THE API TOKEN" in checks
+            assert "FAIL: This command has met a bug: PlantedBugError" in report
+            assert "qlop/cli/doctor/machine.py:" in report
+            assert "Python 3." in report
+            assert "PVE: 9." in report
+            assert "Commit in force: none" not in report
+            assert f"{order} suspend, until" in report
+            assert "private-reason" not in report
+            assert "ani@" not in report

@@ -1,0 +1,47 @@
+"""After a bug in one part of its data, the page says "Not checked" there, and shows the rest."""
+
+import pytest
+from playwright.sync_api import expect
+
+from qlop.model import bugs
+from qlop.render.page import overview, services, uptime
+from qlop.render.status import situation
+from qlop.telemetry.bug_log import BugLog
+from tests import builders as b
+from tests.page import clinic
+from tests.page.browser import visiting
+from tests.page.fixed_daemon import serving
+from tests.planted_bugs import planted
+from tests.web.views import Obedient
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a browser.
+
+CASES = [
+    ("", overview.guest_list, "Guests", "Nodes"),
+    ("", overview.four_parts, "Safe?", "Nodes"),
+    ("", overview.headline, None, "Nodes"),
+    ("", overview.briefing_of, None, None),
+    ("", situation.problems_of, None, "Nodes"),
+    ("guest/lab-db", uptime.of_guest, "Uptime in 30 days", "Verdict"),
+    ("service/lab", services.guest_row, "Guests", "Backups"),
+    ("services", uptime.of_service, None, None),
+]
+
+
+@pytest.mark.parametrize(("path", "function", "hidden", "shown"), CASES)
+def test_bug_hides_only_its_part(browser, path, function, hidden, shown):
+    with (
+        bugs.handled_by(BugLog(lambda: b.NOW, lambda _: None)),
+        planted(function),
+        serving(Obedient(seen=clinic.view())) as url,
+        visiting(browser, f"{url}#/{path}") as visit,
+    ):
+        page = visit.page
+        expect(page.locator(".summary")).to_contain_text("Not checked:")
+        expect(page.locator(".summary.good")).to_have_count(0)
+        if hidden:
+            expect(page.get_by_role("region", name=hidden, exact=True)).to_contain_text(
+                "Not checked"
+            )
+        if shown:
+            expect(page.get_by_role("region", name=shown, exact=True)).to_be_visible()
