@@ -19,6 +19,13 @@ async def test_simultaneous_timers_run_in_order_of_creation() -> None:
     assert order == [*range(50)]
 
 
+async def test_timers_run_after_years() -> None:
+    await asyncio.sleep(1000 * 86400)
+    await asyncio.sleep(0.001)
+
+    assert asyncio.get_running_loop().time() == 1000 * 86400 + 0.001
+
+
 async def test_loop_waits_for_its_threads_in_real_time() -> None:
     loop = asyncio.get_running_loop()
     work = loop.run_in_executor(None, threading.Event().wait, 0.01)
