@@ -38,6 +38,7 @@ from qlop.model.orders.orders import (
     Suspend,
     with_proven_user,
 )
+from qlop.model.times.local_time import CALENDAR_END
 from qlop.model.verdict import Hold
 from qlop.ports import ErrorKind, PortError
 from qlop.system import paths
@@ -115,6 +116,8 @@ def end_of(end: EndOptions, start: datetime, *, default: timedelta | None = None
     Raises:
         typer.BadParameter: if the end is invalid, or missing without a default.
     """
+    if start > CALENDAR_END:
+        raise typer.BadParameter("the start is too late: write a time before the year 8000")
     if end.span is not None and end.until is not None:
         raise typer.BadParameter("use --for or --until, not both")
     if end.until is not None:

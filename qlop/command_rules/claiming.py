@@ -10,7 +10,7 @@ from qlop.model.guest.owner_mark import OwnerMark, signed_description
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders.orders import NO_END, Claim, Head, NotOurs, Order, Release
+from qlop.model.orders.orders import Claim, Head, NotOurs, Order, Release
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.rules.adoption import claim as claims
@@ -152,7 +152,7 @@ def not_ours_orders(
     orders: list[Order] = []
     if replica is not None:
         orders.append(Release(**new_head(), vmid=vmid, service=replica[0], index=replica[1]))
-    head: Head = {**new_head(), "until": NO_END}
+    head: Head = {**new_head(), "until": None}
     hardware_id = hardware_id_of(builder.inputs.observed.guests[vmid])
     return [*orders, NotOurs(**head, vmid=vmid, hardware_id=hardware_id)]
 

@@ -11,7 +11,7 @@ from qlop.model.messages.command_error import CommandError
 from qlop.model.messages.remedy import Command, Remedy, command
 from qlop.model.messages.text import first_names
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders.orders import NO_END, REVOKED_FOR, Freeze, Head, Order, Release, Revoke
+from qlop.model.orders.orders import REVOKED_FOR, Freeze, Head, Order, Release, Revoke
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.status.status import Status
@@ -67,7 +67,7 @@ def releases(inputs: PlanInput, new_head: Callable[[timedelta], Head]) -> list[R
 def lasting_freeze(inputs: PlanInput, new_head: Callable[[timedelta], Head]) -> Iterator[Order]:
     """Yield the freeze, and the end of the orders that it replaces. They would hold the releases."""
     orders = PlanBuilder(inputs).orders
-    head: Head = {**new_head(ORDERED_FOR), "until": NO_END}
+    head: Head = {**new_head(ORDERED_FOR), "until": None}
     yield Freeze(**head, is_leaving=True)
     for one in (*orders.freezes, *orders.suspensions):
         yield Revoke(**new_head(REVOKED_FOR), order=one.id)

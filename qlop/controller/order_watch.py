@@ -79,6 +79,7 @@ def with_true_ends(orders: Orders, runs: Sequence[Run], ahead: timedelta) -> Ord
     Freezes, suspensions and undeletions last until qlop has run for their whole duration.
     Approvals, acknowledgements, emergencies and restarts end when one of three clocks says so: the clock of
     this machine, the clock of the cluster (``ahead`` of it), or the time that qlop has run.
+    An order without an end stays unchanged.
     """
     corrected = [_corrected(order, runs, ahead) for order in orders]
     if all(new is old for new, old in zip(corrected, orders, strict=True)):
@@ -87,6 +88,8 @@ def with_true_ends(orders: Orders, runs: Sequence[Run], ahead: timedelta) -> Ord
 
 
 def _corrected(order: Order, runs: Sequence[Run], ahead: timedelta) -> Order:
+    if order.until is None:
+        return order
     until = order.until
     match order:
         case kind.Freeze() | kind.Suspend() | kind.Undelete():

@@ -275,6 +275,7 @@ def make_copy(
             f"A copy of {want.name} already exists: guest {copy.vmid}.",
             f"delete it first: qlop test-copy {want.name} --delete",
         )
+    assert head["until"] is not None, "a copy has an end"
     return MakeCopy(
         **head,
         service=want.service,

@@ -11,7 +11,8 @@ from qlop.model.ids import GuestName
 from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.orders import orders as kind
 from qlop.model.orders.base import ReplicaOrder
-from qlop.model.orders.orders import NO_END, Order, approval_id, kind_of
+from qlop.model.orders.endless import to_written, written_end
+from qlop.model.orders.orders import Order, approval_id, kind_of
 from qlop.model.orders.timed_snapshot import KeepSnapshot
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import counted
@@ -112,7 +113,7 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
         case kind.Approve(action=action, is_refusal=True):
             subject, verb, _ = action_name(action)
             return f"refuse {noun_of(verb)} of {subject} ({approval_id(action)})"
-        case kind.Approve(action=action, since=since):
+        case kind.Approve(action=action, scheduled_at=since):
             subject, verb, _ = action_name(action)
             start = "" if since is None else f" from {utc_text(since)} on"
             return f"approve {noun_of(verb)} of {subject} ({approval_id(action)}){start}"
@@ -200,8 +201,8 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
 
 def order_text(order: Order, labels: Labels = NO_LABELS) -> str:
     """Return an order on one line: its content, author, end and reason."""
-    is_endless = isinstance(order, kind.Revoke) or order.until == NO_END
-    until = "" if is_endless else f" until {utc_text(order.until)}"
+    end = None if isinstance(order, kind.Revoke) else order.until
+    until = "" if end is None else f" until {utc_text(end)}"
     return f"{labelled_text(order, labels)}, {_author_text(order, until)}"
 
 
@@ -225,7 +226,7 @@ def _author_text(order: Order, until: str = "") -> str:
 
 def with_end(orders: Iterable[Order]) -> tuple[Order, ...]:
     """Return the orders that end. Endless ones, such as renames, may be many."""
-    return tuple(order for order in orders if order.until != NO_END)
+    return tuple(order for order in orders if order.until is not None)
 
 
 def order_lines(
@@ -236,7 +237,7 @@ def order_lines(
         (
             Span(order.id, Tone.DIM),
             Span(labelled_text(order, labels), _tone(order)),
-            Span(f"{age_text(order.until - now)} left, {_author_text(order)}"),
+            Span(f"{age_text(written_end(order.until) - now)} left, {_author_text(order)}"),
         )
         for order in orders
     ]
@@ -245,7 +246,7 @@ def order_lines(
 
 def order_document(order: Order) -> Document:
     """Return an order for JSON."""
-    document = json_value(order)
+    document = json_value(to_written(order))
     assert isinstance(document, dict), "a dataclass becomes an object"
     if isinstance(order, kind.Rename | kind.RenameCluster):
         document["guests"] = len(order.guests)

@@ -13,6 +13,7 @@ from qlop.journal.json_values import (
     to_fields,
     to_line,
 )
+from qlop.model.orders.endless import from_written, to_written
 from qlop.model.orders.orders import KINDS, Approve, Order, Revoke, Suspend
 
 FORMAT = 1
@@ -29,7 +30,7 @@ _OLD_COPY_REASON = re.compile(r"qlop copy-server \S+: ")
 
 def encode(order: Order) -> str:
     """Return ``order`` as one line of JSON."""
-    fields = to_fields(order)
+    fields = to_fields(to_written(order))
     if isinstance(order, Revoke):
         fields["revoked"] = fields.pop("order")
     is_timed = isinstance(order, Approve) and order.since is not None
@@ -59,4 +60,7 @@ def decode(line: str) -> Order:
         raise error(f"unknown kind of order: {found.get('order')!r}")
     if kind is Suspend and _OLD_COPY_REASON.match(str(found.get("reason"))):
         found.setdefault("is_for_server_copy", True)
-    return from_fields(kind, found | {"order": found.get("revoked")})
+    order = from_fields(kind, found | {"order": found.get("revoked")})
+    if order.until is None:
+        raise RecordError("until is invalid: a time is required")
+    return from_written(order)

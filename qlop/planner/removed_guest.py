@@ -18,6 +18,7 @@ from qlop.model.history.records import Tombstone
 from qlop.model.ids import GuestName, ReplicaId, ServiceName
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.observed.task_words import WAIT_FOR_TASK, task_text
+from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import Undelete
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.times.local_time import utc_text
@@ -329,9 +330,9 @@ def _undeleted(builder: PlanBuilder, orphan: _Orphan, order: Undelete) -> Propos
         held=Held(
             reason=Hold.ORPHANED,
             message=f"The guest was {orphan.why}. {order.by} has cancelled its deletion until"
-            f" {utc_text(order.until)}. After that time, qlop treats it as removed again.",
+            f" {utc_text(written_end(order.until))}. After that time, qlop treats it as removed again.",
             remedy=f"To keep the guest, {orphan.way_back} before that time.",
-            until=order.until,
+            until=written_end(order.until),
         )
     )
 

@@ -5,6 +5,7 @@ from typing import assert_never
 
 from qlop.descriptions.order import subject_of, what_text
 from qlop.model.messages.remedy import Remedy, command
+from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import Approve, BreakGlass, Freeze, ScopeKind, Suspend
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Delay, Problem, Proof
@@ -28,7 +29,9 @@ def problems(status: Status, others: Iterable[Problem]) -> list[Problem]:
 
 
 def _problem(order: _Lasting, status: Status) -> Problem:
-    name, until, title = subject_of(order), f"until {utc_text(order.until)}", ""
+    name = subject_of(order)
+    until = f"until {utc_text(written_end(order.until))}"
+    title = ""
     text = f"{what_text(order)} {until}"
     match order:
         case Freeze() if order.is_leaving:

@@ -107,7 +107,11 @@ def progress(
     order: Followed, inputs: PlanInput | None, status: Status, records: Records
 ) -> OrderProgress:
     """Return the progress of an order that was not revoked."""
-    if inputs is None or order not in inputs.orders:
+    # The cycle may have corrected the end of the order, so only its id is the same.
+    known = (
+        next((other for other in inputs.orders if other.id == order.id), None) if inputs else None
+    )
+    if inputs is None or known is None:
         return OrderProgress(Stage.UNSURE, status.stalled)
     guests = inputs.desired.guests.values()
     want = next((one for one in guests if (one.service, one.index) == order.replica), None)
@@ -119,8 +123,8 @@ def progress(
     found = replace(_by_kind(order, want, inputs, status, records), is_off=is_off)
     if found.stage in {Stage.DONE, Stage.FAILED}:
         return found
-    if order.until <= inputs.now and not found.is_off:
-        return OrderProgress(Stage.FAILED, f"The order ended at {utc_text(order.until)}.")
+    if known.until is not None and known.has_ended(inputs.now) and not found.is_off:
+        return OrderProgress(Stage.FAILED, f"The order ended at {utc_text(known.until)}.")
     return found if status.acting else OrderProgress(Stage.HELD, "qlop runs with --dry-run.")
 
 

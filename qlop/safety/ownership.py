@@ -77,7 +77,7 @@ def _adopts(inputs: PlanInput, planned: PlannedAction, config: GuestConfig) -> b
     """Return whether an action only adds the owner mark to a guest that a person adopts."""
     action = planned.action
     order = inputs.orders.adoptions.get(action.vmid)
-    if order is None or order.until <= inputs.now:
+    if order is None or order.has_ended(inputs.now):
         return False
     if (planned.service, planned.index) != (order.service, order.index):
         return False

@@ -86,7 +86,7 @@ def _check_grace(inputs: PlanInput, planned: PlannedAction) -> Iterator[Finding]
     if inputs.now < grace_end:
         yield refused(planned, "grace", "destroys a guest before its grace period has ended")
     undelete = inputs.orders.undeleted.get((planned.service, planned.index))
-    if undelete is not None and undelete.until > inputs.now:
+    if undelete is not None and not undelete.has_ended(inputs.now):
         yield refused(planned, "undeleted", "destroys a guest whose deletion was cancelled")
     if pruning.backup is not BackupNeed.NOT_NEEDED:
         yield from _check_backup(inputs, planned, config, tombstone)

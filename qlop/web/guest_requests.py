@@ -10,7 +10,6 @@ from qlop.descriptions.order import subject_of
 from qlop.model.ids import OrderId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.orders.orders import (
-    NO_END,
     Head,
     Order,
     with_proven_user,
@@ -93,7 +92,7 @@ def _status(view: View) -> Status:
     return status
 
 
-def _head(form: Form, view: View, until: datetime) -> Head:
+def _head(form: Form, view: View, until: datetime | None) -> Head:
     return Head(
         id=OrderId(SystemIds().cycle_id()),
         at=view.now,
@@ -105,7 +104,7 @@ def _head(form: Form, view: View, until: datetime) -> Head:
 
 def _orders(control: Control, form: Form, view: View) -> list[Order]:
     status = _status(view)
-    order = control.guest_order(form, _head(form, view, NO_END))
+    order = control.guest_order(form, _head(form, view, None))
     if form.get("step") != "take" or not form.get("suspend"):
         return [order]
     until = view.now + page_orders.suspended_for(form["suspend"])

@@ -13,7 +13,7 @@ from qlop.model.orders.orders import (
     ACKNOWLEDGED_FOR,
     APPROVED_FOR,
     LOSS_ACKNOWLEDGED_FOR,
-    NO_END,
+    NEVER,
     REFUSED_FOR,
     RESTART_WITHIN,
     RESTORE_WITHIN,
@@ -60,7 +60,7 @@ def orders_of(
     """
     target, reason = form.get("target", ""), reason_in(form)
 
-    def head(until: datetime) -> Head:
+    def head(until: datetime | None) -> Head:
         return Head(id=OrderId(SystemIds().cycle_id()), at=now, by=by, reason=reason, until=until)
 
     match form.get("kind"):
@@ -75,13 +75,13 @@ def orders_of(
                 suspension(target, status, head(now + suspended_for(form.get("duration", ""))))
             ]
         case "drain":
-            return [_drain(target, status, head(NO_END))]
+            return [_drain(target, status, head(None))]
         case "undrain":
             return [
                 Revoke(**head(now + REVOKED_FOR), order=one) for one in _drains(target, status)
             ]
         case "accept":
-            return [*_acceptances(target, form.get("risk", ""), status, lambda: head(NO_END))]
+            return [*_acceptances(target, form.get("risk", ""), status, lambda: head(None))]
         case "revoke":
             return [_revocation(target, status, head(now + REVOKED_FOR))]
         case _:
@@ -182,7 +182,7 @@ def _decision(form: Form, status: Status, head: Head) -> Approve:
     found = _request(form, status)
     approval = Approve(**head, action=approval_key(found.action))
     if form["kind"] == "refuse":
-        return replace(approval, since=NO_END, until=approval.at + REFUSED_FOR)
+        return replace(approval, since=NEVER, until=approval.at + REFUSED_FOR)
     name = labels_of(status).of(asked_about(found))
     if found.impact is Impact.DATA_LOSS and form.get("confirmation") != name:
         raise ValueError(f"Data may be lost. To confirm, type {name}.")

@@ -23,7 +23,7 @@ from qlop.model.ids import ServiceName
 from qlop.model.orders.active_orders import Orders
 from qlop.model.orders.orders import (
     EVERYTHING,
-    NO_END,
+    NEVER,
     Acknowledge,
     Approve,
     BreakGlass,
@@ -120,7 +120,7 @@ def test_name_of_a_guest_refuses_all_its_changes_but_approves_none_of_several(tm
     assert (run(tmp_path, ["approve", "db"], status=status), recorded(tmp_path)) == (1, ())
     assert run(tmp_path, ["approve", "db", "--refuse"], status=status) == 0
     assert {(one.action, one.since) for one in recorded(tmp_path)} == {
-        (approval_key(one.action), NO_END) for one in status.awaiting_approval
+        (approval_key(one.action), NEVER) for one in status.awaiting_approval
     }
 
 

@@ -9,7 +9,7 @@ from qlop.command_rules import (
 )
 from qlop.model.guest.guest import GuestKind
 from qlop.model.messages.command_error import CommandError
-from qlop.model.orders.orders import NO_END, NotOurs, Release
+from qlop.model.orders.orders import NotOurs, Release
 from tests import builders as b
 from tests.command_rules.sites import LOST, MAIL, UNREAD, WEB, head, site
 
@@ -39,7 +39,7 @@ def test_removed_guest_is_released_and_excluded_for_ever():
 
     release, exclusion = claiming.exclusions(source, [10000], None, head)
 
-    assert (type(release), type(exclusion), exclusion.until) == (Release, NotOurs, NO_END)
+    assert (type(release), type(exclusion), exclusion.until) == (Release, NotOurs, None)
 
 
 def test_copied_mark_does_not_count_for_another_cluster():

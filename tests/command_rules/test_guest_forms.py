@@ -12,7 +12,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition
 from qlop.model.history.records import Inflight
 from qlop.model.messages.command_error import CommandError
-from qlop.model.orders.orders import NO_END, Freeze, Restart, Revoke
+from qlop.model.orders.orders import Freeze, Restart, Revoke
 from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState, TimedSnapshot
 from tests import builders as b
 from tests.command_rules.sites import CALM, LOST, MAIL, head, site, suspension
@@ -54,7 +54,7 @@ def with_snapshots(*orders, state=SnapshotState.KEPT):
 
 
 def submit(view, **form):
-    return order_of(view, {"name": "web"} | form, head() | {"until": NO_END})
+    return order_of(view, {"name": "web"} | form, head() | {"until": None})
 
 
 def refusal(view, **form):

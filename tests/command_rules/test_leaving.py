@@ -13,7 +13,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.history.records import Inflight
 from qlop.model.messages.command_error import CommandError
 from qlop.model.messages.remedy import Command
-from qlop.model.orders.orders import NO_END, Freeze
+from qlop.model.orders.orders import Freeze
 from qlop.model.reading import Known
 from qlop.text.line import plain
 from tests import builders as b
@@ -56,7 +56,7 @@ def test_orders_release_own_guests_and_end_what_would_hold_them():
 
     freeze, end = leaving.lasting_freeze(source, head)
 
-    assert (freeze.is_leaving, freeze.until, end.order) == (True, NO_END, "pause")
+    assert (freeze.is_leaving, freeze.until, end.order) == (True, None, "pause")
     assert [(one.name, one.vmid) for one in leaving.releases(source, head)] == [("web", 10000)]
 
 

@@ -11,7 +11,6 @@ from qlop.journal.json_values import RecordError
 from qlop.model.ids import ClusterName, OrderId, ServiceName, VmId
 from qlop.model.orders.active_orders import Orders, fold, in_force
 from qlop.model.orders.orders import (
-    NO_END,
     Adopt,
     Claim,
     NotOurs,
@@ -43,7 +42,7 @@ NOT_OURS = NotOurs(
     at=AT,
     by="ani",
     reason="",
-    until=NO_END,
+    until=None,
     vmid=VMID,
     hardware_id="uuid:1",
 )
@@ -52,7 +51,7 @@ RENAME = Rename(
     at=AT,
     by="ani",
     reason="",
-    until=NO_END,
+    until=None,
     old=WEB,
     new=ServiceName("portal"),
     guests=GUESTS,
@@ -62,7 +61,7 @@ RENAME_CLUSTER = RenameCluster(
     at=AT,
     by="ani",
     reason="",
-    until=NO_END,
+    until=None,
     old=ClusterName("lab"),
     new=ClusterName("clinic"),
     guests=GUESTS,

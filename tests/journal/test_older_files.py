@@ -25,7 +25,6 @@ from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.last_known import Deletion
 from qlop.model.orders.orders import (
-    NO_END,
     BackUp,
     CancelReturn,
     ConfirmMissing,
@@ -135,7 +134,7 @@ DRAINS: tuple[Order, ...] = (
         at=at(15),
         by="ani",
         reason="",
-        until=NO_END,
+        until=None,
         node=PVE2,
         unmanaged={VmId(500): "uuid:5"},
     ),

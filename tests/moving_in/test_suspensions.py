@@ -10,14 +10,14 @@ from qlop.cli import order_options
 from qlop.cli.commands.moving_in import copy_server
 from qlop.cli.order_options import OrderOptions
 from qlop.journal import order_json
-from qlop.model.orders.orders import NO_END, Scope, ScopeKind, Suspend
+from qlop.model.orders.orders import Scope, ScopeKind, Suspend
 from qlop.moving_in.server_record import Step
 from tests.moving_in.test_checks import RECORD
 from tests.planner import planning
 
 REASON = "qlop copy-server old: copy files"
 BY_PERSON = Suspend(
-    **planning.ORDER | {"reason": REASON, "until": NO_END},
+    **planning.ORDER | {"reason": REASON, "until": None},
     scope=Scope(kind=ScopeKind.SERVICE, name="web"),
 )
 

@@ -10,7 +10,7 @@ from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.messages.remedy import commands_in
 from qlop.model.observed.usage import Load, StorageUsage, Usage
-from qlop.model.orders.orders import NO_END, Accept
+from qlop.model.orders.orders import Accept
 from qlop.model.status.status import NodeStatus, ObjectStatus
 from qlop.model.verdict import Held, Hold
 from qlop.problems import accepted
@@ -28,7 +28,7 @@ def site(*kinds, percent=50, accepts=(), loads=LOADS):
         Risk(kind=one, message=one.value, remedy="Mend it.", guests=(GUEST,)) for one in kinds
     )
     pool = StorageUsage(storage="thin", node="pve1", used_bytes=percent, total_bytes=100)
-    head = {"at": NOW, "by": "ani", "reason": "Veeam", "until": NO_END}
+    head = {"at": NOW, "by": "ani", "reason": "Veeam", "until": None}
     status = replace(
         GOOD,
         observed_at=NOW,

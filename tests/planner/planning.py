@@ -15,7 +15,7 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import History, JournalRecord
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
-from qlop.model.orders.orders import NO_END, Approve, Order
+from qlop.model.orders.orders import Approve, Order
 from qlop.model.plan.plan import Plan, PlanInput, Precondition
 from qlop.model.reading import Known
 from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
@@ -26,7 +26,7 @@ from tests import builders as b
 Answer = tuple[str, ...] | Hold | None
 """The verbs of the planned actions, the reason of a hold, or None for a converged guest."""
 
-ORDER: dict[str, Any] = {"id": "o", "at": b.NOW, "by": "ani", "reason": "", "until": NO_END}
+ORDER: dict[str, Any] = {"id": "o", "at": b.NOW, "by": "ani", "reason": "", "until": None}
 RESUME = ResumeGuest(subject=GuestName("web"), vmid=b.WEB_VMID, kind=GuestKind.VM, node=b.PVE1)
 START = StartGuest(subject=GuestName("web"), vmid=b.WEB_VMID, kind=GuestKind.VM, node=b.PVE1)
 

@@ -5,7 +5,7 @@ import pytest
 from qlop.model.action.action import RegenerateCloudInit
 from qlop.model.action.action_id import approval_key
 from qlop.model.history.records import History
-from qlop.model.orders.orders import NO_END, Approve
+from qlop.model.orders.orders import NEVER, Approve
 from tests import builders as b
 from tests.planner import planning
 
@@ -33,7 +33,7 @@ def test_cloud_init_drive_gets_no_pending_address(pending, is_written):
 def test_refused_value_does_not_come_with_a_restart(later_options, verbs):
     asked = planning.plan_one(b.desired_guest(options={"cores": "4"}), b.guest())
     (request,) = asked.awaiting_approval
-    refusal = Approve(**planning.ORDER, action=approval_key(request.action), since=NO_END)
+    refusal = Approve(**planning.ORDER, action=approval_key(request.action), since=NEVER)
     want = b.desired_guest(options={"cores": "4"} | later_options)
 
     plan = planning.plan_of(b.desired(want), b.observed(b.guest()), orders=[refusal])

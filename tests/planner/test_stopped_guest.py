@@ -10,7 +10,7 @@ from qlop.model.desired.change_policy import POWER, ChangeMode
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import Failure, History, Repetition
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.orders.orders import NO_END, Approve
+from qlop.model.orders.orders import NEVER, Approve
 from qlop.planner import stopped_guest
 from qlop.rules.builder.backoff import FREE_REPEATS
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -62,7 +62,7 @@ def shut_down(committed_ago, *verbs):
 )
 def test_change_is_written_before_the_start_only_for_a_guest_without_users(history, verbs):
     (request,) = planning.plan_of(WANT, b.observed(b.guest())).awaiting_approval
-    refusal = Approve(**planning.ORDER, action=approval_key(request.action), since=NO_END)
+    refusal = Approve(**planning.ORDER, action=approval_key(request.action), since=NEVER)
     other = replace(refusal, action="web/reboot/1")
 
     assert planning.verbs(planning.plan_of(WANT, b.observed(STOPPED), history, [other])) == verbs

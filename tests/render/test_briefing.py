@@ -12,7 +12,7 @@ from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
 from qlop.model.guest.guest import Power
 from qlop.model.history.deed import Deed
-from qlop.model.orders.orders import NO_END, Accept, Freeze, Scope, ScopeKind, Suspend
+from qlop.model.orders.orders import Accept, Freeze, Scope, ScopeKind, Suspend
 from qlop.model.times.local_time import parse_since
 from qlop.model.verdict import Held, Hold
 from qlop.render.status.briefing.safe import safety_of
@@ -71,7 +71,7 @@ def part(text, title):
 @pytest.mark.parametrize("deeds", [0, 1, 298])
 def test_calm_status_fits_on_one_screen(count, deeds):
     status = monday(count, deeds=deeds)
-    head = {"at": NOW, "by": "ani", "reason": "Veeam", "until": NO_END, "risk": "no-recent-backup"}
+    head = {"at": NOW, "by": "ani", "reason": "Veeam", "until": None, "risk": "no-recent-backup"}
     accepted = (Accept(id=one.name, subject=one.name, **head) for one in status.subjects[-4:])
     status = replace(status, orders=(*status.orders, *accepted))
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.orders.orders import NO_END, Accept
+from qlop.model.orders.orders import Accept
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import Cause, Outage
 from qlop.model.status.problem import Delay, Problem, Proof, problem_of
@@ -97,7 +97,7 @@ def test_accepted_node_silences_only_the_holds_of_its_guests(other, need):
         at=status.at,
         by="ani",
         reason="spare",
-        until=NO_END,
+        until=None,
         subject="node/pve1",
         risk="stays-off",
     )

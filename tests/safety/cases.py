@@ -17,7 +17,6 @@ from qlop.model.history.records import History, Reservation
 from qlop.model.history.trial import Trial, TrialJudged, TrialResult
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.orders.base import ReplicaOrder
-from qlop.model.orders.orders import NO_END
 from qlop.model.plan.plan import Plan, PlannedAction, Precondition
 from qlop.model.reading import Known, Unknown
 from qlop.model.times.windows import CalendarWindow
@@ -84,7 +83,7 @@ def order(kind, **more):
     """An order that is in force. If it is about a replica, that is web."""
     head = {"id": f"{kind.__name__}{more}", "at": EARLIER, "by": "ani", "reason": ""}
     replica = {"service": b.WEB, "index": 1} if issubclass(kind, ReplicaOrder) else {}
-    return kind(**head | {"until": NO_END} | replica | more)
+    return kind(**head | {"until": None} | replica | more)
 
 
 def known(vmid=A, **more):

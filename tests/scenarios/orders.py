@@ -15,7 +15,7 @@ from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import ClusterName, GuestName, NodeName, OrderId, ServiceName, VmId
 from qlop.model.orders.orders import (
     EVERYTHING,
-    NO_END,
+    NEVER,
     Acknowledge,
     Adopt,
     Approve,
@@ -196,7 +196,7 @@ def _rename_cluster(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
 
 def _without_end(sign: Sign) -> Head:
     head = sign()
-    head["until"] = NO_END
+    head["until"] = None
     return head
 
 
@@ -228,7 +228,7 @@ def _approve_all_later(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
 
 def _refuse(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     asked = _approve(sign, what, seen)
-    return [replace(one, since=NO_END) for one in asked if isinstance(one, Approve)]
+    return [replace(one, since=NEVER) for one in asked if isinstance(one, Approve)]
 
 
 def _acknowledge(sign: Sign, _what: str, seen: CycleResult) -> list[Order]:

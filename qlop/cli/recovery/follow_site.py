@@ -19,7 +19,7 @@ from qlop.controller.site_restore.site_plan import SitePlan
 from qlop.controller.site_restore.unprotected import Unprotected, unprotected
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName
-from qlop.model.orders.orders import NO_END, Head
+from qlop.model.orders.orders import Head
 from qlop.model.plan.plan import Plan
 from qlop.render import site_progress, site_restore
 from qlop.render.order_progress import Stage
@@ -62,7 +62,8 @@ class _Follower:
         coming = [row.name for row in plan.guests if not row.stays]
         self._end, self._meter = EndWatch(coming), duration.RateMeter(plan.guests)
         self._shown: dict[GuestName, str] = {}
-        self._unsure_since: dict[GuestName, datetime] = {}
+        self._unsure_since: dict[GuestName, datetime | None] = {}
+        """None after the command has said why the guest waits."""
 
     def give(self, history: History) -> bool:
         """Give the orders if the journal knows the missing guests, and return whether it does.
@@ -118,9 +119,11 @@ class _Follower:
         """Say once why a guest makes no progress, so that the command never waits silently."""
         if guest is None or guest.stage is not Stage.UNSURE:
             self._unsure_since.pop(name, None)
-        elif now - self._unsure_since.setdefault(name, now) > SILENT_MAX:
+            return
+        since = self._unsure_since.setdefault(name, now)
+        if since is not None and now - since > SILENT_MAX:
             terminal.show_note(f"{self._labels.of(name)} is waiting. {guest.message}")
-            self._unsure_since[name] = NO_END
+            self._unsure_since[name] = None
 
 
 def follow(

@@ -8,7 +8,6 @@ from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.orders.orders import (
-    NO_END,
     CancelReturn,
     Head,
     Order,
@@ -110,7 +109,7 @@ def orders(inputs: PlanInput, wishes: Wishes, sign: Callable[[], Head]) -> list[
             continue
         if earlier is not None:
             given.append(Revoke(**sign(), order=earlier.id))
-        order = home_orders.order_for(entry, {**sign(), "until": NO_END}, is_confirmed=moves)
+        order = home_orders.order_for(entry, {**sign(), "until": None}, is_confirmed=moves)
         given.append(replace(order, is_noticed=None, frees=bool(row.frees) or None))
     return given
 

@@ -69,13 +69,15 @@ def _tripped_by(orders: Sequence[Order], inputs: PlanInput, plan: Plan) -> tuple
 
 def _when_due(orders: Orders, new: Iterable[Order], now: datetime) -> Orders:
     """Return the orders as they will be when the ``new`` approvals for later begin."""
-    starts = [one.since for one in new if isinstance(one, Approve) and one.since is not None]
+    starts = [
+        order.scheduled_at for order in new if isinstance(order, Approve) and order.scheduled_at
+    ]
     if not starts:
         return orders
     begin = max(starts)
 
     def begun(order: Order) -> Order:
-        if isinstance(order, Approve) and order.since is not None and order.since <= begin:
+        if isinstance(order, Approve) and order.scheduled_at and order.has_begun(begin):
             return replace(order, since=now)
         return order
 

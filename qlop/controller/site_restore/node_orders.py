@@ -10,7 +10,7 @@ from qlop.controller.site_restore.stranded import Stranded
 from qlop.model.guest.means import Means
 from qlop.model.ids import NodeName
 from qlop.model.observed.replication import turned
-from qlop.model.orders.orders import NO_END, Head, NodeOff, Order, Relocate, Restore, Revoke
+from qlop.model.orders.orders import Head, NodeOff, Order, Relocate, Restore, Revoke
 from qlop.model.plan import newer_data, relocation
 from qlop.model.plan.site_restore import Comeback, Way, with_dumps
 from qlop.rules.changes import power
@@ -33,7 +33,7 @@ def orders(plan: NodePlan, sign: Callable[[], Head]) -> list[Order]:
     inputs, found = plan.inputs, list[Order]()
 
     def endless() -> Head:
-        return {**sign(), "until": NO_END}
+        return {**sign(), "until": None}
 
     in_block = {move.vmid for move in root_work.pending(plan)}
     for order in _relocations(plan, endless):

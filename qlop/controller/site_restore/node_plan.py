@@ -98,7 +98,7 @@ class NodePlan(SitePlan):
         if earlier is None or not is_off(self.inputs, self.node, earlier.at):
             return None
         if isinstance(order, Restore) and order.replaces == stranded.guest.vmid:
-            return order if self.inputs.now < order.until else None
+            return None if order.has_ended(self.inputs.now) else order
         return None
 
     @override

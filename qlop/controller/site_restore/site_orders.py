@@ -9,7 +9,6 @@ from qlop.controller.site_restore.site_plan import SitePlan
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.history.records import History
 from qlop.model.orders.orders import (
-    NO_END,
     ConfirmMissing,
     Head,
     Order,
@@ -128,4 +127,4 @@ def _keep_missing(
         order = Suspend(
             **sign(), scope=Scope(kind=ScopeKind.GUEST, name=want.name), is_for_restore=True
         )
-        yield replace(order, until=NO_END, reason=f"the guest {why}, and would be created empty")
+        yield replace(order, until=None, reason=f"the guest {why}, and would be created empty")

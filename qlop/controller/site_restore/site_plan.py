@@ -13,7 +13,7 @@ from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import GuestName, NodeName, OrderId, ReplicaId, StorageId
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.observed.state import BackupContent, ObservedBackup
-from qlop.model.orders.orders import NO_END, Recreate, Restore, Suspend
+from qlop.model.orders.orders import Recreate, Restore, Suspend
 from qlop.model.plan import site_restore
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import Questions
@@ -348,7 +348,7 @@ class SitePlan:
             at=self.inputs.now,
             by="",
             reason="",
-            until=NO_END,
+            until=None,
             service=want.service,
             index=want.index,
             volume=row.backup,

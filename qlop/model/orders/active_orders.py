@@ -92,7 +92,7 @@ class Orders:
             return True  # Users have lost this guest already.
         question = self.budget_question(replica, action)
         answer = self.approvals.get(approval_key(question)) if question is not None else None
-        return answer is not None and (answer.since is None or answer.since <= now)
+        return answer is not None and answer.has_begun(now)
 
     def passes_suspension(self, action: Action) -> bool:
         """Return whether a person has ordered exactly this action, as part of work on the guest."""
@@ -191,9 +191,9 @@ def _ended_snapshots(order: Order, active: Iterable[Order]) -> list[OrderId]:
 
 def in_force(orders: Orders, now: datetime) -> Orders:
     """Return the orders that have not ended at ``now``. If none has, this is ``orders`` itself."""
-    if all(now < order.until for order in orders):
+    if not any(order.has_ended(now) for order in orders):
         return orders
-    return orders_of(order for order in orders if now < order.until)
+    return orders_of(order for order in orders if not order.has_ended(now))
 
 
 def orders_of(orders: Iterable[Order]) -> Orders:

@@ -1,7 +1,9 @@
 """The fields that orders share."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
+from typing import TypeVar
 
 from qlop.model.ids import GuestName, OrderId, ReplicaId, ServiceName
 
@@ -14,7 +16,12 @@ class BaseOrder:
     at: datetime
     by: str
     reason: str
-    until: datetime
+    until: datetime | None
+    """None if the order applies until somebody revokes it."""
+
+    def has_ended(self, now: datetime) -> bool:
+        """Return whether the time of the order is over."""
+        return self.until is not None and self.until <= now
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,3 +37,11 @@ class ReplicaOrder(BaseOrder):
     def replica(self) -> ReplicaId:
         """Return the service and the number of the guest."""
         return self.service, self.index
+
+
+_AnyOrder = TypeVar("_AnyOrder", bound=BaseOrder)
+
+
+def last_to_end(orders: Iterable[_AnyOrder]) -> _AnyOrder | None:
+    """Return the order that lasts longest, or None if there is no order."""
+    return max(orders, key=lambda order: (order.until is None, order.until), default=None)

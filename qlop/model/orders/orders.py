@@ -1,14 +1,14 @@
 """Describe the orders of people.
 
-An order never changes. It has a user, a time, a reason and an end. It ends automatically, or
-when a later order cancels it.
+An order never changes. It has a user, a time, a reason, and usually an end. It ends
+automatically, or when a later order cancels it.
 """
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from enum import Enum
-from typing import TypedDict
+from typing import Final, TypedDict
 
 from qlop.model.action.action_id import action_name
 from qlop.model.desired.state import TriedCommit
@@ -26,9 +26,6 @@ from qlop.model.ids import (
 )
 from qlop.model.orders.base import BaseOrder, ReplicaOrder
 from qlop.model.orders.timed_snapshot import KeepSnapshot
-
-NO_END = datetime(9999, 12, 31, tzinfo=UTC)
-"""The end of an order without a time limit. The order applies until somebody revokes it."""
 
 CLAIMED_NAME_MAX = 100
 """Longest unverified name that is kept with an order. Real user names are shorter."""
@@ -112,6 +109,15 @@ class Scope:
 EVERYTHING = Scope(kind=ScopeKind.ALL)
 
 
+class Never(Enum):
+    """The start of a refusal. It is not a date, so the type checker finds each comparison."""
+
+    NEVER = "never"
+
+
+NEVER: Final = Never.NEVER
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Approve(BaseOrder):
     """Allow one attempt of exactly this action, not before ``since``.
@@ -120,17 +126,23 @@ class Approve(BaseOrder):
     """
 
     action: ActionId
-    since: datetime | None = None
+    since: datetime | Never | None = None
     passes_fuse: bool | None = None
     """The person has confirmed that more guests are affected at ``since`` than the fuse allows."""
 
     @property
     def is_refusal(self) -> bool:
-        """Return whether the approval never begins. Such an order only ends the request.
+        """Return whether the approval never begins. Such an order only ends the request."""
+        return self.since is NEVER
 
-        A refusal is stored in this form, so that older versions of qlop read it and do nothing.
-        """
-        return self.since == NO_END
+    @property
+    def scheduled_at(self) -> datetime | None:
+        """Return the start of an approval for later. None for other approvals, and for refusals."""
+        return None if self.since is NEVER else self.since
+
+    def has_begun(self, now: datetime) -> bool:
+        """Return whether the approval has begun. A refusal never begins."""
+        return self.since is None or (self.since is not NEVER and self.since <= now)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -596,4 +608,4 @@ class Head(TypedDict):
     at: datetime
     by: str
     reason: str
-    until: datetime
+    until: datetime | None

@@ -23,7 +23,7 @@ from qlop.model.observed.replication import ReplicationJob, turned
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.vmid_uses import VolumePlace
 from qlop.model.orders.active_orders import Orders, in_force
-from qlop.model.orders.orders import NO_END, NodeOff, Order, Relocate, Restore
+from qlop.model.orders.orders import NodeOff, Order, Relocate, Restore
 from qlop.model.plan.config_move import ConfigMove
 from qlop.model.plan.plan import PlanInput, PlannedAction
 from qlop.model.plan.twins import Twins
@@ -44,10 +44,10 @@ def was_seen(inputs: PlanInput, order: NodeOff) -> bool:
     return inputs.observed.is_online(order.node) or since < logged_at <= inputs.cluster_now
 
 
-def is_off(inputs: PlanInput, node: NodeName, since: datetime = NO_END) -> bool:
+def is_off(inputs: PlanInput, node: NodeName, since: datetime | None = None) -> bool:
     """Return whether a confirmation for a node counts, and has counted since this time."""
     return any(
-        one.node == node and one.at <= since and not was_seen(inputs, one)
+        one.node == node and (since is None or one.at <= since) and not was_seen(inputs, one)
         for one in inputs.orders.nodes_off
     )
 

@@ -6,7 +6,7 @@ from datetime import datetime
 from enum import Enum
 
 from qlop.model.ids import GuestName, NodeName, StorageId, VmId
-from qlop.model.orders.orders import NO_END, Restore
+from qlop.model.orders.orders import Restore
 from qlop.model.verdict import Hold
 
 
@@ -134,7 +134,7 @@ def with_dumps(order: Restore, row: Comeback) -> Restore:
     if not (row.restores_dump and row.dumps):
         return order
     (name, at), *more = ((one.name, one.at) for one in row.dumps)
-    return replace(order, dump=name, dump_at=at, more_dumps=tuple(more) or None, until=NO_END)
+    return replace(order, dump=name, dump_at=at, more_dumps=tuple(more) or None, until=None)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -62,7 +62,7 @@ def running_restart(vmid: VmId, inputs: PlanInput) -> Inflight | None:
 
 def overruled_restarts(inputs: PlanInput) -> list[Inflight]:
     """Return the restarts whose tasks must be stopped, because a reset waits for them."""
-    if any(inputs.now < freeze.until for freeze in inputs.orders.freezes):
+    if any(not freeze.has_ended(inputs.now) for freeze in inputs.orders.freezes):
         return []
     restarts = []
     for order in inputs.orders.restarts.values():

@@ -12,6 +12,9 @@ from zoneinfo import ZoneInfo
 
 from qlop.model.units import parse_span
 
+_CALENDAR_START = datetime(1970, 1, 1, tzinfo=UTC)
+CALENDAR_END = datetime(8000, 1, 1, tzinfo=UTC)
+
 _UTC_TIME = re.compile(r"(?:(\d{4}-\d\d-\d\d) |(?<![\d:…])(?<!\d ))(\d\d:\d\d)(:\d\d)? UTC\b")
 """A time, with or without its date. The rest of a time in a shortened message does not match."""
 _TYPED = re.compile(r"(?P<time>.*?\d)(?: (?P<zone>[A-Za-z]{2,5}))?")
@@ -109,7 +112,7 @@ def _only_time(possible: list[datetime], zone_name: str) -> datetime:
 
 def within_calendar(at: datetime) -> datetime:
     """Return the nearest time from 1970 to 8000. Sums and time zones can't overflow there."""
-    return min(max(at, datetime(1970, 1, 1, tzinfo=UTC)), datetime(8000, 1, 1, tzinfo=UTC))
+    return min(max(at, _CALENDAR_START), CALENDAR_END)
 
 
 def utc_text(at: datetime) -> str:

@@ -13,7 +13,7 @@ from qlop.model.action.verb import Verb
 from qlop.model.history.records import History
 from qlop.model.messages.text import sentence
 from qlop.model.orders.active_orders import Orders
-from qlop.model.orders.orders import Approve, approval_id
+from qlop.model.orders.orders import NEVER, Approve, approval_id
 from qlop.model.plan.plan import Planned
 from qlop.model.subject import SubjectKind
 from qlop.model.times.local_time import utc_text
@@ -41,7 +41,7 @@ def approval_of(orders: Orders, history: History, action: Action, now: datetime)
 def is_approved(orders: Orders, history: History, action: Action, now: datetime) -> bool:
     """Return whether ``action`` has an unused approval that is valid at ``now``."""
     approval = approval_of(orders, history, action, now)
-    return approval is not None and (approval.since is None or approval.since <= now)
+    return approval is not None and approval.has_begun(now)
 
 
 def require(builder: PlanBuilder, planned: Planned, what: str, request: Held) -> Held | None:
@@ -73,7 +73,7 @@ def approval_hold(builder: PlanBuilder, planned: Planned, what: str) -> Held | N
 def later_hold(approval: Approve, what: str) -> Held:
     """Return the hold of an action that is approved for a later time, or refused."""
     assert approval.since is not None, "an approval without a start is valid immediately"
-    if approval.is_refusal:
+    if approval.since is NEVER:
         return Held(
             reason=Hold.APPROVAL,
             message=sentence(f"Not approved: {approval.by} has refused {what}"),

@@ -25,7 +25,7 @@ from qlop.model.messages.finding import Finding
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.vmid_uses import NOT_READ
-from qlop.model.orders.orders import NO_END, ScopeKind
+from qlop.model.orders.orders import ScopeKind
 from qlop.model.plan.edit_around import EditAround
 from qlop.model.plan.keeping import Keeping
 from qlop.model.plan.plan import (
@@ -133,8 +133,8 @@ class PlanBuilder(Decisions):
         return {}
 
     def _replan_for_orders(self, inputs: PlanInput) -> None:
-        ends = (order.until for order in self.orders if order.until != NO_END)
-        starts = (approval.since for approval in self.orders.approvals.values())
+        ends = (order.until for order in self.orders if order.until is not None)
+        starts = (approval.scheduled_at for approval in self.orders.approvals.values())
         for at in (*ends, *(start for start in starts if start and start > inputs.now)):
             self.replan_at(at)
 

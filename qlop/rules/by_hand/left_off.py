@@ -13,6 +13,8 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders.base import last_to_end
+from qlop.model.orders.endless import written_end
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.stops import started_again
 from qlop.rules.stops.why_off import Cause, Off, why_off
@@ -46,10 +48,12 @@ def find(builder: PlanBuilder) -> dict[GuestName, datetime | None]:
 def suspended_until(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> datetime | None:
-    """Return when the last suspension of a guest ends, None if it has none."""
+    """Return the end of a guest's last suspension for the status, None if it has none."""
     orders, nodes = builder.orders.suspensions, (guest.node,)
-    ends = (one.until for one in orders if one.scope.covers(want.name, want.service, nodes))
-    return max(ends, default=None)
+    last = last_to_end(
+        order for order in orders if order.scope.covers(want.name, want.service, nodes)
+    )
+    return None if last is None else written_end(last.until)
 
 
 def _is_undecided(builder: PlanBuilder, guest: ObservedGuest) -> bool:

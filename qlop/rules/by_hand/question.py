@@ -245,7 +245,7 @@ def _is_approved(builder: PlanBuilder, live: Fields, change: HandChange) -> bool
     return (
         answer is not None
         and answer.at >= change.asked_at
-        and (answer.since is None or answer.since <= inputs.now)
+        and answer.has_begun(inputs.now)
         and not approvals.is_used(answer, inputs.history, inputs.now)
     )
 
@@ -271,7 +271,7 @@ def _with_approval(builder: PlanBuilder, live: Fields, found: Watched) -> Watche
     waiting = _undecided(builder, live, found) if builder.orders.approvals else []
     step = _undoing(builder, live, waiting) if waiting else None
     answer = _answer(builder, step, waiting) if step is not None else None
-    if answer is None or (answer.since is not None and answer.since > builder.inputs.now):
+    if answer is None or not answer.has_begun(builder.inputs.now):
         return found
     changes = (
         replace(one, approval=answer.action, approved_for=_wanted(live, one))

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import OrderId, VmId
-from qlop.model.orders.orders import NO_END, Head, Order, ReturnHome, Revoke
+from qlop.model.orders.orders import Head, Order, ReturnHome, Revoke
 from qlop.model.plan import newer_data
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.relocation import Relocation
@@ -64,7 +64,7 @@ def _head(inputs: PlanInput, vmid: VmId) -> Head:
         at=inputs.now,
         by="qlop",
         reason="its node has failed",
-        until=NO_END,
+        until=None,
     )
 
 

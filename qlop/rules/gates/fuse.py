@@ -130,7 +130,7 @@ def _is_for_later(builder: PlanBuilder, chain: Sequence[PlannedAction]) -> bool:
     return (
         bool(answers)
         and all(
-            one is not None and one.since is not None and one.since <= inputs.now
+            one is not None and one.scheduled_at is not None and one.has_begun(inputs.now)
             for one in answers
         )
         and (

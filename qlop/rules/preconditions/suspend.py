@@ -10,6 +10,8 @@ from qlop.model.ids import GuestName, ServiceName
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.active_orders import Orders
+from qlop.model.orders.base import last_to_end
+from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import Freeze, Head, Revoke, Suspend
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.times.local_time import utc_text
@@ -24,7 +26,7 @@ def hold_suspended(builder: PlanBuilder) -> None:
     planned actions keep their verdict.
     """
     orders = builder.orders
-    freeze = max(orders.freezes, key=lambda order: order.until, default=None)
+    freeze = last_to_end(orders.freezes)
     for subject, chain in list(builder.actions.items()):
         if held := hold_of(builder, chain, is_urgent=any(one.undoes for one in chain[:1])):
             builder.hold(subject, _with_risk(held, chain[0]))
@@ -59,14 +61,14 @@ def hold_of(
     builder: PlanBuilder, chain: Iterable[PlannedAction], *, is_urgent: bool = False
 ) -> Held | None:
     """Return the hold if a freeze or a suspension forbids these actions on a guest."""
-    freeze = max(builder.orders.freezes, key=lambda order: order.until, default=None)
+    freeze = last_to_end(builder.orders.freezes)
     order = freeze or _suspension_of(builder.orders, chain)
     return _stopped_by(order, is_urgent=is_urgent) if order is not None else None
 
 
 def freeze_hold(orders: Orders) -> Held | None:
     """Return the hold of a freeze, for a person who wants something done now."""
-    freeze = max(orders.freezes, key=lambda order: order.until, default=None)
+    freeze = last_to_end(orders.freezes)
     return _stopped_by(freeze, is_urgent=True) if freeze is not None else None
 
 
@@ -121,7 +123,7 @@ def _suspension_of(orders: Orders, chain: Iterable[PlannedAction]) -> Suspend | 
 def _stopped_by(order: Freeze | Suspend, *, is_urgent: bool = False) -> Held:
     calm = "" if is_urgent else "No action needed. "
     why = f": {order.reason}" if order.reason else ""
-    until = utc_text(order.until)
+    until = utc_text(written_end(order.until))
     if isinstance(order, Freeze):
         way_out = "To end the freeze now: `qlop revoke freeze`."
         return Held(

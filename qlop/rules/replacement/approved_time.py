@@ -31,7 +31,7 @@ def within(
     marking = handover.marking(want.name, old, mark_of(old), "", Impact.NONE).action
     given = orders.approvals.get(approval_key(marking))
     given = given or next(orders.approvals_before_rename(marking), None)
-    has_ended = is_required if given is None else not (given.since or now) <= now < given.until
+    has_ended = is_required if given is None else not given.has_begun(now) or given.has_ended(now)
     if not has_ended or want.change_policy.of(REPLACE, Impact.DATA_LOSS) is not ChangeMode.ASK:
         return Proposal(steps=(step,))
     step = replace(step, reason=f"{step.reason}. The approval of the replacement has ended")

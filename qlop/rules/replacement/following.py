@@ -13,6 +13,7 @@ from qlop.model.guest.build_mark import Stage
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import Restore
 from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
@@ -59,7 +60,8 @@ def postponed(builder: PlanBuilder, want: DesiredGuest) -> Proposal | None:
     order = builder.orders.restores.get(want.replica)
     if isinstance(order, Restore) and order.missing_since is not None:
         return _warning(
-            want, f"waits until {utc_text(order.until)}, because the guest was restored"
+            want,
+            f"waits until {utc_text(written_end(order.until))}, because the guest was restored",
         )
     is_early = is_down(builder, want)  # The rollout changes such a guest before its turn.
     for name in desired.services[want.service].guests:

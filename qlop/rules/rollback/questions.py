@@ -24,7 +24,7 @@ def answer_to(builder: PlanBuilder, step: ProposedAction, judged_at: datetime) -
         return None
     if isinstance(step.action, RollbackSnapshot) and not answer.is_refusal:
         # An approval that has met an obstacle must not take effect when that ends hours later.
-        ends_at = max(answer.at, answer.since or answer.at) + DISKS_APPROVED_FOR
+        ends_at = max(answer.at, answer.scheduled_at or answer.at) + DISKS_APPROVED_FOR
         if inputs.now >= ends_at:
             return None
         builder.replan_at(ends_at)
@@ -33,7 +33,7 @@ def answer_to(builder: PlanBuilder, step: ProposedAction, judged_at: datetime) -
 
 def is_valid_now(builder: PlanBuilder, answer: Approve) -> bool:
     """Return whether an answer is an approval whose time has begun."""
-    return answer.since is None or answer.since <= builder.inputs.now
+    return answer.has_begun(builder.inputs.now)
 
 
 def ask(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) -> str:

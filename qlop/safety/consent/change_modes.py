@@ -251,7 +251,7 @@ def _needs_new_approval(
         # If the policy asks before any downtime, the approval is missing. If it asks only before a
         # loss of data, this replacement may never have needed one.
         return mode_of_downtime is ChangeMode.ASK
-    return not has_begun(approval, inputs.now) or approval.until <= inputs.now
+    return not has_begun(approval, inputs.now) or approval.has_ended(inputs.now)
 
 
 def _backup_interrupts_unasked(inputs: PlanInput, want: DesiredGuest, action: BackUpGuest) -> bool:

@@ -6,7 +6,7 @@ from qlop.model.action.action_id import approval_key
 from qlop.model.action.traits import nodes_of
 from qlop.model.ids import ActionId
 from qlop.model.orders.active_orders import Orders
-from qlop.model.orders.orders import Approve
+from qlop.model.orders.orders import NEVER, Approve
 from qlop.model.plan.plan import PlanInput, Planned, PlannedAction
 
 
@@ -29,7 +29,9 @@ def is_approved(inputs: PlanInput, orders: Orders, planned: Planned) -> bool:
 
 
 def has_begun(approval: Approve, now: datetime) -> bool:
-    """Return whether an approval has begun. A refusal is stored as one that never begins."""
+    """Return whether an approval has begun. A refusal never begins."""
+    if approval.since is NEVER:
+        return False
     return approval.since is None or approval.since <= now
 
 

@@ -22,6 +22,7 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
 from qlop.model.times.windows import parse_cron
+from qlop.safety.consent.orders import has_begun
 from qlop.safety.finding import broken
 
 
@@ -45,9 +46,9 @@ def _is_approved(inputs: PlanInput, action: ActionId | None) -> bool:
     if action is None:
         return False
     order = inputs.orders.approvals.get(action)
-    if order is None or order.until <= inputs.now:
+    if order is None or order.has_ended(inputs.now):
         return False
-    if order.since is not None and inputs.now < order.since:
+    if not has_begun(order, inputs.now):
         return False
     tried_at = inputs.history.tried.get(order.action)
     return tried_at is None or tried_at < order.at

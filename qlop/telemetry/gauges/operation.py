@@ -1,6 +1,7 @@
 """The gauges of qlop's own work: cycles, manifests and orders."""
 
 from qlop.model.messages.finding import Severity
+from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import OrderKind, kind_of
 from qlop.model.status.fleet_report import COMMIT_WAITING, REPORTS_FAILED
 from qlop.model.status.status import NOTIFICATION_FAILED, STANDBY_NOT_READY, Status
@@ -10,7 +11,7 @@ from qlop.text.gauge import Series, StatusGauge, counting, single, timestamp
 
 def _seconds_left(status: Status) -> Series:
     for kind in OrderKind:
-        ends = [order.until for order in status.orders if kind_of(order) is kind]
+        ends = [written_end(order.until) for order in status.orders if kind_of(order) is kind]
         yield (kind.value,), (max(ends, default=status.at) - status.at).total_seconds()
 
 

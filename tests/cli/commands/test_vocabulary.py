@@ -179,7 +179,7 @@ def test_revoke_lists_orders_of_different_kinds(tmp_path, capsys):
 
 def test_name_means_no_finished_order_and_no_rename(tmp_path):
     now = datetime.now(UTC)
-    head = {"at": now - timedelta(hours=1), "by": "ani", "reason": "", "until": kind.NO_END}
+    head = {"at": now - timedelta(hours=1), "by": "ani", "reason": "", "until": None}
     book = SqliteOrderBook(tmp_path / "orders.sqlite3")
     book.extend(
         [

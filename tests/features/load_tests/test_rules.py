@@ -16,7 +16,6 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName, OrderId, VmId
 from qlop.model.orders.orders import (
     EVERYTHING,
-    NO_END,
     BreakGlass,
     Freeze,
     Order,
@@ -42,7 +41,7 @@ HEAD: dict[str, Any] = {
     "at": b.NOW,
     "by": "ani",
     "reason": "",
-    "until": NO_END,
+    "until": None,
 }
 EMERGENCY = BreakGlass(**HEAD | {"id": "g"}, scope=EVERYTHING)
 PASSED = replace(BEGUN, result=TestResult.PASSED)

@@ -29,7 +29,7 @@ from qlop.model.history.records import (
 )
 from qlop.model.history.trial import TrialResult
 from qlop.model.ids import CycleId, ObjectId, OrderId, ServiceName
-from qlop.model.orders.orders import NO_END, Approve, BreakGlass, Freeze, Order, Scope, ScopeKind
+from qlop.model.orders.orders import NEVER, Approve, BreakGlass, Freeze, Order, Scope, ScopeKind
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known, Unknown
 from qlop.model.times.windows import CalendarWindow
@@ -231,10 +231,10 @@ def test_late_rollback_of_a_run_asks_and_takes_both_answers(
 ) -> None:
     asking = plan_after_failure(service, hours, changes=4)
     (request,) = (one for one in asking.awaiting_approval if one.action.subject == "web-1")
-    head: Any = {**HEAD, "at": b.NOW + timedelta(hours=hours), "until": NO_END}
+    head: Any = {**HEAD, "at": b.NOW + timedelta(hours=hours), "until": None}
     approval = Approve(**head, action=approval_key(request.action))
     approved = plan_after_failure(service, hours, [approval], changes=4)
-    refused = plan_after_failure(service, hours, [replace(approval, since=NO_END)], changes=4)
+    refused = plan_after_failure(service, hours, [replace(approval, since=NEVER)], changes=4)
 
     assert (planning.answer(asking, "web-1"), asking.trial_results) == (Hold.APPROVAL, ())
     assert ("would be lost" in request.reason) == (verbs != RUN)

@@ -14,7 +14,7 @@ from qlop.manifest.export.write_manifests import export
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import Desired
 from qlop.model.ids import OrderId
-from qlop.model.orders.orders import APPROVED_FOR, NO_END, Approve, Head, Restart, Revoke
+from qlop.model.orders.orders import APPROVED_FOR, NEVER, Accept, Approve, Head, Restart, Revoke
 from qlop.model.verdict import Converged, held_in
 from tests import virtual_time
 from tests.laws.edits import cluster, facts, manifests
@@ -161,13 +161,18 @@ class Site:
         for one in requests:
             self.log.append(f"  {'approved' if approves else 'refused'}: {one.reason}")
             self.reached["approved" if approves else "refused"] += 1
-            since = None if approves else NO_END
+            since = None if approves else NEVER
             self.daemon.book.append(
                 Approve(**self._head(), action=approval_key(one.action), since=since)
             )
             answer = Approval(one.index, _options_in(one), manifests.wanted(self.spec, one.index))
             (self.scene.approvals if approves else self.scene.refusals).append(answer)
         return bool(requests)
+
+    def accept_risk(self) -> None:
+        """Give an acceptance without an end."""
+        head: Head = {**self._head(), "until": None}
+        self.daemon.book.append(Accept(**head, subject="web", risk="no-recent-backup"))
 
     def revoke_refusals(self) -> None:
         self.scene.refusals.clear()

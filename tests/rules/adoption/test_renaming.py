@@ -22,7 +22,6 @@ from qlop.model.ids import ClusterName, GuestName, OrderId, ServiceName, VmId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import (
-    NO_END,
     Adopt,
     Approve,
     DeleteCopy,
@@ -62,7 +61,7 @@ def rename(
         at=b.NOW,
         by="siti",
         reason="",
-        until=NO_END,
+        until=None,
         old=ServiceName(old),
         new=ServiceName(new),
         guests=guests,
@@ -75,7 +74,7 @@ def rename_cluster(guests: Mapping[VmId, str] = GUESTS) -> RenameCluster:
         at=b.NOW,
         by="siti",
         reason="",
-        until=NO_END,
+        until=None,
         old=OLD_CLUSTER,
         new=b.CLUSTER,
         guests=guests,

@@ -6,7 +6,7 @@ from datetime import timedelta
 from qlop.descriptions.order import order_document
 from qlop.journal import order_json
 from qlop.model.action.action_id import approval_key
-from qlop.model.orders.orders import NO_END, Approve
+from qlop.model.orders.orders import NEVER, Approve
 from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.features.backups.plan import test_backup_jobs as backups
@@ -27,7 +27,7 @@ def refusal(source):
         one for one in planning.audited(source).awaiting_approval if one.action.subject == "web"
     )
     head = planning.ORDER | {"until": b.NOW + timedelta(days=30)}
-    return Approve(**head, action=approval_key(asked.action), since=NO_END)
+    return Approve(**head, action=approval_key(asked.action), since=NEVER)
 
 
 SOURCE = wanting_cores(b.plan_input(b.desired(b.desired_guest()), b.observed(PENDING)))

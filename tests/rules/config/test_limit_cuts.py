@@ -10,7 +10,7 @@ from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.usage import Load, Usage
-from qlop.model.orders.orders import NO_END, Approve
+from qlop.model.orders.orders import NEVER, Approve
 from qlop.model.units import GIB
 from tests import builders as b
 from tests.manifest import trees
@@ -104,7 +104,7 @@ def test_request_is_the_same_whichever_limit_the_use_exceeds():
     assert not any(plan.actions for plan in plans)
 
 
-@pytest.mark.parametrize("since", [NO_END, b.NOW + timedelta(hours=9)], ids=["refused", "tonight"])
+@pytest.mark.parametrize("since", [NEVER, b.NOW + timedelta(hours=9)], ids=["refused", "tonight"])
 def test_answer_stays_valid_when_the_use_falls(since):
     (asked,) = planning.audited(source(CT + MEMORY, "4GiB", "2GiB", 0.8)).awaiting_approval
     answer = Approve(**planning.ORDER, action=approval_key(asked.action), since=since)

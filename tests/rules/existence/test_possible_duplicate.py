@@ -14,7 +14,7 @@ from qlop.model.history.records import GuestsSeen, JournalRecord
 from qlop.model.ids import ClusterName, OrderId, Upid, VmId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedGuest, ObservedTask
-from qlop.model.orders.orders import NO_END, NotOurs
+from qlop.model.orders.orders import NotOurs
 from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
@@ -71,7 +71,7 @@ def not_ours(vmid: int, hardware_id: str) -> NotOurs:
         at=b.NOW,
         by="siti",
         reason="",
-        until=NO_END,
+        until=None,
         vmid=VmId(vmid),
         hardware_id=hardware_id,
     )

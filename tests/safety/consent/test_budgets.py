@@ -20,7 +20,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import LATE, PROMPT, RunOnTrial, TrialRole
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import ObservedSnapshot
-from qlop.model.orders.orders import EVERYTHING, NO_END, Approve, BreakGlass, Restart
+from qlop.model.orders.orders import EVERYTHING, NEVER, Approve, BreakGlass, Restart
 from qlop.model.reading import Known
 from tests import builders as b
 from tests.planner.three_replicas import boot_task, pools, snapshot
@@ -186,7 +186,7 @@ def test_late_rollback_needs_an_approval_from_after_the_verdict():
         old_snapshot=prompt.but("consent", guests=[replace(vm(), snapshots=Known((old,)))]),
         approved=works.but(orders=approval(at=b.NOW)),
         approved_before_the_verdict=works.but("consent", orders=approval()),
-        refused=works.but("consent", orders=approval(at=b.NOW, since=NO_END)),
+        refused=works.but("consent", orders=approval(at=b.NOW, since=NEVER)),
         emergency=works.but("consent", orders=[order(BreakGlass, scope=EVERYTHING)]),
         without_disks=reboot,
         next_step=reboot.but(history=trial(undone_at=after(2)["now"])),

@@ -10,7 +10,7 @@ from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.order_options import EndOptions, OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.command_rules import accepting
-from qlop.model.orders.orders import NO_END, Head
+from qlop.model.orders.orders import Head
 from qlop.text.json_value import Document, documents_in
 
 Names = Annotated[
@@ -37,7 +37,7 @@ def accept(
     if not given.reason.strip():
         raise typer.BadParameter('a reason is required, such as --reason "Veeam saves this guest"')
     head = order_options.head(given, end, default=timedelta(days=1))
-    until = NO_END if end == EndOptions() else head["until"]
+    until = None if end == EndOptions() else head["until"]
 
     def new_head() -> Head:
         return {**order_options.head(given, default=timedelta(days=1)), "until": until}

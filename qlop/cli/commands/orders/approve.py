@@ -20,7 +20,7 @@ from qlop.model.orders.orders import (
     APPROVED_FOR,
     EVERYTHING,
     LOSS_ACKNOWLEDGED_FOR,
-    NO_END,
+    NEVER,
     REFUSED_FOR,
     Acknowledge,
     Approve,
@@ -263,7 +263,7 @@ def _refusals(
     if any(fuse.fingerprint in names for fuse in state.fuses):
         raise typer.BadParameter("a fuse needs no refusal: undo its changes in the manifests")
     return [
-        Approve(**order_options.head(given, end, default=REFUSED_FOR), action=action, since=NO_END)
+        Approve(**order_options.head(given, end, default=REFUSED_FOR), action=action, since=NEVER)
         for name in names
         for action in _waiting_actions(state, name, is_refusal=True)
     ]

@@ -15,7 +15,7 @@ from qlop.command_rules.renaming import HardwareIds
 from qlop.controller.cycle import CycleResult
 from qlop.model.history.records import OURS
 from qlop.model.ids import ServiceName, VmId
-from qlop.model.orders.orders import NO_END, Head
+from qlop.model.orders.orders import Head
 from qlop.model.units import counted
 from qlop.observer.observer import ObserverCache
 from qlop.settings.settings import Settings
@@ -68,7 +68,7 @@ def rename_cluster(old: Old, new: New, *, given: OrderOptions) -> int:
 
 
 def _endless_head(given: OrderOptions) -> Head:
-    return {**order_options.head(given, default=CLAIMED_FOR), "until": NO_END}
+    return {**order_options.head(given, default=CLAIMED_FOR), "until": None}
 
 
 def _write_marks(

@@ -85,7 +85,7 @@ def own_mode(
     options = {MODE: policy.mode.value, SCHEDULE: pve_calendar_event(policy.schedule.cron)}
     key = action_id(EditObject(about=job_of(service.name), options=options))
     given, now = builder.inputs.orders.approvals.get(key), builder.inputs.now
-    if given is not None and (given.since or now) <= now:
+    if given is not None and given.has_begun(now):
         return policy.mode
     if may_ask:  # Otherwise the question would replace the next attempt to write the job.
         request(builder, service, options, None)

@@ -19,7 +19,7 @@ from qlop.features.drain.show.drain import summary_text
 from qlop.model.features.drain import DrainState, MaintenanceStep, NodeDrain
 from qlop.model.ids import ActionId, NodeName, OrderId, VmId
 from qlop.model.observed.state import Observed
-from qlop.model.orders.orders import NO_END, Approve, Drain, Head, Order, Revoke, approval_id
+from qlop.model.orders.orders import Approve, Drain, Head, Order, Revoke, approval_id
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.ports import Clock, ErrorKind, Ids, PortError
 from qlop.text.duration import duration_text
@@ -362,7 +362,7 @@ class Maintenance:
 
     def _drain(self, node: NodeName, purpose: str) -> Drain:
         order = Drain(**self._head(), node=node, unmanaged=self.unmanaged, is_for_maintenance=True)
-        return replace(order, reason=f"{self.reason}: {purpose}", until=NO_END)
+        return replace(order, reason=f"{self.reason}: {purpose}", until=None)
 
 
 def _online(inputs: PlanInput) -> list[NodeName]:

@@ -29,7 +29,7 @@ def note_accepted(memory: Memory, orders: Collection[Accept], now: datetime) -> 
             # qlop does not remember that it ran, so this is the stop that was accepted.
             since = min([since, *(order.at for order in own)])
         ends = [order.until for order in own if since <= order.at]
-        is_for_good = any(end - now > _FOR_GOOD for end in ends)
+        is_for_good = any(end is None or end - now > _FOR_GOOD for end in ends)
         memory.guests[vmid].lacks_agent = risk == SILENT_AGENT and is_for_good
         memory.troubled[vmid] = replace(guest, since=since, is_accepted=bool(ends))
 

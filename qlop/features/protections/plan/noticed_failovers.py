@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from qlop.model.guest.means import Means
 from qlop.model.ids import OrderId
-from qlop.model.orders.orders import NO_END, Relocate
+from qlop.model.orders.orders import Relocate
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.status.status import Status
@@ -31,7 +31,7 @@ def orders(inputs: PlanInput, status: Status) -> Iterator[Relocate]:
             at=start.at - inputs.cluster_ahead,
             by="qlop",
             reason="it runs from its replica",
-            until=NO_END,
+            until=None,
             vmid=vmid,
             name=name or guest.name,
             hardware_id=guest.config.value.hardware_id,

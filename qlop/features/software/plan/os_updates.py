@@ -115,7 +115,8 @@ def _reboots_soon(builder: PlanBuilder, target: RunGuest) -> bool:
     soon = builder.inputs.now + UPDATE_TIMEOUT
     for approval in builder.orders.approvals.values():
         is_own = action_name(approval.action).subject == target.want.name
-        if is_own and approval.since is not None and builder.inputs.now < approval.since < soon:
+        start = approval.scheduled_at
+        if is_own and start is not None and builder.inputs.now < start < soon:
             return True
     return False
 

@@ -7,7 +7,7 @@ import pytest
 
 from qlop.model.guest.health import Condition
 from qlop.model.observed.state import ObservedSnapshot
-from qlop.model.orders.orders import EVERYTHING, NO_END, Freeze, Revoke, Suspend
+from qlop.model.orders.orders import EVERYTHING, Freeze, Revoke, Suspend
 from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState
 from qlop.model.reading import Known, Unknown
 from qlop.planner import planner
@@ -16,7 +16,7 @@ from tests import builders as b
 from tests.features.healing.plan.site import GOOD, Site, health
 
 DAY = timedelta(days=1)
-HEAD = {"at": b.NOW - DAY, "by": "ani", "reason": "", "until": NO_END}
+HEAD = {"at": b.NOW - DAY, "by": "ani", "reason": "", "until": None}
 GUEST = Site().guest("web")
 ORDER = KeepSnapshot(
     **HEAD,

@@ -7,7 +7,7 @@ from typing import Any
 from qlop.model.action.action import MigrateGuest
 from qlop.model.ids import OrderId
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders.orders import NO_END, Drain, Order
+from qlop.model.orders.orders import Drain, Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.units import GIB
 from qlop.planner import planner
@@ -15,7 +15,7 @@ from qlop.rules.ownership.marks import config_of
 from qlop.safety.audit import audit
 from tests import builders as b
 
-HEAD: dict[str, Any] = {"at": b.NOW, "by": "siti", "reason": "", "until": NO_END}
+HEAD: dict[str, Any] = {"at": b.NOW, "by": "siti", "reason": "", "until": None}
 DRAIN = Drain(id=OrderId("d"), node=b.PVE1, **HEAD)
 
 

@@ -27,7 +27,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import Observed
-from qlop.model.orders.orders import NO_END, Restore, Revoke
+from qlop.model.orders.orders import Restore, Revoke
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.event import Event, EventKind
 from qlop.model.times.schedule import parse_schedule
@@ -293,7 +293,7 @@ def ordered_site(at=b.NOW, **given):
         at=at,
         by="ani",
         reason="",
-        until=NO_END,
+        until=None,
         service="web",
         index=1,
         volume="nas:x",

@@ -12,7 +12,7 @@ from pvesim.accidents.colleague import ROOT, path_of
 from pvesim.ha.requests import is_managed
 from qlop.command_rules import managed_guest, snapshotting
 from qlop.model.messages.command_error import CommandError
-from qlop.model.orders.orders import NO_END, Head
+from qlop.model.orders.orders import Head
 from qlop.model.status.guest_names import Named
 from tests.laws.edits import manifests
 from tests.laws.edits.adopted import WITH_AGENT
@@ -300,9 +300,7 @@ async def backup(site: Site, _: str) -> None:
 async def snapshot(site: Site, name: str) -> None:
     """Order a snapshot as ``qlop snapshot`` does."""
     seen, book = site.daemon.last, site.daemon.book
-    head = Head(
-        id=site.next_order_id(), at=VirtualClock().now(), by="siti", reason="", until=NO_END
-    )
+    head = Head(id=site.next_order_id(), at=VirtualClock().now(), by="siti", reason="", until=None)
     try:
         target = managed_guest.target_of(seen.inputs, seen.status, Named(name=name), in_pve="")
         span = timedelta(seconds=SNAPSHOT_KEPT_S)

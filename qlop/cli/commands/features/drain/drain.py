@@ -22,7 +22,6 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.orders.active_orders import orders_of
 from qlop.model.orders.orders import (
     APPROVED_FOR,
-    NO_END,
     REVOKED_FOR,
     CancelReturn,
     Drain,
@@ -190,9 +189,7 @@ def end_maintenance(
 
 def _new_drain(node: NodeName, given: OrderOptions) -> Drain:
     """Return the order to drain a node. It has no end: guests must not return during a repair."""
-    return replace(
-        Drain(**order_options.head(given, default=timedelta()), node=node), until=NO_END
-    )
+    return replace(Drain(**order_options.head(given, default=timedelta()), node=node), until=None)
 
 
 async def read_with(orders: Sequence[Order], given: OrderOptions) -> tuple[PlanInput, Plan]:

@@ -159,6 +159,7 @@ def _restart_in_turn(
             break
         guest = left.pop(0)
         [order] = _orders({guest: chosen[guest]}, given, reset=False)
+        assert order.until is not None, "a restart has an end"
         order = replace(order, is_in_turn=True, until=order.until + AGENT_PATIENCE)
         code = follow_order.give([order], given, wait=True, as_json=False)
         if left and code == options.CONVERGED and guest in unseen:

@@ -9,7 +9,6 @@ from datetime import timedelta
 
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
-from qlop.model.orders.orders import NO_END
 from qlop.model.orders.timed_snapshot import BEFORE_CHANGE, BEFORE_UPDATE, KeepSnapshot
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
@@ -45,7 +44,7 @@ def orders(builder: PlanBuilder) -> Iterator[KeepSnapshot]:
                 at=at,
                 by="qlop",
                 reason=_REASONS[kind],
-                until=NO_END,
+                until=None,
                 service=want.service,
                 index=want.index,
                 name=want.name,
