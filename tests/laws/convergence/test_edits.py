@@ -20,6 +20,10 @@ CASES = CaseCounter()
 
 _NEW_MOUNT = "insert mountPoints.0 {path: /srv/new, storage: nas, size: 5GiB}"
 PINNED = {
+    "crash after three gaps": "vm; off 9; off 9; off 9; crash",
+    "request that waits for 400 days": "container; set networks.0.vlan 30; off 9600; approve; revert",
+    "refusal that ends in a gap": "vm; set networks.0.vlan 30; refuse; off 1000; crash",
+    "approval that ends in a gap": "vm; set machine q35; kill 8; approve; off 30",
     "disk that moves there and back": "vm; set disks.1.storage local-lvm; approve; revert",
     "moved disk that loses its key": "vm; set disks.0.storage local-lvm; approve; revert",
     "pending backup of a mount point refused": "imported-container; kill 12; crash;"

@@ -15,6 +15,7 @@ from pvesim.messages import ScriptError
 from tests.laws.edits import manifests, remedies
 from tests.laws.edits.cluster import NODE, moved
 from tests.laws.edits.site import Site
+from tests.simulated import long_gap
 
 
 def _replica(site: Site, number: str):
@@ -129,6 +130,14 @@ async def wait(_site: Site, _: str) -> None:
     await asyncio.sleep(3600)
 
 
+async def off(site: Site, hours: str) -> None:
+    """Accept a risk, and stop qlop for so many hours."""
+    site.accept_risk()
+    await site.daemon.stop()
+    long_gap.shorten(site.scene.world, hours=int(hours), busy_hours=1)
+    await asyncio.sleep(int(hours) * 3600)
+
+
 class Step(NamedTuple):
     """A kind of step, how often it is drawn, and the arguments to draw from."""
 
@@ -152,6 +161,7 @@ STEPS = {
     "lose-journal": Step(lose_journal, 3),
     "kill": Step(kill, 5, (*"122334456789", "12", "16", "20")),
     "wait": Step(wait, 2),
+    "off": Step(off, 2, ("1", "9", "30", "30", "200", "1000", "9600")),
     "fail": Step(fail, 0),
     "drop": Step(drop, 0),
     "needs": Step(needs, 0),

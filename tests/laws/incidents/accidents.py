@@ -8,6 +8,7 @@ from tests.inherited.full_setup import Pair
 from tests.laws.incidents.oracle import REBOOT_S
 from tests.laws.incidents.stage import Stage
 from tests.laws.incidents.truth import Fault
+from tests.simulated import long_gap
 
 Names = Sequence[str]
 
@@ -289,6 +290,16 @@ def crash_in_gap(stage: Stage, names: Names) -> None:
         stage.wait(1800)
     stage.await_alarms()
     _mend(stage, names)
+
+
+def crash_after_gap(stage: Stage, names: Names, hours: int) -> None:
+    """qlop is off while an acceptance is in force. Guests crash after its return."""
+    stage.accept_old_risk()
+    with stage.without_qlop():
+        long_gap.shorten(stage.truth.world, hours=hours, busy_hours=48)
+        stage.skip(hours * 3600)
+    stage.close()
+    stop(stage, names, "crash")
 
 
 def restart_in_outage(stage: Stage, names: Names) -> None:

@@ -5,6 +5,7 @@
 
 Each day has a job in the web interface and an accident. pvesim runs all the time. The daemon is
 stopped in the calm hours between the days, unless it is ``awake``, and must tell each such gap.
+An acceptance without an end is in force all the time.
 With applications, each day also has an accident of one of them.
 A daemon that is awake never restarts, and none of its collections may grow from day to day.
 """
@@ -81,6 +82,7 @@ def simulate(
         tempfile.TemporaryDirectory() as root,
         staged(Path(root), mode, is_whole=True, apps=apps) as stage,
     ):
+        stage.accept_old_risk()
         began_at = stage.now
         midnight = began_at - began_at % _DAY_S
         guests = sorted(stage.truth.vmids.keys() - stage.truth.off_on_purpose - {_NEVER_SAVED})

@@ -1,7 +1,9 @@
 """Run the real daemon on the inherited site, and give the oracle all that users get from it."""
 
 import contextlib
+import json
 import re
+import shlex
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -182,6 +184,14 @@ class Stage:
         self.site.type(re.findall(r"`(qlop accept .*?)`", alarm.text)[0])
         self.truth.stated.remove(fact)
         self.truth.sample()
+
+    def accept_old_risk(self) -> None:
+        """Accept a risk that the site has always had. This order has no end."""
+        problems = json.loads(self.site.type("qlop status --json"))["problems"]
+        risk = next(problem for problem in problems if problem["risk"] and problem["subjects"])
+        command = f"qlop accept {shlex.quote(risk['subjects'][0])} {risk['risk']} -r known"
+        self.note(command)
+        self.site.type(command)
 
     def close(self) -> None:
         """Wait for the last messages, and judge the play."""

@@ -76,6 +76,18 @@ def test_acceptance_hides_no_second_fault(tmp_path, mode):
     assert not stage.oracle.mistakes, stage.report()
 
 
+@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("hours", [1, 30, 400 * 24])
+def test_gap_with_an_acceptance_hides_no_later_crash(tmp_path, mode, hours):
+    with staged(tmp_path, mode) as stage:
+        accidents.crash_after_gap(stage, GUESTS, hours)
+        stage.close()
+
+    assert not stage.oracle.mistakes, stage.report()
+    assert stage.oracle.counts["gaps told"] == 1
+    assert stage.oracle.counts["outages told"] == len(GUESTS)
+
+
 @pytest.mark.parametrize("mode", ["adopted", "built"])
 def test_takeover_loses_and_repeats_nothing(tmp_path, mode):
     with staged(tmp_path, mode) as stage, paired(stage.site) as pair:
