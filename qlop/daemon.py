@@ -188,9 +188,10 @@ class Daemon:
         ):
             ports = [listener.port for listener in self._listeners if listener.port]
             log.info("daemon started", version=full_version(), ports=ports, acting=self._act)
-            self._trail.write(
-                "daemon-started", {"qlop_version": full_version(), "acting": self._act}
-            )
+            with contained(judgement("the audit trail", Hides.NOTHING)):
+                self._trail.write(
+                    "daemon-started", {"qlop_version": full_version(), "acting": self._act}
+                )
             await self._run_with_own_files()
 
     async def _run_with_own_files(self) -> None:

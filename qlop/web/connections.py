@@ -11,8 +11,11 @@ from dataclasses import dataclass
 from typing import Final
 
 from aiohttp import web, web_protocol
+from aiohttp.http import HttpProcessingError
 from typing_extensions import override
 
+from qlop.model import bugs
+from qlop.model.bugs import Part, PartKind, contained
 from qlop.model.desired.offer import WRITE_S
 
 CONNECTIONS_MAX: Final = 64
@@ -28,6 +31,8 @@ _WRITING = frozenset({("POST", "/keep"), ("POST", "/page/keep")})
 """These requests wait for a commit."""
 SWEEP_S: Final = 1.0
 """How often connections are checked."""
+_REQUESTS: Final = Part(PartKind.PAGE, "some requests of the page or of commands")
+_BUG: Final = "A bug in qlop has ended this request. Please report it with `qlop doctor`.\n"
 
 
 MakeProtocol = Callable[[], asyncio.BaseProtocol]
@@ -77,7 +82,16 @@ class Connections:
         limit_s = WRITE_S if (request.method, request.path) in _WRITING else ANSWER_S
         self._steps[connection] = _Step(since=self._now(), limit_s=limit_s, is_answering=True)
         try:
-            return await answer(request)
+            response = await answer(request)
+        except (web.HTTPException, OSError, HttpProcessingError):
+            raise
+        except Exception as error:
+            if not bugs.failed(_REQUESTS, error):
+                raise
+            return web.Response(text=_BUG, status=500)
+        else:
+            bugs.passed(_REQUESTS)
+            return response
         finally:  # Now the client must read the answer.
             self._steps[connection] = _Step(since=self._now(), limit_s=ANSWER_S)
 
@@ -85,7 +99,8 @@ class Connections:
         """Close slow connections continuously."""
         while True:
             await asyncio.sleep(SWEEP_S)
-            self.close_overdue()
+            with contained(Part(PartKind.TASK, "slow connections")):
+                self.close_overdue()
 
     def close_overdue(self) -> None:
         """Close slow connections, and forget closed ones."""

@@ -16,6 +16,7 @@ from typing import Final
 import structlog
 from aiohttp import web
 
+from qlop.model.bugs import Part, PartKind, attempt
 from qlop.model.messages.finding import Finding
 from qlop.settings.values import Address
 from qlop.web import local_socket
@@ -152,11 +153,13 @@ async def listening(place: Place, application: web.Application) -> AsyncIterator
 
 
 async def _keep(place: Place, connections: Connections, listener: Listener) -> None:
+    part = Part(PartKind.TASK, f"whether the daemon listens at {place.name}")
     while True:
         try:
             async with place.open(connections.open) as port:
                 listener.note(port=port)
-                while not place.is_lost():  # noqa: ASYNC110  # there is no event for a removed file
+                # There is no event for a removed file.
+                while not attempt(part, place.is_lost, False):  # noqa: ASYNC110
                     await asyncio.sleep(RETRY_S)
                 listener.note(error="its file was removed")
         except OSError as error:
