@@ -48,7 +48,9 @@ def disagreements(status):
     """Yield what one channel says about a status, and another one does not."""
     situation = situation_of(status, now=status.at, is_old=False)
     briefing, page = briefing_of(situation), overview.headline(situation)
-    view = SimpleNamespace(status=status, cycle_error="", bugs=(), now=status.at, interval=timedelta(1))
+    view = SimpleNamespace(
+        status=status, cycle_error="", bugs=(), now=status.at, interval=timedelta(1)
+    )
     told = [one for one in sent(status) if not one.is_news]
     measured = {subject for (_, subject, _), _ in GAUGE.series(status)}
     rows = (*briefing.down, *briefing.needs_you)
