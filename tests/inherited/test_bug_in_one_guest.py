@@ -142,7 +142,7 @@ def test_restore_of_a_dead_node_goes_on_for_other_guests_and_fails(site, has_dae
         shown = site.type("qlop restore --node pve2 --node-is-off --no-wait", fails=True)
 
     assert "Not planned: wiki." in shown
-    assert "104.conf" in shown  # The block for root moves the guest of the dead node.
+    assert "erp-app  to pve1  from the backup" in shown
 
 
 def add(text):
