@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import signal
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -15,10 +15,10 @@ import structlog
 
 from qlop.audit_trail.writer import Trail
 from qlop.command_rules import guest_forms
-from qlop.controller import ended_acceptance, restore_orders
-from qlop.controller.accepted_causes import AcceptedCauses
-from qlop.controller.background import Task, Tasks
+from qlop.controller import restore_orders
+from qlop.controller.background import RESTART_PAUSE_S, Task, Tasks
 from qlop.controller.cycle import CycleResult
+from qlop.controller.cycle_without_plan import unwatched
 from qlop.controller.git.git_watch import GitWatch
 from qlop.controller.git.pull_requests import PullRequestComments
 from qlop.controller.lease.cluster_lease import ClusterLease
@@ -46,6 +46,7 @@ from qlop.model.history.selection import (
 )
 from qlop.model.ids import GuestName
 from qlop.model.messages.command_error import CommandError
+from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
 from qlop.model.orders.orders import Head, Order
@@ -78,6 +79,7 @@ from qlop.web.secure_page import SecurePage
 from qlop.web.tokens import Tokens
 from qlop.web.uptime_kuma import UptimeKuma
 from qlop.wiring import (
+    after_cycle,
     assembly,
     cluster_access,
     features,
@@ -123,7 +125,6 @@ class Daemon:
         self._has_broken_files = False
         self._notifier: Notifier | None = None
         self._uptime: UptimeFile | None = None
-        self._accepted = AcceptedCauses()
         self._trail = Trail(settings.log.audit_socket)
         self._standby = StandbySetup(settings, self._trail, self._state)
         self._metrics = Metrics(
@@ -135,6 +136,7 @@ class Daemon:
         """The tasks that continue when the components are created again."""
         self._parts: Components | None = None
         self._book = SqliteOrderBook(settings.orders_file)
+        self._order_ends = after_cycle.OrderEnds(self._book, self._trail)
         self._clock = SystemClock()
         self._bugs = BugLog(self._clock.now, self._metrics.bug_contained)
         self._problems = OpenProblems(self._bugs.bugs)
@@ -224,7 +226,7 @@ class Daemon:
     async def _active(self) -> AsyncIterator[None]:
         """Send messages and count the uptime. Another daemon may have written their files before."""
         async with self._standby.active() as takes_over:
-            self._accepted = AcceptedCauses()
+            self._order_ends = after_cycle.OrderEnds(self._book, self._trail)
             self._problems = OpenProblems(self._bugs.bugs)
             self._notifier = Notifier(self._settings.notify, self._state, takes_over=takes_over)
             self._uptime = UptimeFile(self._state)
@@ -237,11 +239,34 @@ class Daemon:
         """Run cycles that only read. Begin again if somebody sets the machine's clock."""
         async with self._active():
             while not self._stopping.is_set():
-                self._clock.follow()
-                with watcher.components(
-                    self._settings, self._metrics, self._on_event, self._clock, self._state
-                ) as parts:
-                    await self._run_parts(parts)
+                await self._outlast_bug(self._watch_cluster)
+
+    async def _watch_cluster(self) -> None:
+        self._clock.follow()
+        with watcher.components(
+            self._settings, self._metrics, self._on_event, self._clock, self._state
+        ) as parts:
+            await self._run_parts(parts)
+
+    async def _outlast_bug(self, run: Callable[[], Awaitable[None]]) -> None:
+        """Create and run the components. If a bug ends that, tell people, and pause."""
+        try:
+            await run()
+        except (PortError, OSError):
+            raise
+        except Exception as error:
+            if not bugs.failed(bugs.CYCLE, error):
+                raise
+            self._on_error(error)
+        else:
+            return
+        self._parts = None
+        last = self._last.status if self._last is not None else None
+        status = replace(unwatched(self._clock.now(), last), only_watches=self._watch)
+        self._tell(CycleResult(status=status, plan=None, inputs=None))
+        self._notify_systemd(status.stalled)
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(self._stopping.wait(), RESTART_PAUSE_S)
 
     async def _run_with_cluster_lease(self) -> None:
         """Run cycles, except while a qlop on another machine holds the lease."""
@@ -254,7 +279,7 @@ class Daemon:
             while self._may_go_on() and await self._wait_for(awaited):
                 async with self._active():
                     while self._may_go_on() and not awaited():
-                        await self._run_cycles(lease)
+                        await self._outlast_bug(partial(self._run_cycles, lease))
 
     def _may_go_on(self) -> bool:
         return not (self._stopping.is_set() or self._has_broken_files)
@@ -539,90 +564,61 @@ class Daemon:
 
     def _on_cycle(self, parts: Components, result: CycleResult, seconds: float) -> None:
         """Finish the status of a cycle, and hand it to all that follow it."""
-        assert self._notifier is not None, "only an active daemon has cycles"
         with contained(judgement("the state files", Hides.NOTHING)):
             self._state.flush()
-        status = result.status
+        with contained(judgement("the commit in force")):
+            self._standby.note_active(result.status.commit)  # Its findings depend on the commit.
+            if self._git is not None:
+                self._git.note_active(result.status.commit)
+        not_listening = attempt(judgement("the ports of qlop"), self._note_listeners, ())
         with contained(judgement("what the tasks of qlop know")):
-            status = self._with_additions(parts, result)
+            findings = (*not_listening, *self._tasks.findings())
+            result = replace(result, status=after_cycle.with_additions(parts, result, findings))
         self._bugs.end_cycle()
-        status, problems = self._problems.judged(status)
-        result = replace(result, status=status)
-        self._last = result
-        if not status.lacks_plan:
-            self._cycle_error = ""
+        result, problems = self._tell(result)
+        status = result.status
 
-        if self._act or self._watch:
-            name = (result.inputs and result.inputs.desired.cluster.name) or "qlop"
-            with contained(judgement("new messages", Hides.OUTAGES)):
-                self._notifier.note(status, name, result.inputs, problems)
         followers: dict[str, Callable[[], None]] = {
             "changes in PVE to keep": self.keeper.note_cycle,
             "the uptime of services": partial(self._count_uptime, result),
-            "the ends of acceptances": partial(self._end_orders, status, problems),
-            "the report to the fleet": partial(self._report_to_fleet, status),
-            "the metrics of cycles": partial(self._publish_metrics, parts, result, seconds),
+            "the metrics of cycles": lambda: after_cycle.publish_metrics(
+                self._metrics, parts, result, seconds, self._journal_error()
+            ),
             "qlop's own disk and clock": partial(self._stop_if_needed, parts),
-            "the state for systemd": partial(self._report_to_systemd, status),
+            # Also without a plan: a restart by the watchdog would end no bug, and lose the lease.
+            "the state for systemd": lambda: self._notify_systemd(
+                after_cycle.systemd_text(status, not_listening)
+            ),
         }
+        if self._act or self._watch:
+            followers["the ends of acceptances"] = partial(self._order_ends.note, status, problems)
+        if self._act and self._fleet is not None:
+            followers["the report to the fleet"] = partial(self._fleet.note, status)
         for topic, follow in followers.items():
             with contained(judgement(topic, Hides.NOTHING)):
                 follow()
 
-    def _with_additions(self, parts: Components, result: CycleResult) -> Status:
-        """Return the status with what only the daemon and its tasks know."""
-        status = result.status
-        findings = [*status.findings]
-        with contained(judgement("the warnings about ports")):
-            findings += warnings_of(self._listeners)
-        with contained(judgement("the commit in force")):
-            self._standby.note_active(status.commit)  # Its findings depend on the commit.
-            if self._git is not None:
-                self._git.note_active(status.commit)
-        findings += (*self._tasks.findings(), *parts.tasks.findings())
-        with contained(judgement("the warnings about the lease and the state files")):
-            findings += (*parts.lease_findings(), *self._state.findings())
-        status = replace(status, findings=tuple(findings))
-        for name, add in parts.additions.items():
-            with contained(judgement(name)):
-                status = add(status, result.inputs.desired if result.inputs is not None else None)
-        return status
+    def _tell(self, result: CycleResult) -> tuple[CycleResult, Sequence[Problem]]:
+        """Add the bugs to a result, show it, and send its new problems."""
+        assert self._notifier is not None, "only an active daemon has cycles"
+        status, problems = self._problems.judged(result.status)
+        result = self._last = replace(result, status=status)
+        if not status.lacks_plan:
+            self._cycle_error = ""
+        if self._act or self._watch:
+            name = (status.desired and status.desired.cluster.name) or "qlop"
+            with contained(judgement("new messages", Hides.OUTAGES)):
+                self._notifier.note(status, name, result.inputs, problems)
+        return result, problems
+
+    def _note_listeners(self) -> tuple[Finding, ...]:
+        socket, port = self._listeners
+        self._metrics.listening(socket=not socket.error, port=not port.error)
+        return warnings_of(self._listeners)
 
     def _count_uptime(self, result: CycleResult) -> None:
         assert self._uptime is not None, "only an active daemon has cycles"
         self._uptime.note(result, gap_max=health.stale_after(self.view()))
-
-    def _end_orders(self, status: Status, problems: Sequence[Problem]) -> None:
-        """End the orders whose reason is gone. While a bug hides problems, nobody knows that."""
-        if not (self._act or self._watch):
-            return
-        if status.hiding_parts:
-            self._accepted = AcceptedCauses()  # The checks need time again, as after a start.
-            return
-        ended = self._accepted.orders(status, problems)
-        ended += ended_acceptance.revocations(status, problems)
-        if ended:
-            with contextlib.suppress(PortError):  # The next cycle tries again.
-                self._book.extend(ended)
-                self._trail.write_orders(ended)
-
-    def _report_to_fleet(self, status: Status) -> None:
-        if self._fleet is not None and self._act:
-            self._fleet.note(status)
-
-    def _publish_metrics(self, parts: Components, result: CycleResult, seconds: float) -> None:
-        actions = len(result.plan.actions) if result.plan is not None else 0
-        queued = actions - len(result.started)
-        self._metrics.publish(result.status, queued=queued, journal_error=self._journal_error())
-        if not result.status.lacks_plan:  # A failed cycle is counted with its error.
-            complete = result.inputs is not None and result.inputs.observed.complete
-            outcome = CycleOutcome.SUCCEEDED if complete else CycleOutcome.STALLED
-            self._metrics.cycle_finished(outcome, seconds)
-        socket, port = self._listeners
-        self._metrics.listening(socket=not socket.error, port=not port.error)
-        if self._git is not None:
-            self._metrics.git_checked(is_failing=self._git.problem is not None)
-        self._metrics.endpoints_checked(parts.api.endpoints.answering())
 
     def _stop_if_needed(self, parts: Components) -> None:
         if self._journal_error() and self._standby.can_relieve and self._own_files.are_broken():
@@ -631,13 +627,6 @@ class Daemon:
         if jump := self._clock.jump:
             log.warning("clock was set; starting again", by_s=round(jump.total_seconds()))
             parts.stop()
-
-    def _report_to_systemd(self, status: Status) -> None:
-        """Report progress, also without a plan: a restart would end no bug, and lose the lease."""
-        stalled = f"; stalled: {status.stalled}" if status.stalled else ""
-        state = "only watching" if self._watch else f"{status.ready}/{status.wanted} guests match"
-        ports = "".join(f"; {finding.message}" for finding in warnings_of(self._listeners))
-        self._notify_systemd(f"{state}{stalled}{ports}")
 
     def _on_error(self, error: Exception) -> None:
         self._cycle_error = type(error).__name__

@@ -150,9 +150,6 @@ class CycleRunner:
     async def _plan_and_act(
         self, now: datetime, cycle: CycleId, *, read_manifests: bool, act: bool
     ) -> CycleResult:
-        while self._owed:
-            self._owed[0]()
-            del self._owed[0]
         if read_manifests:
             active = await self.manifests.refresh()
         else:
@@ -160,6 +157,9 @@ class CycleRunner:
         if active.desired is None:
             return await self._without_manifests(active, now, cycle)
 
+        while self._owed:
+            self._owed[0]()
+            del self._owed[0]
         executor = self.executor if act else None
         if executor is not None and self.is_leading():
             self.records.uptime.record(executor, self.history, now)

@@ -65,8 +65,14 @@ class CyclesWithoutPlan:
             self._history = runner.history()
         observed = runner.observed or await self._observe(active, now)
         inputs = self._inputs(active, observed, now)
-        plan = attempt(_OWNERS, lambda: all_unplanned(inputs), None) or all_unmanaged(inputs)
-        report = runner.statuses.without_plan(inputs, plan, active, runner.daemon_state(cycle))
+        held = attempt(_OWNERS, lambda: all_unplanned(inputs), None)
+        daemon = runner.daemon_state(cycle)
+        if held is None or active.desired is None:
+            # The orders name the guests as the manifests do, so they can't be matched.
+            daemon = replace(daemon, has_orders=False)
+        report = runner.statuses.without_plan(
+            inputs, held or all_unmanaged(inputs), active, daemon
+        )
         # Without the journal, nobody knows which dumps may be deleted.
         is_known = active.desired is not None and self._history is not None
         return CycleResult(status=report, plan=None, inputs=inputs if is_known else None)
@@ -102,15 +108,21 @@ class CyclesWithoutPlan:
 
     async def _blind(self, now: datetime, cycle: CycleId, last: Status | None) -> Status:
         """Return the last known data, because the bug also hides the guests. Only nodes are new."""
-        report = status.blind(
-            at=now, cycle=cycle, leading=True, stalled=STOPPED_BY_BUG, findings=(), before=last
-        )
+        report = replace(unwatched(now, last), cycle=cycle)
         report = replace(report, only_watches=self.runner.watching is not None)
         with contained(judgement("which nodes are online", Hides.OUTAGES)):
             online = await self.runner.observer.online_nodes()
             nodes = tuple(_bare_node(name, is_online=online[name]) for name in sorted(online))
             return replace(report, nodes=nodes or report.nodes)
         return report
+
+
+def unwatched(now: datetime, last: Status | None) -> Status:
+    """Return the last known data, while a bug keeps qlop from reading the cluster."""
+    report = status.blind(
+        at=now, cycle=CycleId(""), leading=True, stalled=STOPPED_BY_BUG, findings=(), before=last
+    )
+    return replace(report, lacks_plan_since=report.lacks_plan_since or now)
 
 
 def _bare_node(name: NodeName, *, is_online: bool) -> NodeStatus:

@@ -17,6 +17,7 @@ from pathlib import Path
 from qlop.journal import order_json
 from qlop.journal.replica import Replica
 from qlop.journal.sqlite_file import BUSY_TIMEOUT_S, SqliteFile, open_read_only
+from qlop.model.bugs import contained, judgement
 from qlop.model.orders.active_orders import Orders, fold, not_revoked
 from qlop.model.orders.orders import Order, Rename, RenameCluster
 from qlop.model.orders.renames import Renamings
@@ -58,12 +59,14 @@ def replica(path: Path) -> Replica:
 
 def stored_renames(path: Path) -> Renamings:
     """Return the renames in the order book at ``path``, or none if it can't be read."""
-    with contextlib.closing(SqliteOrderBook(path)) as book:
-        try:
-            orders = not_revoked(book.records())
-        except PortError:
-            return ()
-    return tuple(order for order in orders if isinstance(order, Rename | RenameCluster))
+    with (
+        contextlib.closing(SqliteOrderBook(path)) as book,
+        contained(judgement("new orders", stops_plan=True)),
+        contextlib.suppress(PortError),
+    ):
+        orders = not_revoked(book.records())
+        return tuple(order for order in orders if isinstance(order, Rename | RenameCluster))
+    return ()
 
 
 class SqliteOrderBook:

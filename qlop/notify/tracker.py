@@ -45,6 +45,8 @@ class Tracker:
         self._read_since_s: float | None = None
         self._new_remedies: dict[str, tuple[frozenset[str], float]] = {}
         """The unsent values of the remedy of each sent outage, and when they appeared."""
+        self._sent_with_bug: set[str] = set()
+        """The outages whose remedy may change only because the bug ends."""
         self._losses = LossWatch()
         self._reboots = Reboots()
 
@@ -104,6 +106,8 @@ class Tracker:
         for notice in (*updates, *begun, *ends):
             outbox.add(notice)
         new_parts.note_sent(found, outbox)
+        if status.lacks_plan:
+            self._sent_with_bug.update(problem.key for problem in due if problem.outage)
         if ends:
             outbox.forget_old_ends(status.at)
         return [*notices, *updates, *begun, *ends]
@@ -220,14 +224,16 @@ class Tracker:
             sent = outbox.reported.get(problem.key)
             if sent is None or problem.outage is None or not problem.is_alarm:
                 continue
-            if problem.is_unchecked or outages.status.hiding_parts:
-                continue  # A remedy may differ only because of the bug.
+            if problem.is_unchecked or outages.status.lacks_plan:
+                continue  # Its remedy may differ only because of the bug.
             guest = outages.guest_of(problem)
             values = remedies.values_of(problem, guest)
             if sent.remedies is None:  # An upgrade sends nothing again.
                 outbox.reported[problem.key] = replace(sent, remedies=tuple(sorted(values)))
                 continue
             kept = remedies.still_told(sent.remedies, problem, guest, outages.status.at)
+            if problem.key in self._sent_with_bug:
+                kept |= values
             told = tuple(sorted(kept))
             if told != sent.remedies:
                 sent = outbox.reported[problem.key] = replace(sent, remedies=told)
@@ -242,6 +248,8 @@ class Tracker:
                 update = _filled(replace(sent, is_update=True), problem, outages)
                 if update.problem.details != sent.problem.details or remedies.names_check(unsent):
                     updates.append(update)
+        if self._sent_with_bug and not outages.status.lacks_plan:
+            self._sent_with_bug = set()
         return updates
 
     def _follow_disks(self, outages: Outages, outbox: Outbox) -> None:

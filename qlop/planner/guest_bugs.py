@@ -12,10 +12,6 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 
 _WHAT_IF: Final = Part(PartKind.JUDGEMENT, "the preview of an order or an edit", Hides.NOTHING)
 
-_reported: Final[set[GuestName]] = set()
-"""The guests that have ever had a bug. A new guest whose manifest was reverted is in no input, and
-its bug must end too. No plan depends on this set."""
-
 
 def plan_around_errors(
     inputs: PlanInput, attempt: Callable[[PlanBuilder], Plan]
@@ -39,13 +35,10 @@ def plan_around_errors(
 
 
 def report(errors: Mapping[GuestName, Exception]) -> None:
-    """Report the errors of the real plan, and end the bugs of all other guests."""
+    """Report the errors of the real plan. The bug of a guest ends with a cycle that reports none."""
     for name, error in errors.items():
-        if not bugs.failed(_part(name), error):
+        if not bugs.failed(Part(PartKind.GUEST, name), error):
             raise error
-        _reported.add(name)
-    for name in _reported.difference(errors):
-        bugs.passed(_part(name))
 
 
 def report_what_if(errors: Mapping[GuestName, Exception]) -> None:
@@ -54,7 +47,3 @@ def report_what_if(errors: Mapping[GuestName, Exception]) -> None:
         if not bugs.failed(_WHAT_IF, error):
             raise error
         bugs.passed(_WHAT_IF)
-
-
-def _part(name: GuestName) -> Part:
-    return Part(PartKind.GUEST, name, Hides.NOTHING)

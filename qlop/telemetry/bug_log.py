@@ -94,9 +94,11 @@ class BugLog:
                 del self._failing[other]
 
     def end_cycle(self) -> None:
-        """End the bugs of the judgements that this cycle has not needed."""
+        """End the bugs of the parts of a cycle that have not failed in this one."""
+        has_plan = CYCLE not in self._failing
         for part in self._failing.keys() - self._failed_in_cycle:
-            if part.kind is PartKind.JUDGEMENT or part.stops_plan:
+            is_planned_guest = part.kind is PartKind.GUEST and has_plan
+            if part.kind is PartKind.JUDGEMENT or part.stops_plan or is_planned_guest:
                 self.passed(part)
         self._failed_in_cycle = set()
 

@@ -81,6 +81,19 @@ def test_failing_cycles_change_nothing_and_hide_no_outage(tmp_path, function):
         assert not site.told("planted-secret")
 
 
+def test_end_of_the_bug_repeats_no_alarm_that_was_sent_during_it(tmp_path):
+    with adopted(tmp_path, "erp-app", "wiki") as site:
+        site.add("erp-app", "health: [{tcp: {port: 443}}]")
+        with planted(order_watch.with_true_ends):
+            site.do("guest 104 crash-app")
+            site.do("node pve3 down", wait_s=300)
+        site.forget_messages()
+        site.sleep_through(900)
+
+        assert site.messages == site.told(ENDED)
+        assert not site.told("since")
+
+
 def test_calm_cluster_is_not_ok_while_cycles_fail(tmp_path):
     with adopted(tmp_path, "wiki") as site, planted(order_watch.with_true_ends):
         site.sleep_through(1800)
