@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from qlop.cli import main, options
 from qlop.cli.doctor import machine
 from qlop.controller import order_watch
 from qlop.model.orders import active_orders
@@ -33,6 +34,12 @@ def typed(site, line, *, fails=False):
     shown = site.type(line, fails=fails)
     assert SECRET not in shown
     return " ".join(shown.split())
+
+
+def bare_revoke(capsys):
+    capsys.readouterr()
+    assert main.outcome(["revoke"]) != options.CONVERGED
+    return capsys.readouterr().out
 
 
 def suspend(site, name):
@@ -68,19 +75,19 @@ def test_bug_in_a_gauge_the_page_or_the_status_hides_only_that_part(tmp_path):
 
 
 @pytest.mark.parametrize("function", [active_orders.fold, order_watch.with_true_ends])
-def test_orders_are_listed_and_revoked_while_their_code_has_a_bug(tmp_path, function):
+def test_orders_are_listed_and_revoked_while_their_code_has_a_bug(tmp_path, capsys, function):
     with adopted(tmp_path, "erp-app", "wiki") as site:
         older = suspend(site, "wiki")
         with planted(function):
             newer = suspend(site, "--all")
             site.wait(60)
-            for line, fails in (("status", False), ("history", False), ("revoke", True)):
-                shown = typed(site, f"qlop {line}", fails=fails)
+            outputs = typed(site, "qlop status"), typed(site, "qlop history"), bare_revoke(capsys)
+            for shown in outputs:
                 assert shown.rindex(newer) < shown.rindex(older)
             assert "Ended: freeze" in typed(site, f"qlop revoke {newer}")
 
             site.stop_daemon()
-            shown = typed(site, "qlop revoke", fails=True)
+            shown = bare_revoke(capsys)
             assert older in shown
             assert newer not in shown
             assert "Ended: suspend" in typed(site, f"qlop revoke {older}")
@@ -106,6 +113,7 @@ def test_views_say_that_there_is_no_plan(tmp_path):
         assert "qlop_stalled 1.0" in metrics
         assert "qlop_guest_ready" not in metrics
         assert "qlop_guest_down{" in metrics
+        assert "the plan (cycle)" in typed(site, "qlop doctor", fails=True)
 
         site.stop_daemon()
         site.start_daemon()
