@@ -31,7 +31,7 @@ def orders_in_force(records: Sequence[Order], now: datetime) -> list[Order]:
     """Return the orders in force. After a bug, the list also has those that later ones replace."""
     with contained(_ORDERS):
         return [*in_force(fold(records), now)]
-    return [order for order in not_revoked(records) if now < order.until]
+    return [order for order in not_revoked(records) if not order.has_ended(now)]
 
 
 def newest_orders(read: Callable[[], Sequence[Order]], now: datetime) -> list[Order] | None:
