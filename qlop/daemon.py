@@ -570,7 +570,9 @@ class Daemon:
             self._standby.note_active(result.status.commit)  # Its findings depend on the commit.
             if self._git is not None:
                 self._git.note_active(result.status.commit)
-        not_listening = attempt(judgement("the ports of qlop"), self._note_listeners, ())
+        not_listening: Sequence[Finding] = ()
+        with contained(judgement("the ports of qlop")):
+            not_listening = self._note_listeners()
         with contained(judgement("what the tasks of qlop know")):
             findings = (*not_listening, *self._tasks.findings())
             result = replace(result, status=after_cycle.with_additions(parts, result, findings))

@@ -30,15 +30,16 @@ ALWAYS = (
     "laws/convergence/test_edits.py",
     "laws/availability/test_stops.py",
     "laws/incidents/test_checks.py::test_pinned_plays_keep_the_law[watched]",
+    "laws/bugs/test_bugs.py::test_pinned_bugs_keep_the_law",
     "laws/outcomes/test_outcomes.py::test_each_key_of_a_service_has_a_case",
     "laws/blindness/test_commands.py::test_each_recovery_command_is_tried",
 )
 """The gate has all tests in these places."""
 SAMPLED, ONE_IN = ("faults/", "laws/"), 8
 """The gate has a sample of the tests in these places. The seed selects it."""
-RARE, ONE_IN_RARE = ("laws/outcomes/",), 32
+RARE, ONE_IN_RARE = ("laws/outcomes/", "laws/bugs/"), 32
 """These places have so many cases that their sample is smaller."""
-REAL_BUT_SAMPLED = ("laws/incidents/",)
+REAL_BUT_SAMPLED = ("laws/incidents/", "laws/bugs/")
 """These run a real daemon, but in virtual time."""
 COSTLY = (
     "accept/", "contract/", "dates/", "guides/", "laws/", "moving_in/", "packaging/",

@@ -80,7 +80,7 @@ def _add_facts(found: _Found, status: Status, now: datetime) -> None:
     records = cache(lambda: GuestRecords(status))
     _add_outages(found, status, records)
     # The holds of a VM with a silent agent have nothing to do with its outage.
-    down = {one.subject for one in found if one.code != Cause.HUNG.value}
+    down = {outage.subject for outage in found if outage.code != Cause.HUNG.value}
     found += bugs.problems(status)
     if status.is_read:
         found.add("the crashes", lambda: crashes.problems(status, records()))

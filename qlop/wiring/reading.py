@@ -19,7 +19,7 @@ from qlop.controller.features import CycleFeatures
 from qlop.controller.input_builder import InputBuilder
 from qlop.controller.loop import Triggers
 from qlop.controller.manifests.active import ManifestSource
-from qlop.controller.order_watch import OrderWatch
+from qlop.controller.order_watch import ORDERS, OrderWatch
 from qlop.controller.site_restore.rehearsal import rehearse
 from qlop.features.backups.run.past_damage import PastDamage
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
@@ -28,7 +28,7 @@ from qlop.journal import sqlite
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
 from qlop.journal.orderbook import SqliteOrderBook, stored_renames
-from qlop.model.bugs import Hides
+from qlop.model.bugs import Hides, contained
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.selection import (
     EVERYTHING,
@@ -195,10 +195,9 @@ def with_new_names(read: Records, orders: OrderWatch) -> Records:
     """Return a reader of the journal that follows renames."""
 
     def records(wanted: Selection = EVERYTHING) -> Sequence[JournalRecord]:
-        try:
+        renames = orders.known.renames
+        with contained(ORDERS), contextlib.suppress(PortError):
             renames = orders.read_orders().renames  # Only the loop's thread may call `read`.
-        except PortError:
-            renames = orders.known.renames
         return following_renames(read, renames, wanted)
 
     return records

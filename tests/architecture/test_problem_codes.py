@@ -29,6 +29,7 @@ COMPUTED = {
     "rules/failback/old_disks.py": ["move-back", "old-disks"],
     "controller/fleet_member.py": [COMMIT_WAITING, REPORTS_FAILED],
     "controller/status/cycle_warnings.py": ["pve-version", "journal-incomplete"],
+    "problems/bugs.py": [Cause.NODE_OFFLINE.value],
     "problems/own_work.py": ["git-failed"],
     "problems/warnings.py": ["git-comments"],
 }

@@ -125,7 +125,9 @@ def test_what_if_neither_begins_nor_ends_the_bug_of_a_guest(log):
 
     planner.what_if(EXISTING)
     assert failing(log) == {"web"}
+    log.end_cycle()
     planner.plan(EXISTING)
+    log.end_cycle()
     assert failing(log) == set()
 
 

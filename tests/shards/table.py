@@ -51,6 +51,7 @@ SUITES = {
         "data-safety": ("laws/data_safety/",),
         "dead-node": ("laws/dead_node/",),
         "incidents": ("laws/incidents/",),
+        "bugs": ("laws/bugs/",),
         "recovery": ("laws/recovery/",),
         "untidy": ("laws/untidy/",),
         "laws": ("laws/",),

@@ -4,7 +4,7 @@ This uses the same checks, planner and audit as a cycle. It changes nothing in t
 """
 
 import asyncio
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
@@ -23,7 +23,7 @@ from qlop.model.history.downtime import usual_downtimes
 from qlop.model.history.past import Past
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.selection import WITHOUT_BACKUPS
-from qlop.model.ids import VmId
+from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.finding import Severity
 from qlop.model.observed.state import Observed
 from qlop.model.observed.vmid_uses import VmidUses
@@ -285,6 +285,10 @@ class _LastObservation:
                 ErrorKind.NOT_FOUND, "the daemon has not read the data that these manifests need"
             )
         return self.inputs.observed
+
+    async def online_nodes(self) -> Mapping[NodeName, bool]:
+        """Return which nodes were online."""
+        return {name: node.online for name, node in self.inputs.observed.nodes.items()}
 
     def touch(self, vmid: VmId) -> None:
         """Do nothing."""

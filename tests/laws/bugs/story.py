@@ -27,6 +27,7 @@ from tests.planted_bugs import is_planted, planted
 PACKAGE = Path(qlop.__file__).parent
 GUESTS = ("dc1", "erp-app", "pacs", "intranet", "pharmacy", "wiki", "unifi")
 DEAD_NODE = "pve3"
+ENDED = "the daemon has ended"
 TOLD_WITHIN = timedelta(minutes=5)
 ONE_CYCLE = timedelta(seconds=5)
 
@@ -100,7 +101,7 @@ def play(root: Path, function: FunctionType | None, *, restarts: bool = False) -
         _good_day(site)
         result.messages = [*zip(site.sent_at, site.messages, strict=True)]
         result.harm += [f"{lost} is lost" for lost in sorted(data - _data(site))]
-        result.left_over = ["the daemon has ended"] if has_ended else _left_over(site)
+        result.left_over = [ENDED] if has_ended else _left_over(site)
     return result
 
 

@@ -1,0 +1,87 @@
+"""A bug in any function of the daemon silences nothing and harms nothing, and its end is enough."""
+
+import random
+
+import pytest
+
+from qlop.controller import order_watch
+from qlop.planner import planner
+from tests.laws.bugs import story
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each test runs a daemon.
+
+DRAWS = 100
+
+TO_READ = {
+    "qlop.ports",
+    "qlop.pve.calls.read_calls",
+    "qlop.pve.reads.api_reads",
+    "qlop.pve.reads.booting_agents",
+    "qlop.pve.parsers.parse_resources",
+    "qlop.pve.parsers.payload",
+}
+TO_RUN = {
+    "qlop.daemon",
+    "qlop.controller.loop",
+    "qlop.telemetry.clock",
+    "qlop.model.bugs",
+    "qlop.telemetry.bug_log",
+}
+TO_SEND = {
+    "qlop.controller.open_problems",
+    "qlop.model.status.status",
+    "qlop.model.status.problem",
+    "qlop.notify.notifier",
+    "qlop.notify.bare",
+    "qlop.notify.outbox",
+    "qlop.notify.destination",
+}
+INDISPENSABLE = TO_READ | TO_RUN | TO_SEND
+"""Without some functions of these modules, qlop can't read or send at all."""
+
+
+@pytest.fixture(scope="module")
+def functions(tmp_path_factory):
+    return story.called_functions(tmp_path_factory.mktemp("calls"))
+
+
+def judge(played, function):
+    assert not played.harm, played.report()
+    assert not played.repetitions(), played.report()
+    is_indispensable = function.__module__ in INDISPENSABLE
+    if silences := played.silences():
+        assert is_indispensable, f"{silences} not told\n{played.report()}"
+        assert 200 not in played.probes.values(), played.report()
+    if not (is_indispensable and played.left_over == [story.ENDED]):
+        assert not played.left_over, played.report()
+
+
+def test_story_without_a_bug_has_the_outages_that_the_law_needs(tmp_path):
+    played = story.play(tmp_path, None)
+
+    assert (played.silences(), played.harm, played.left_over) == ([], [], [])
+    assert played.probes == {"/readyz": 200, "/cluster-ok": 503}
+    assert not any("A bug " in text for _, text in played.messages)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("function", [order_watch.with_true_ends, planner.plan])
+def test_pinned_bugs_keep_the_law(tmp_path, function, restarts):
+    played = story.play(tmp_path, function, restarts=restarts)
+
+    assert played.strikes
+    judge(played, function)
+
+
+@pytest.mark.parametrize("draw", range(DRAWS))
+def test_drawn_bug_keeps_the_law(tmp_path, functions, pytestconfig, record_property, draw):
+    function = random.Random(f"{pytestconfig.option.hypothesis_seed}/{draw}").choice(functions)
+    print("the bug is in", story.name_of(function))
+
+    played = story.play(tmp_path, function)
+
+    record_property("function", story.name_of(function))
+    record_property("strikes", len(played.strikes))
+    record_property("indispensable", function.__module__ in INDISPENSABLE)
+    record_property("not told", played.silences())
+    judge(played, function)
