@@ -40,6 +40,7 @@ def name_of(function: FunctionType) -> str:
 class Play:
     """What has happened in one story."""
 
+    function: str = ""
     strikes: list[datetime] = field(default_factory=list)
     node_died_at: datetime | None = None
     messages: list[tuple[datetime, str]] = field(default_factory=list)
@@ -74,14 +75,18 @@ class Play:
         return [title for title, count in alarms.items() if count > 1 and "A bug " not in title]
 
     def report(self) -> str:
-        lines = [f"strikes: {len(self.strikes)}, from {self.strikes[:1]}", f"{self.probes}"]
+        lines = [
+            self.function,
+            f"strikes: {len(self.strikes)}, from {self.strikes[:1]}",
+            f"{self.probes}",
+        ]
         lines += [f"{at:%T} {body}" for at, body in self.messages]
         return "\n".join(lines)
 
 
 def play(root: Path, function: FunctionType | None, *, restarts: bool = False) -> Play:
     """Play the story. With ``restarts``, the daemon begins with the bug, as after an upgrade."""
-    result = Play()
+    result = Play(name_of(function) if function else "")
     with _site(root) as site, _audited(result):
         data = _data(site)
 

@@ -76,7 +76,6 @@ def test_pinned_bugs_keep_the_law(tmp_path, function, restarts):
 @pytest.mark.parametrize("draw", range(DRAWS))
 def test_drawn_bug_keeps_the_law(tmp_path, functions, pytestconfig, record_property, draw):
     function = random.Random(f"{pytestconfig.option.hypothesis_seed}/{draw}").choice(functions)
-    print("the bug is in", story.name_of(function))
 
     played = story.play(tmp_path, function)
 
