@@ -53,13 +53,15 @@ def offer(builder: PlanBuilder) -> None:
             continue  # The steps before the shutdown come first.
         if guest is None or builder.waiting_writes.get(name):
             continue
-        if found := instead_of(builder, failed, guest):
-            builder.withdraw(failed)
-            _put(builder, name, guest, found)
+        with builder.planning(name):
+            if name not in builder.unplanned and (found := instead_of(builder, failed, guest)):
+                builder.withdraw(failed)
+                _put(builder, name, guest, found)
     for name in [name for name, one in builder.verdicts.items() if one.verdict == power.PAUSED]:
         if guest := _guest_of(builder, name):
-            found = _ask(builder, name, guest, power.PAUSED.message, "Or resume it in PVE.")
-            _put(builder, name, guest, found)
+            with builder.planning(name):
+                found = _ask(builder, name, guest, power.PAUSED.message, "Or resume it in PVE.")
+                _put(builder, name, guest, found)
 
 
 def _guest_of(builder: PlanBuilder, name: GuestName) -> ObservedGuest | None:
