@@ -316,7 +316,11 @@ class Observer:
 
     def _take_events(self, listings: Listings, gaps: list[str]) -> None:
         """Note which guests must be read again, according to PVE's tasks and the cluster log."""
-        news = self._events.take(listings)
+        try:
+            news = self._events.take(listings)
+        except Exception:
+            self._reader.mark_all_stale()  # The next comparison would not find these changes again.
+            raise
         gaps += news.gaps
         if not self._events.has_tasks:
             self._answers.forget_archives()  # Only its task shows that a backup has ended.

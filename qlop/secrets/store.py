@@ -44,8 +44,8 @@ class SecretStore:
     def use(self, desired: Desired) -> Mapping[SecretRef, str]:
         """Provide the secrets of ``desired``. Return those that can't be used, with the reason."""
         if desired is not self._desired:
-            self._desired, self._decrypted = desired, {}
             self._used = frozenset().union(*(one.secrets for one in desired.services.values()))
+            self._desired, self._decrypted = desired, {}
         found = ((secret, self._find(secret)) for secret in sorted(self._used, key=str))
         return {secret: _reason(secret, one) for secret, one in found if one.refusal}
 

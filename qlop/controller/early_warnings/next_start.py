@@ -59,7 +59,6 @@ class NextStartCheck:
             due, self._newer = due | self._newer, set()
         if nodes != self._nodes:
             due |= guests.keys()
-        self._last, self._nodes = observed, nodes
         if due:
             capacity = Capacity(inputs.desired, observed.with_offers(), Ownership())
             # A node without any active storage does not report them at the moment.
@@ -70,6 +69,7 @@ class NextStartCheck:
                 elif guest.node in reporting and _can_judge(guest, observed):
                     self._judge(guest, capacity)
             self._found = tuple(_warnings(self._stuck))
+        self._last, self._nodes = observed, nodes
         return self._found
 
     def _judge(self, guest: ObservedGuest, capacity: Capacity) -> None:

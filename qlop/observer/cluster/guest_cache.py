@@ -127,6 +127,7 @@ class GuestCache:
 
     def _compare(self, rows: Sequence[Row], keys: list[RowKey]) -> None:
         """Compare each entry of a list that differs from the last one."""
+        self._keys = None
         self.gaps, self._others, self._listed = (), [], [None] * len(rows)
         listed: set[Json] = set()
         for index, (row, key) in enumerate(zip(rows, keys, strict=True)):

@@ -133,18 +133,19 @@ class HealthMonitor:
         """
         before = self._source if renames == self._renames else None
         if before is None or before[0] is not desired or before[1] is not observed.guests:
-            self._source, self._renames = (desired, observed.guests), renames
             self._listed = self._unmanaged(desired, observed)
             listed = listed_guests(self._listed, observed)
             self._update(listed | checked_guests(desired, observed, renames))
+            self._source = desired, observed.guests
+            self._renames = renames
         if self._stale:
-            self._stale = False
             deciding = self._deciding_health()
             if deciding != self._shown:
                 self._shown = deciding
             whole = self._whole_health(deciding)
             if whole != self._whole:
                 self._whole = whole
+            self._stale = False
         return self._shown
 
     def added_to(

@@ -5,6 +5,7 @@ import random
 import pytest
 
 from qlop.controller import order_watch
+from qlop.observer.health import check_state
 from qlop.planner import planner
 from tests.laws.bugs import story
 
@@ -65,7 +66,9 @@ def test_story_without_a_bug_has_the_outages_that_the_law_needs(tmp_path):
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-@pytest.mark.parametrize("function", [order_watch.with_true_ends, planner.plan])
+@pytest.mark.parametrize(
+    "function", [order_watch.with_true_ends, planner.plan, check_state.state_of]
+)
 def test_pinned_bugs_keep_the_law(tmp_path, function, restarts):
     played = story.play(tmp_path, function, restarts=restarts)
 

@@ -28,8 +28,8 @@ class PastDamage:
         """Return the input with ``deleted_damage``."""
         lists = inputs.observed.listed_backups or inputs.observed.archives
         if lists is not None and lists is not self._lists:
-            self._lists = lists
             self._note(lists)
+            self._lists = lists
         if not self._deleted:
             return inputs
         observed = inputs.observed

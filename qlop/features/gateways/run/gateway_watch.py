@@ -53,11 +53,11 @@ class GatewayWatch:
     def added_to(self, status: Status, desired: Desired | None) -> Status:
         """Return the status with the gateways and their warnings."""
         if desired is not None and desired is not self._desired:
-            self._desired = desired
             self._declared = {(one.kind, one.guest): one for one in _declared(desired)}
             for known in (self._reports, self._problems, self._failures):
                 for key in known.keys() - self._declared.keys():
                     del known[key]
+            self._desired = desired
         if not self._declared:
             return status
         self._status = status

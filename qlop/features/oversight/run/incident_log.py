@@ -59,7 +59,6 @@ class IncidentLog:
         noted = status.watched, status.subjects, status.unhealthy, status.nodes, len(status.guests)
         if noted == self._noted:
             return
-        self._noted = noted
         records = GuestRecords(status)
         self.add(self._crashes(status, records), status.at)
         still_down = {old.vmid for old in self.incidents if not (old.ended_at or old.is_deleted)}
@@ -68,6 +67,7 @@ class IncidentLog:
         self.add(self._outages(status, records), status.at)
         gone = {old.vmid for old in self.incidents if old.vmid not in status.guests}
         self._note_deleted(dict.fromkeys(filter(None, gone), status.at), status.at)
+        self._noted = noted
 
     def _crashes(self, status: Status, records: GuestRecords) -> Iterable[Incident]:
         for crash in status.seen.crashes:
@@ -115,7 +115,6 @@ class IncidentLog:
         """Note the finished tasks of others. The journal has those of qlop."""
         if tasks == self._tasks:
             return
-        self._tasks = tasks
         records = GuestRecords(status)
         deleted: dict[VmId, datetime] = {}
         new = []
@@ -132,6 +131,7 @@ class IncidentLog:
                 new.append(_named(_of_task(task, status.cluster_ahead), guest))
         self.add(new, status.at)
         self._note_deleted(deleted, status.at)
+        self._tasks = tasks
 
     def _note_deleted(self, deleted: dict[VmId, datetime], now: datetime) -> None:
         marked = []

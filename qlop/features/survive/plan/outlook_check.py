@@ -29,13 +29,13 @@ class OutlookCheck:
     def questions(self, desired: Desired) -> Questions:
         """Return the data that the check needs."""
         if desired is not self._desired:
-            self._desired = desired
             self._names = sorted(
                 name
                 for service in desired.services.values()
                 if service.survive is not None
                 for name in service.guests
             )
+            self._desired = desired
         return _QUESTIONS if self._names else NONE
 
     def needs_new_jobs(self, now: datetime) -> bool:
