@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from enum import Enum
 from functools import cache
 from types import TracebackType
@@ -58,6 +58,8 @@ class Part:
 
 
 CYCLE: Final = Part(PartKind.CYCLE, "the plan", Hides.PROBLEMS)
+CYCLES_TOLD_AFTER: Final = timedelta(seconds=25)
+"""After cycles have failed for so long, people hear that all changes have stopped."""
 
 
 @cache

@@ -4,11 +4,10 @@ The bug may be in any helper for texts, so this module uses none.
 """
 
 from collections.abc import Iterable
-from datetime import timedelta
 from typing import Final
 from zlib import crc32
 
-from qlop.model.bugs import CYCLE, Bug, Hides, Part, PartKind
+from qlop.model.bugs import CYCLE, CYCLES_TOLD_AFTER, Bug, Hides, Part, PartKind
 from qlop.model.features.oversight import STAYS_OFF
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import Cause, Outage
@@ -19,8 +18,6 @@ from qlop.model.subject import SubjectKind
 
 CODE: Final = "bug"
 CYCLE_KEY: Final = "bug/cycle"
-TOLD_AFTER: Final = timedelta(seconds=25)
-"""Cycles must fail for so long, so that a single failure sends nothing."""
 NAMES_MAX: Final = 8
 
 _REPORT: Final = "Please report the bug with the output of `qlop doctor`."
@@ -93,7 +90,7 @@ def _failing_cycles(status: Status) -> Problem:
         key=CYCLE_KEY,
         code=CODE,
         cause="cycle",
-        need=Need.PERSON if abs(status.at - since) >= TOLD_AFTER else Need.WAITS,
+        need=Need.PERSON if abs(status.at - since) >= CYCLES_TOLD_AFTER else Need.WAITS,
         title=title,
         message=f"{title} {stopped} {going_on}",
         below_title=f"{stopped} {going_on}",
@@ -109,9 +106,11 @@ def _failing_cycles(status: Status) -> Problem:
 def _failing_parts(bug: Bug) -> Problem:
     title = "A bug has stopped a part of qlop."
     guests = [part for part in bug.parts if part.kind is PartKind.GUEST]
-    others = [part for part in bug.parts if part.kind is not PartKind.GUEST]
+    others = [part for part in bug.parts if part not in {CYCLE, *guests}]
     effects = []
     remedy = _REPORT
+    if CYCLE in bug.parts:
+        effects.append("Some cycles have failed, so changes may come late.")
     if guests:
         effects.append(f"qlop does not start, heal or change these guests: {_names(guests)}.")
         remedy = f"Revert their newest edit, or revoke their newest order. {_REPORT}"

@@ -9,7 +9,7 @@ from typing import Final
 
 import structlog
 
-from qlop.model.bugs import CYCLE, Bug, Hides, Part, PartKind
+from qlop.model.bugs import CYCLE, CYCLES_TOLD_AFTER, Bug, Hides, Part, PartKind
 
 LOGGED_AS: Final = "bug contained"
 NAMED_FOR: Final = timedelta(minutes=2)
@@ -17,8 +17,6 @@ NAMED_FOR: Final = timedelta(minutes=2)
 So a bug that comes and goes is told once."""
 NAMED_MAX: Final = timedelta(hours=3)
 REMEMBERED: Final = timedelta(hours=25)
-RETURNS_TOLD: Final = 2
-"""Single failed cycles are named when they have come back so often."""
 TRACE_MAX: Final = 30
 
 _PACKAGE: Final = Path(__file__).parents[1]
@@ -32,10 +30,10 @@ class _Failure:
 
     trace: tuple[str, ...]
     since: datetime
+    began_at: datetime
+    """The first error since the part has last worked."""
     last_at: datetime
     count: int = 1
-    returns: int = 0
-    """How often it has failed again after it had worked."""
     named_for: timedelta = NAMED_FOR
 
 
@@ -72,7 +70,7 @@ class BugLog:
             failures[part] = _repeated(failures[part], now, has_worked=part not in self._failing)
         else:
             trace = tuple(map(_frame_text, frames[-TRACE_MAX:]))
-            failures[part] = _Failure(trace=trace, since=now, last_at=now)
+            failures[part] = _Failure(trace=trace, since=now, began_at=now, last_at=now)
         self._failing[part] = signature
         self._failed_in_cycle.add(part)
         self._count(part.kind)
@@ -152,13 +150,15 @@ def _repeated(before: _Failure, now: datetime, *, has_worked: bool) -> _Failure:
     if not has_worked:
         return failure
     named_for = max(before.named_for, 2 * (now - before.last_at))
-    return replace(failure, returns=before.returns + 1, named_for=min(named_for, NAMED_MAX))
+    return replace(failure, began_at=now, named_for=min(named_for, NAMED_MAX))
 
 
 def _is_named(part: Part, failure: _Failure, now: datetime) -> bool:
     """Return whether a part that works again is still named."""
-    if part == CYCLE and failure.returns < RETURNS_TOLD:
-        return False
+    if part == CYCLE:
+        has_own_message = failure.last_at - failure.began_at >= CYCLES_TOLD_AFTER
+        if has_own_message or failure.count == 1:
+            return False
     return abs(now - failure.last_at) < failure.named_for
 
 

@@ -76,14 +76,24 @@ def test_part_of_the_page_that_nobody_opens_again_is_forgotten_after_a_day(daemo
     assert daemon.named_after(hours=2) == []
 
 
-def test_single_failed_cycles_are_named_from_the_third_on(daemon):
+def test_single_failed_cycles_are_named_from_the_second_on(daemon):
     named = []
     for _ in range(3):
         daemon.fail(CYCLE)
         bugs.passed(CYCLE)
         named.append(daemon.named_after(minutes=1))
 
-    assert named == [[], [], [CYCLE]]
+    assert named == [[], [CYCLE], [CYCLE]]
+
+
+def test_cycles_that_have_failed_for_long_are_not_named_after_their_end(daemon):
+    for _ in range(2):
+        daemon.fail(CYCLE)
+        assert daemon.named_after(minutes=1) == [CYCLE]
+        daemon.fail(CYCLE)
+        bugs.passed(CYCLE)
+
+        assert daemon.named_after(seconds=1) == []
 
 
 def test_part_that_a_plan_needs_is_contained_only_without_a_plan(daemon):

@@ -85,10 +85,11 @@ class LogMemory:
         """
         before = self.known
         keyed = [(_key(row, "uid", "node", "time"), row) for row in rows]
-        self.known = frozenset(key for key, _ in keyed)
-        if self.known != before:
+        known = frozenset(key for key, _ in keyed)
+        if known != before:
             self.edits = tuple(filter(None, map(parse.parse_edit, rows)))
             self.logged_at = {**self.logged_at, **parse.newest_lines(rows)}
+        self.known = known
         unreadable = {key for key, row in keyed if not isinstance(row.get("msg"), str)}
         self.skipped = len(unreadable)
         if before is None:

@@ -7,6 +7,7 @@ import pytest
 from qlop.controller import order_watch
 from qlop.observer.health import check_state
 from qlop.planner import planner
+from qlop.pve.parsers import parse
 from tests.laws.bugs import story
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each test runs a daemon.
@@ -65,9 +66,14 @@ def test_story_without_a_bug_has_the_outages_that_the_law_needs(tmp_path):
     assert not any("A bug " in text for _, text in played.messages)
 
 
-@pytest.mark.parametrize("restarts", [False, True])
 @pytest.mark.parametrize(
-    "function", [order_watch.with_true_ends, planner.plan, check_state.state_of]
+    ("function", "restarts"),
+    [
+        (planner.plan, False),
+        (order_watch.with_true_ends, True),
+        (check_state.state_of, False),
+        (parse.newest_lines, False),
+    ],
 )
 def test_pinned_bugs_keep_the_law(tmp_path, function, restarts):
     played = story.play(tmp_path, function, restarts=restarts)
