@@ -149,14 +149,17 @@ class CycleStatuses:
                 "checks": lambda: builder.checks_file.findings(inputs.desired, inputs.observed),
             }
         )
-        report = replace(report, findings=(*active.findings, *of_git, *found, *report.findings))
+        refused = None
         with contained(judgement("the refused manifests", stops_plan=True)):
-            report = replace(report, refused=status.refused(active, (*active.findings, *of_git)))
+            refused = status.refused(active, (*active.findings, *of_git))
+        findings = (*active.findings, *of_git, *found, *report.findings)
+        report = replace(report, findings=findings, refused=refused)
         report = self._proven(report, inputs, daemon)
         report = daemon.features.with_risks(report, inputs, plan)
         with contained(judgement("the guests without a sign of life", Hides.OUTAGES)):
             unseen = self._unseen.overdue(inputs, report.subjects, report.seen.interrupted)
-            report = replace(report, unseen=unseen)
+            if unseen:
+                report = replace(report, unseen=unseen)
         return self._with_waits(report)
 
     def of_watcher(self, inputs: PlanInput, watcher: CycleWatcher, daemon: DaemonState) -> Status:

@@ -34,7 +34,9 @@ from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.desired.state import Desired
 from qlop.model.features.backups import BackupStatus
+from qlop.model.features.drain import NodeFailure
 from qlop.model.features.risks import RiskReport
+from qlop.model.features.survive import SurviveStatus
 from qlop.model.history.records import GuestsSeen, Inflight, ObjectIntended
 from qlop.model.ids import ClusterName
 from qlop.model.messages.finding import Finding
@@ -197,35 +199,36 @@ class CycleFeatures:
 
     def added_to(self, status: Status, inputs: PlanInput, plan: Plan) -> Status:
         """Return a status with the parts of the features."""
-        status = replace(
+        failures = () if self.is_preview and plan.actions else self._failures(inputs)
+        survive: tuple[SurviveStatus, ...] = ()
+        with contained(judgement("the promises of survive")):
+            survive = self.outlook.current(inputs, plan, failures)
+        backups: tuple[BackupStatus, ...] = ()
+        with contained(judgement("the declared backups")):
+            backups = () if self.is_preview else self._backup_status(inputs, plan)
+        return replace(
             status,
             access=plan.access,
             drains=plan.drains,
             patching=plan.patching,
+            node_failures=failures,
+            survive=survive,
             balance=plan.balance,
             balance_hold=plan.balance_hold,
             rebalanced=plan.rebalanced,
+            backups=backups,
         )
-        if not (self.is_preview and plan.actions):
-            status = self._with_failures(status, inputs)
-        with contained(judgement("the promises of survive")):
-            survive = self.outlook.current(inputs, plan, status.node_failures)
-            status = replace(status, survive=survive)
-        if not self.is_preview:
-            with contained(judgement("the declared backups")):
-                status = replace(status, backups=self._backup_status(inputs, plan))
-        return status
 
     def added_without_plan(self, status: Status, inputs: PlanInput, last: Status | None) -> Status:
         """Return the same after a bug has ended the cycle."""
         with contained(judgement("the nodes in maintenance")):
             status = replace(status, drains=unplanned_drains(status, last))
-        return self._with_failures(status, inputs)
+        return replace(status, node_failures=self._failures(inputs))
 
-    def _with_failures(self, status: Status, inputs: PlanInput) -> Status:
+    def _failures(self, inputs: PlanInput) -> tuple[NodeFailure, ...]:
         with contained(judgement("the room after the failure of a node")):
-            return replace(status, node_failures=self.failure_check.current(inputs))
-        return status
+            return self.failure_check.current(inputs)
+        return ()
 
     def added_to_blind(self, status: Status) -> Status:
         """Return the same for a cycle without valid manifests."""

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from functools import partial
 
 from qlop.controller.checks_file import ChecksFileWatch
 from qlop.controller.cluster_clock import ClusterClock
@@ -95,7 +96,23 @@ class InputBuilder:
         runs_load_tests: bool,
     ) -> PlanInput:
         """Return an observation together with the orders, the history and the health of guests."""
-        inputs = PlanInput(
+        with contained(judgement("the addresses of guests", stops_plan=True)):
+            # PVE does not show that a VM still runs with its old address.
+            observed = self._kept_addresses.added_to(observed, desired, history)
+        observed = self._with_health(observed, desired, orders.renames)
+        ahead = timedelta()
+        with contained(judgement("the ends of orders", stops_plan=True)):
+            ahead = self.cluster_ahead()
+            # A wrong clock must not prolong an approval, or shorten a freeze.
+            orders = with_true_ends(orders, history.runs, ahead)
+        with contained(judgement("the running actions", stops_plan=True)):
+            if not is_acting:
+                # No executor has recorded the end of actions on dead nodes. They would seem to run.
+                history = stranded_actions.without_settled(history, observed)
+            # The observation may lack the effect of an action that ended after it began.
+            history = as_of_observation(history, observed.taken_at)
+        inputs = partial(
+            PlanInput,
             desired=desired,
             observed=observed,
             history=history,
@@ -108,31 +125,16 @@ class InputBuilder:
             checks_journal=checks_journal and is_acting,
             runs_load_tests=runs_load_tests,
             reads=active.reads,
+            cluster_ahead=ahead,
         )
-        with contained(judgement("the addresses of guests", stops_plan=True)):
-            # PVE does not show that a VM still runs with its old address.
-            observed = self._kept_addresses.added_to(observed, desired, history)
-        inputs = replace(inputs, observed=self._with_health(observed, desired, orders.renames))
-        with contained(judgement("the running actions", stops_plan=True)):
-            if not is_acting:
-                # No executor has recorded the end of actions on dead nodes. They would seem to run.
-                history = stranded_actions.without_settled(history, inputs.observed)
-            # The observation may lack the effect of an action that ended after it began.
-            inputs = replace(inputs, history=as_of_observation(history, observed.taken_at))
-        with contained(judgement("the ends of orders", stops_plan=True)):
-            ahead = self.cluster_ahead()
-            inputs = replace(inputs, cluster_ahead=ahead)
-            # A wrong clock must not prolong an approval, or shorten a freeze.
-            inputs = replace(inputs, orders=with_true_ends(orders, history.runs, ahead))
         with contained(judgement("the dumps and the secrets", stops_plan=True)):
-            return replace(
-                inputs,
+            return inputs(
                 dumps=self.background.dumps(),
                 verified_dumps=self.background.verified_dumps(),
                 writing=self.background.writing(),
                 unusable_secrets=self.use_secrets(desired),
             )
-        return inputs
+        return inputs()
 
     def for_watcher(self, observed: Observed, now: datetime, order_watch: OrderWatch) -> PlanInput:
         """Return an observation with the orders and the health of guests, without manifests."""

@@ -34,7 +34,8 @@ class OpenProblems:
         return status, [*bugs.offline_nodes(status), *bugs.problems(status)]
 
     def _judged(self, status: Status) -> tuple[Status, Sequence[Problem]]:
-        status = replace(status, bugs=self._read_bugs(), unchecked=(), checked_keys=frozenset())
+        if (known := self._read_bugs()) or status.bugs:
+            status = replace(status, bugs=known, unchecked=(), checked_keys=frozenset())
         problems = problems_of(status)
         latest = self._read_bugs()  # The judgements have just run, and may have failed.
         if latest or status.bugs:

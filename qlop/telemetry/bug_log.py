@@ -11,7 +11,6 @@ import structlog
 
 from qlop.model.bugs import CYCLE, CYCLES_TOLD_AFTER, Bug, Hides, Part, PartKind
 
-LOGGED_AS: Final = "bug contained"
 NAMED_FOR: Final = timedelta(minutes=2)
 """A part that works again is still named for so long, or for twice its longest time between errors.
 So a bug that comes and goes is told once."""
@@ -63,7 +62,8 @@ class BugLog:
         frames = traceback.extract_tb(cause.__traceback__)
         signature = (type(cause).__name__, _place(frames))
         if self._is_logged and signature not in self._logged:
-            log.error(LOGGED_AS, part=part.name, kind=part.kind.value, exc_info=error)
+            event = "cycle failed" if part == CYCLE else "bug contained"
+            log.error(event, part=part.name, kind=part.kind.value, exc_info=error)
         self._logged[signature] = now
         failures = self._failures.setdefault(signature, {})
         if part in failures:

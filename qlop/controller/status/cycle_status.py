@@ -1,13 +1,14 @@
 """Make the status of a cycle from its plan."""
 
 from collections.abc import Mapping
-from dataclasses import replace
+from functools import partial
 
 from qlop.controller.manifests.active import ActiveManifests
 from qlop.controller.status import cycle_warnings, status, working
 from qlop.controller.status.status import with_progress
 from qlop.model.bugs import Hides, contained, judgement
-from qlop.model.ids import CycleId, OrderId, SubjectId
+from qlop.model.guest.health import Health
+from qlop.model.ids import CycleId, OrderId, SubjectId, VmId
 from qlop.model.orders.active_orders import in_force
 from qlop.model.orders.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
@@ -52,19 +53,41 @@ class StatusBuilder:
             (observed.taken_at, inputs.now) if observed.complete else times
         )
         is_same_plan = is_same_plan and last is not None
-        report = Status(
+        before = last or BEFORE_FIRST_CYCLE
+
+        subjects: tuple[SubjectStatus, ...] = ()
+        with contained(judgement("the managed guests", Hides.OUTAGES, stops_plan=True)):
+            if not is_same_plan:
+                self._subjects = _subjects(inputs, plan, before)
+            subjects = with_progress(self._subjects, progress)
+
+        unhealthy = before.unhealthy
+        other_unhealthy = before.other_unhealthy
+        other_health: Mapping[VmId, Health] = {}
+        with contained(judgement("the failed health checks", Hides.OUTAGES, stops_plan=True)):
+            other_health = status.of_unmanaged(observed)
+            unhealthy = working.reported_unhealthy(inputs, subjects, unhealthy)
+            other_unhealthy = working.unhealthy_others(inputs, other_health, other_unhealthy)
+
+        orders = before.orders
+        lacks_orders = last is None or last.lacks_orders
+        with contained(judgement("the orders in force", stops_plan=True)):
+            orders = self._orders(inputs)
+            lacks_orders = False
+
+        report = partial(
+            Status,
             at=inputs.now,
             cycle=cycle,
             revision=inputs.desired.revision,
             observed_at=observed_at,
             reconciled_at=reconciled_at,
             leading=leading,
-            stalled="",
             quorate=observed.quorate == Known(True),
             has_lost_quorum=observed.quorate == Known(False),
             zone=inputs.desired.cluster.policy.timezone,
-            nodes=last.nodes if last is not None and is_same_plan else _nodes(inputs, last),
-            subjects=(),
+            nodes=before.nodes if is_same_plan else _nodes(inputs, last),
+            subjects=subjects,
             guests=observed.guests,
             desired=inputs.desired,
             listed_checks=observed.listed_checks,
@@ -75,53 +98,36 @@ class StatusBuilder:
             gaps=observed.gaps,
             skipped=observed.skipped,
             usage=observed.usage,
-            orders=last.orders if last is not None else (),
-            lacks_orders=last is None or last.lacks_orders,
+            orders=orders,
+            lacks_orders=lacks_orders,
             by_hand=plan.by_hand,
             keeping=plan.keeping,
             timed_snapshots=plan.timed_snapshots,
             awaiting_approval=plan.awaiting_approval,
             offers=plan.offers,
             fuses=plan.fuses,
+            unhealthy=unhealthy,
+            other_health=other_health,
+            other_unhealthy=other_unhealthy,
             commit=active.commit,
         )
-        with contained(judgement("the managed guests", Hides.OUTAGES, stops_plan=True)):
-            if not is_same_plan:
-                self._subjects = _subjects(inputs, plan, last)
-            report = replace(report, subjects=with_progress(self._subjects, progress))
-        with contained(judgement("the failed health checks", Hides.OUTAGES, stops_plan=True)):
-            report = _with_failed_checks(report, inputs, last)
-        with contained(judgement("the orders in force", stops_plan=True)):
-            report = replace(report, orders=self._orders(inputs), lacks_orders=False)
         with contained(judgement("the work of qlop", stops_plan=True)):
-            return replace(
-                report,
+            return report(
                 stalled=cycle_warnings.stalled(active, observed, plan, leading=leading),
                 objects=with_progress(status.objects(inputs.history, observed, plan), progress),
                 deeds=None if inputs.history.is_empty else inputs.history.deeds,
-                boot_waits=seen_boots.still_waiting(inputs, self._subjects),
+                boot_waits=seen_boots.still_waiting(inputs, subjects),
                 restore_tests=inputs.history.last_restore_tests,
                 fuse_limit=status.fuse_limit(inputs.desired, plan),
                 windows=status.windows(inputs.desired, inputs.now),
             )
-        return report
+        return report(stalled="")
 
 
-def _subjects(inputs: PlanInput, plan: Plan, last: Status | None) -> tuple[SubjectStatus, ...]:
+def _subjects(inputs: PlanInput, plan: Plan, before: Status) -> tuple[SubjectStatus, ...]:
     found = status.subjects(inputs.desired, inputs.observed, inputs.history, plan)
     found = working.with_lost_nodes(inputs, found)
-    return working.with_earlier_outages(found, last.subjects if last else ())
-
-
-def _with_failed_checks(report: Status, inputs: PlanInput, last: Status | None) -> Status:
-    before = last or BEFORE_FIRST_CYCLE
-    other_health = status.of_unmanaged(inputs.observed)
-    return replace(
-        report,
-        unhealthy=working.reported_unhealthy(inputs, report.subjects, before.unhealthy),
-        other_health=other_health,
-        other_unhealthy=working.unhealthy_others(inputs, other_health, before.other_unhealthy),
-    )
+    return working.with_earlier_outages(found, before.subjects)
 
 
 def _nodes(inputs: PlanInput, last: Status | None) -> tuple[NodeStatus, ...]:
