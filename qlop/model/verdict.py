@@ -207,6 +207,11 @@ def parts_of(held: Held) -> list[Held]:
     return singles
 
 
+def is_held_by_bug(held: Held | None) -> bool:
+    """Return whether a bug keeps qlop from planning a subject, whatever else holds it."""
+    return held is not None and any(part.reason is Hold.BUG for part in parts_of(held))
+
+
 def by_cause(held: Held | None) -> dict[str, Held]:
     """Return a hold for each cause, such as ``no-pool`` or ``no-bridge/net1``."""
     if held is None:

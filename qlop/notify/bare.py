@@ -7,7 +7,7 @@ from typing import Final
 from qlop.model.status.problem import Problem
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
-from qlop.notify.message import LISTED_MAX, Message
+from qlop.notify.message import LISTED_MAX, Kind, Message
 from qlop.notify.outbox import Notice, Outbox, Told
 from qlop.settings.reporting import NotifySettings
 
@@ -40,7 +40,9 @@ def message(notices: Sequence[Notice], site: str) -> Message:
         else:
             lines.append(f"Resolved: {notice.problem.title}")
     more = f" (and {len(notices) - 1} more)" if len(notices) > 1 else ""
-    return Message(title=f"[{site}] {lines[0]}{more}", body="\n".join(lines), kind="warning")
+    begun = {notice.problem.topic for notice in notices if notice.ended_at is None}
+    kind: Kind = "failure" if Topic.OUTAGES in begun else "warning"
+    return Message(title=f"[{site}] {lines[0]}{more}", body="\n".join(lines), kind=kind)
 
 
 @dataclass(slots=True)

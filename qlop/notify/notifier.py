@@ -15,7 +15,7 @@ from qlop.model.status.problem import Problem
 from qlop.model.status.renamed_guests import new_subjects
 from qlop.model.status.status import NOTIFICATION_FAILED, Status
 from qlop.model.times.pauses import grown
-from qlop.notify import bare, destination, former_keys, message, outbox
+from qlop.notify import bare, destination, former_keys, message, outbox, repeats
 from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender
 from qlop.notify.parts import Refused
@@ -98,19 +98,20 @@ class Notifier:
         current = {one.id: one for one in destination.destinations(self._settings)}
         self._outbox.use_destinations(current)
         now_s = asyncio.get_running_loop().time()
-        before = dict(self._outbox.reported), self._outbox.has_first_protections, self._outbox.end
+        before = self._stored_state()
         if problems is None:
             problems = problems_of(status)
         with contained(_KEYS):
             former_keys.follow_renames(self._outbox, problems, new_subjects(status))
             former_keys.follow(self._outbox, problems, self._read_for_s(status, now_s))
+        with contained(Part(PartKind.MESSAGE, "the accepted outages")):
+            problems = repeats.marked(problems, status, self._outbox)
         self._bare.note(problems, now_s)
         with contained(_CHOICE) as choice:
             self._tracker.note(status, self._outbox, now_s, inputs, problems)
         if choice.has_failed:
             self._bare.add_due(problems, status, self._outbox, now_s)
-        after = self._outbox.reported, self._outbox.has_first_protections, self._outbox.end
-        if before != after:
+        if before != self._stored_state():
             self._save()
         for removed in self._deliveries.keys() - current.keys():
             if task := self._deliveries.pop(removed).task:
@@ -120,6 +121,10 @@ class Notifier:
             delivery.destination = one
             if delivery.task is None and self._outbox.waiting(one.id)[0]:
                 delivery.task = self._group.create_task(self._deliver(delivery))
+
+    def _stored_state(self) -> tuple[object, ...]:
+        box = self._outbox
+        return dict(box.reported), box.has_first_protections, box.end, box.accepted
 
     def _read_for_s(self, status: Status, now_s: float) -> float:
         """Return for how long the cluster has been readable."""

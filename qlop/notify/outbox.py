@@ -101,6 +101,8 @@ class Outbox(BaseModel):
     """The form of the keys in ``reported``."""
     ends: dict[str, datetime] = Field(default_factory=dict)
     """When the recently resolved outages have ended, by key."""
+    accepted: list[str] = Field(default_factory=list)
+    """The keys of the outages that people have accepted."""
 
     @property
     def end(self) -> int:

@@ -17,6 +17,7 @@ from qlop.notify.losses import LossWatch
 from qlop.notify.outages import Outages
 from qlop.notify.outbox import Disks, Notice, Outbox
 from qlop.notify.reboots import Reboots
+from qlop.problems.bugs import CODE as BUG
 from qlop.problems.ends import Evidence
 from qlop.problems.find import problems_of
 from qlop.problems.hold_ends import QUESTIONS
@@ -159,7 +160,10 @@ class Tracker:
         status = outages.status
         first, seen_s = self._begun.get(problem.key) or (_first_notice(problem, outages), now_s)
         if problem.since and (
-            problem.outage or problem.is_news or problem.proof is Proof.UNLOCKED
+            problem.outage
+            or problem.is_news
+            or problem.proof is Proof.UNLOCKED
+            or problem.code == BUG
         ):
             first = replace(first, since=min(first.since, problem.since))
         wait = status.waits.get(problem.key)

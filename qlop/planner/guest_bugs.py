@@ -37,7 +37,7 @@ def plan_around_errors(
 def report(errors: Mapping[GuestName, Exception]) -> None:
     """Report the errors of the real plan. The bug of a guest ends with a cycle that reports none."""
     for name, error in errors.items():
-        if not bugs.failed(Part(PartKind.GUEST, name), error):
+        if not bugs.failed(Part(PartKind.GUEST, name, Hides.PROBLEMS), error):
             raise error
 
 

@@ -15,6 +15,7 @@ from qlop.features.objects.plan import cluster_objects
 from qlop.features.restore_tests.plan import plan_copies
 from qlop.model import bugs
 from qlop.model.bugs import Hides, Part, PartKind
+from qlop.model.desired.change_policy import POWER
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import DesiredGuest, ExistingSource
 from qlop.model.guest.guest import Power
@@ -60,6 +61,7 @@ def _step(name: str) -> Part:
 def all_unplanned(inputs: PlanInput) -> Plan:
     """Return a plan without actions, records, requests or questions, for a cycle that has failed."""
     plan = Plan(revision=inputs.desired.revision, actions=(), verdicts=_from_journal(inputs))
+    plan = replace(plan, left_off=_recorded_stops(inputs))
     with bugs.contained(_step("the objects of the cluster")):
         objects = {
             subject: SubjectVerdict(subject=subject, vmid=None, verdict=_OBJECT_HOLD)
@@ -153,6 +155,17 @@ def _from_journal(inputs: PlanInput) -> dict[GuestName, SubjectVerdict]:
         name: SubjectVerdict(subject=name, vmid=vmids.get(want.replica), verdict=GUEST_HOLD)
         for name, want in inputs.desired.guests.items()
     }
+
+
+def _recorded_stops(inputs: PlanInput) -> dict[GuestName, datetime | None]:
+    """Return the guests whose shutdown by a person the journal knows. This needs no rule."""
+    stops: dict[GuestName, datetime | None] = {}
+    for vmid, watched in inputs.history.watched.items():
+        guest = inputs.observed.guests.get(vmid)
+        is_off = guest is not None and guest.power is Power.STOPPED
+        if is_off and any(change.field == POWER for change in watched.changes):
+            stops[watched.name] = None
+    return stops
 
 
 def _builder(inputs: PlanInput) -> PlanBuilder | None:

@@ -73,14 +73,15 @@ def _failing_cycles(status: Status) -> Problem:
         " cluster, sends alarms, takes dumps, and follows its running actions to their end."
     )
     remedy = (
-        "Revoke the newest order with `qlop revoke ID`, or revert the newest commit."
-        " `qlop status` shows the ids. Until then, start a crashed guest in PVE."
+        "If the bug began after an order, end that order with `qlop revoke ID`: `qlop status` shows"
+        " the ids. If it began after a commit, revert that commit. Until then, start a crashed guest"
+        " in PVE."
     )
     if status.only_watches:
         title = "A bug keeps qlop from watching the cluster."
         stopped = "qlop sends no alarm about guests."
         going_on = "Guests keep running, and PVE's own backup jobs and HA go on."
-        remedy = "Restart qlop. Until it works again, check the guests in PVE."
+        remedy = "Until qlop works again, check the guests in PVE."
     elif not status.is_read or any(map(_blinds, status.bugs)):
         going_on = (
             "Guests keep running, and PVE's own backup jobs and HA go on. qlop may miss an outage,"
@@ -104,16 +105,22 @@ def _failing_cycles(status: Status) -> Problem:
 
 
 def _failing_parts(bug: Bug) -> Problem:
-    title = "A bug has stopped a part of qlop."
+    first = bug.parts[0]
+    name = f"the plan of {first.name}" if first.kind is PartKind.GUEST else first.name
+    title = f"A bug has stopped a part of qlop: {name}."
     guests = [part for part in bug.parts if part.kind is PartKind.GUEST]
     others = [part for part in bug.parts if part not in {CYCLE, *guests}]
     effects = []
     remedy = _REPORT
     if CYCLE in bug.parts:
         effects.append("Some cycles have failed, so changes may come late.")
-    if guests:
-        effects.append(f"qlop does not start, heal or change these guests: {_names(guests)}.")
+    if held := [part for part in guests if part in bug.failing]:
+        effects.append(
+            f"qlop does not start, heal, change or back up these guests: {_names(held)}."
+        )
         remedy = f"Revert their newest edit, or revoke their newest order. {_REPORT}"
+    elif guests:
+        effects.append(f"qlop could not plan these guests, and now can again: {_names(guests)}.")
     if others:
         effects.append(f"Not checked: {_names(others)}.")
     if _blinds(bug):

@@ -145,7 +145,9 @@ def _with_acceptances(found: Sequence[Problem], status: Status) -> Sequence[Prob
     if marked is not None and not status.lacks_orders:
         return marked
     return [
-        replace(problem, is_unchecked=True) if problem.risk and not problem.outage else problem
+        replace(problem, may_be_accepted=True, is_unchecked=problem.outage is None)
+        if problem.risk
+        else problem
         for problem in marked or found
     ]
 

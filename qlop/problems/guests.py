@@ -19,7 +19,7 @@ from qlop.model.status.problem import DOWN, Delay, Doubt, Problem, Problems, Pro
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
 from qlop.model.status.waits import Unseen, backup_keys, key_of, need_in
-from qlop.model.verdict import Held, Hold, held_in
+from qlop.model.verdict import Held, Hold, held_in, is_held_by_bug
 from qlop.problems import alarm_context
 from qlop.text.duration import age_text
 
@@ -149,6 +149,9 @@ def doubts(status: Status, records: GuestRecords, now: datetime) -> Problems:
             state = f"not healthy for {age}" if has_failed else "health unknown"
             need, message = need_of(health.condition), f"{state}: {health.message}"
             yield replace(found, need=need, message=message, since=health.since)
+        elif doubt is Doubt.LEFT_OFF and guest and is_held_by_bug(held_in(guest.verdict)):
+            message = "was shut down in PVE. If it is needed, start it there."
+            yield replace(found, need=Need.INTENDED, message=message)
         else:  # Its hold or its request has the row.
             yield replace(found, message=doubt.value)
 

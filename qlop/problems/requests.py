@@ -39,7 +39,7 @@ from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
 from qlop.model.status.waits import need_in
 from qlop.model.units import format_span
-from qlop.model.verdict import Act, Hold, held_in
+from qlop.model.verdict import Act, Hold, held_in, is_held_by_bug
 from qlop.text.line import plain
 
 _AFTER_STOP = Delay.SLOW
@@ -79,6 +79,8 @@ def changes_by_hand(status: Status) -> Problems:
             held.reason in {Hold.KEEPING, Hold.IS_TEMPLATE} or (choice and choice.is_answered)
         ):
             continue  # The hold says it all.
+        if is_held_by_bug(held or None):
+            continue  # Its request may only be hidden.
         is_undoing = subject is not None and (
             isinstance(subject.verdict, Act) or need_in(status, subject) is Need.WAITS
         )

@@ -19,7 +19,7 @@ from tests.planted_bugs import planted
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
 
-PART = "NEEDS YOU: A bug has stopped a part of qlop."
+PART = "NEEDS YOU: A bug has stopped a part of qlop: "
 
 
 def starts_crashed_guest(site):
@@ -138,7 +138,7 @@ def test_message_that_can_not_be_worded_is_sent_in_a_bare_form(tmp_path, functio
         site.do("node pve3 down", wait_s=240)
 
         assert len(site.told("Node pve3 is offline.")) == 1
-        assert site.told("A bug has stopped a part of qlop.")
+        assert site.told("A bug has stopped a part of qlop: ")
 
 
 def test_probes_fail_while_a_bug_keeps_qlop_from_sending(tmp_path):

@@ -10,9 +10,10 @@ from qlop.model.guest.health import AgentCheck, Condition, Health, check_text
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders.orders import Suspend
 from qlop.model.status import trouble_text
 from qlop.model.status.node_outage import NO_STARTS_OUTSIDE
-from qlop.model.status.outage import HA_RECOVERS, Cause, Outage
+from qlop.model.status.outage import HA_RECOVERS, IF_DEAD_WITH_BUG, Cause, Outage
 from qlop.model.status.status import NodeStatus, Status, SubjectStatus
 from qlop.model.verdict import Act, Held, Hold, held_in
 
@@ -56,6 +57,8 @@ def outage_of(
         )
     if declared is not None and declared.is_in_service:
         return _with_manifest(status, outage, declared, troubled)
+    if cause is Cause.ON_OFFLINE_NODE and status.lacks_plan:
+        return _on_dead_node(outage)
     return outage
 
 
@@ -215,7 +218,7 @@ def _with_manifest(
         return outage
     held = held_in(guest.verdict)
     if held is not None and held.reason is Hold.BUG:
-        return _without_plan(outage, guest)
+        return _without_plan(status, outage, guest)
     outage = replace(outage, follows_plan=True)
     if held is None and may_reset and outage.cause is Cause.UNHEALTHY:
         outage = replace(outage, remedy=trouble_text.reset_remedy(guest.name))
@@ -232,14 +235,25 @@ def _with_manifest(
     return outage
 
 
-def _without_plan(outage: Outage, guest: SubjectStatus) -> Outage:
+def _without_plan(status: Status, outage: Outage, guest: SubjectStatus) -> Outage:
     """Return the outage of a guest that a bug keeps qlop from planning. People must act in PVE."""
-    if outage.cause is Cause.ON_OFFLINE_NODE and guest.node is not None:
-        return replace(outage, remedy=outage.remedy or trouble_text.offline_remedy(guest.node))
+    if outage.cause is Cause.ON_OFFLINE_NODE:
+        return _on_dead_node(outage)
     if outage.cause is Cause.UNHEALTHY and guest.health is not None:
         return _with_health(replace(outage, remedy=_LOOK_INSIDE), guest.health)
-    detail = f"{outage.detail} A bug in qlop keeps it from starting the guest.".strip()
+    why = "Because of a bug, qlop does not start the guest."
+    for order in status.orders:
+        nodes = (guest.node or "",)
+        if isinstance(order, Suspend) and order.scope.covers(guest.name, guest.service, nodes):
+            why = f"{order.by} has suspended the guest, so ask before you start it."
+    detail = f"{outage.detail} {why}".strip()
     return replace(outage, detail=detail, remedy=outage.remedy or "Start the guest in PVE.")
+
+
+def _on_dead_node(outage: Outage) -> Outage:
+    if outage.remedy == HA_RECOVERS:
+        return outage
+    return replace(outage, remedy=f"Bring node {outage.node} back. {IF_DEAD_WITH_BUG}")
 
 
 def seems_hung(status: Status, guest: SubjectStatus, troubled: TroubledGuest | None) -> bool:

@@ -9,7 +9,7 @@ from qlop.model.ids import NodeName
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.node import LOST_LINK, OUTSIDE_CLUSTER
 from qlop.model.orders.orders import Accept
-from qlop.model.status.outage import Cause, Outage, if_dead
+from qlop.model.status.outage import IF_DEAD_WITH_BUG, Cause, Outage, if_dead
 from qlop.model.status.status import NodeStatus, Status
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.times.local_time import utc_text
@@ -89,7 +89,8 @@ def offline_outage(node: NodeStatus, status: Status) -> Outage:
     if any(
         guest.node == name and not (guest.orphan or guest.is_kept) for guest in status.subjects
     ):
-        return replace(outage, remedy=Remedy(outage.remedy, if_dead(name)))
+        next_step = f" {IF_DEAD_WITH_BUG}" if status.lacks_plan else if_dead(name)
+        return replace(outage, remedy=Remedy(outage.remedy, next_step))
     return outage
 
 

@@ -97,6 +97,12 @@ def if_dead(node: NodeName) -> Remedy:
     return Remedy(" If it is dead, ", restore_command(node), " starts its guests on other nodes.")
 
 
+IF_DEAD_WITH_BUG = (
+    "If it is dead, qlop can restore its guests only after the bug in qlop has ended. For the"
+    " steps in PVE, see docs/emergencies/bug-in-qlop.md."
+)
+
+
 def offline_remedy(node: NodeName) -> Remedy:
     """Return what a person can do for the guests of an offline node."""
     return Remedy(f"Bring node {node} back.", if_dead(node))

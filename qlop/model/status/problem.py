@@ -170,6 +170,8 @@ class Problem:
     """It tells of something that has happened, so it is sent although nobody is needed."""
     is_unchecked: bool = False
     """A bug keeps qlop from judging it. It is neither sent nor resolved."""
+    may_be_accepted: bool = False
+    """A bug hides whether a person has accepted it."""
     told_by: tuple[str, ...] = ()
     """The keys of outages. If one of them was sent, it has told this news already."""
 
