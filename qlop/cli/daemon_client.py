@@ -11,9 +11,11 @@ from typing import Final
 from urllib.parse import quote
 
 from qlop.cli import terminal
+from qlop.model.bugs import CYCLE
 from qlop.text import line
 from qlop.text.json_value import Plain
 from qlop.text.line import Line
+from qlop.text.stops_all import STOPS_ALL
 from qlop.web import local_socket
 
 TIMEOUT_S = 10.0
@@ -60,6 +62,26 @@ def has_value(reply: DaemonReply | Refusal | None, key: str) -> bool:
     """Return whether the document of a reply has a key that is neither false nor empty."""
     document = reply.document if isinstance(reply, DaemonReply) else None
     return isinstance(document, dict) and bool(document.get(key))
+
+
+def is_stopped_by_bug(reply: DaemonReply | Refusal | None) -> bool:
+    """Return whether a reply says that the cycles of the daemon fail."""
+    match reply:
+        case DaemonReply(document={"not_checked": list() as names}):
+            return CYCLE.name in names
+        case Refusal(message=message):
+            return message.startswith(STOPS_ALL)
+        case _:
+            return False
+
+
+def require_plan(reply: DaemonReply | Refusal | None) -> None:
+    """Raise ``CommandError`` if a bug keeps a status from saying what waits."""
+    if is_stopped_by_bug(reply):
+        raise terminal.CommandError(
+            f"{STOPS_ALL}, so qlop does not know what waits. No order was given.",
+            "`qlop status` says what to do.",
+        )
 
 
 def send(

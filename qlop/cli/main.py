@@ -134,7 +134,9 @@ def _run(command: Collection[str], arguments: Sequence[str]) -> object:
     guest_bugs = GuestBugs()
     try:
         with bugs.handled_by(guest_bugs):
-            code = application(command)(args=[*arguments], prog_name="qlop", standalone_mode=False)
+            # A call of the application itself would replace ``sys.excepthook``.
+            run = typer.main.get_command(application(command))
+            code = run(args=[*arguments], prog_name="qlop", standalone_mode=False)
     finally:
         if guest_bugs.errors:
             terminal.show_error(f"Not planned: {first_names([*guest_bugs.errors], 3)}.")
@@ -195,5 +197,6 @@ def report_bug(
     """Report an unexpected error without its traceback."""
     terminal.show_error(
         f"this is a bug in qlop: {kind.__name__}: {error}",
-        f"run it again with {DEBUG} and report what it prints",
+        f"run it again with {DEBUG} and report what it prints\n`qlop doctor` prints a bug report."
+        " If the bug began after an order, `qlop revoke` lists the orders.",
     )

@@ -46,6 +46,7 @@ from qlop.system import paths
 from qlop.telemetry.clock import SystemIds
 from qlop.text.json_value import Plain, documents_in
 from qlop.text.line import Line, Span, Tone, line
+from qlop.text.stops_all import STOPS_ALL
 from qlop.web import local_socket
 
 Confirm = Annotated[str | None, typer.Option("--confirm", hidden=True)]
@@ -184,6 +185,15 @@ def listed_orders(given: OrderOptions) -> Sequence[Order]:
         return bug_query.orders_in_force(book.records(), datetime.now(UTC))
 
 
+def finished_orders(given: OrderOptions) -> list[str]:
+    """Return the ids of the orders that have no work left. Only a daemon knows them."""
+    match daemon_client.ask(options.socket_of(given.config, given.overrides), "orders"):
+        case DaemonReply(document={"finished": list() as ids}):
+            return [*map(str, ids)]
+        case _:
+            return []
+
+
 def give(orders: Iterable[Order], given: OrderOptions, *, as_json: bool) -> int:
     """Give orders, print them, and return the exit code.
 
@@ -206,7 +216,7 @@ def request(route: str, form: Mapping[str, str], given: OrderOptions) -> tuple[O
         return None
     if isinstance(answer, Refusal):
         raise terminal.CommandError(answer.message)
-    return _orders_in(answer, daemon)
+    return _stored_orders(answer, daemon)
 
 
 def show(recorded: Sequence[Order], given: OrderOptions, *, as_json: bool) -> int:
@@ -257,7 +267,7 @@ def deliver(orders: Iterable[Order], given: OrderOptions) -> tuple[Order, ...]:
         daemon, {"orders": [order_json.encode(order) for order in orders]}, "orders"
     )
     if answer is not None:
-        return _orders_in(answer, daemon)
+        return _stored_orders(answer, daemon)
     if options.path_of("standby.peer", given.config, given.overrides):
         message = "No daemon answers here. Give the order on the machine of the active daemon."
         raise PortError(ErrorKind.DENIED, message)
@@ -271,6 +281,19 @@ def deliver(orders: Iterable[Order], given: OrderOptions) -> tuple[Order, ...]:
     syslog = options.path_of("log.audit_socket", given.config, given.overrides)
     Trail(syslog or paths.SYSLOG).write_orders(signed)
     return signed
+
+
+def _stored_orders(answer: DaemonReply | Refusal, daemon: Path) -> tuple[Order, ...]:
+    """Return the orders that a daemon has stored, and say if a bug keeps it from their work."""
+    orders = _orders_in(answer, daemon)
+    revoke = "; ".join(
+        f"qlop revoke {order.id}" for order in orders if not isinstance(order, Revoke)
+    )
+    if revoke and daemon_client.has_value(answer, "cycles_fail"):
+        terminal.show_note(
+            f"{STOPS_ALL}. The order waits until the bug ends. To end the order: `{revoke}`."
+        )
+    return orders
 
 
 def _orders_in(answer: DaemonReply | Refusal, daemon: Path) -> tuple[Order, ...]:
@@ -346,6 +369,12 @@ class State:
             return False
         is_seen = self.at is not None and order.at + NOTICED_WITHIN < self.at
         return is_seen and order.id not in self.orders
+
+
+def require_plan(given: OrderOptions) -> None:
+    """Raise ``CommandError`` if a bug keeps the daemon from saying what waits."""
+    daemon = options.socket_of(given.config, given.overrides)
+    daemon_client.require_plan(daemon_client.ask(daemon, "status"))
 
 
 def state_if_possible(given: OrderOptions) -> State:

@@ -4,6 +4,7 @@ The terminal shows all times in this zone, and ``arguments`` reads them in it. T
 up only if a command has a time, because this may need the manifests.
 """
 
+import contextlib
 import functools
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -18,8 +19,15 @@ class SiteZone:
         self._look_up: Callable[[], str | None] = lambda: None
 
     def look_up_with(self, look_up: Callable[[], str | None]) -> None:
-        """Call ``look_up`` once, when the zone is needed."""
-        self._look_up = functools.cache(look_up)
+        """Call ``look_up`` once, when the zone is needed. If it fails, the zone is unknown."""
+
+        @functools.cache
+        def zone_if_possible() -> str | None:
+            with contextlib.suppress(Exception):  # The commands that help with a bug must work.
+                return look_up()
+            return None
+
+        self._look_up = zone_if_possible
 
     def use(self, zone: str | None) -> None:
         """Use a zone that is known already."""

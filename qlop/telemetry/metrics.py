@@ -43,9 +43,12 @@ NEED_PLAN = frozenset(
         "guests_ready", "guests_drifted", "guests_held", "guests_warned", "guest_ready",
         "guest_held", "hold_needs_person", "tombstone_end_timestamp_seconds", "objects",
         "guests_backup", "backup_keys_missing", "backup_oldest_timestamp_seconds",
+        "guest_backup_state", "guest_backup_timestamp_seconds", "guest_survive_state",
+        "guest_copy_timestamp_seconds", "guest_max_data_loss_seconds",
+        "software_held", "access_paths",
     }
 )  # fmt: skip
-"""The gauges without a series while a bug prevents the plan. They would look good, or alert for each guest."""
+"""While a bug prevents the plan, these gauges show the last one, so that their alerts go on."""
 
 _ALL_GAUGES = Part(PartKind.GAUGE, "the metrics of the status")
 
@@ -90,6 +93,7 @@ class Metrics:
         self._registry = CollectorRegistry()
         self._families: list[Family] = []
         self._status = BEFORE_FIRST_CYCLE
+        self._last_with_plan = BEFORE_FIRST_CYCLE
         self._cycles()
         self._actions()
         self._api(endpoints)
@@ -214,6 +218,8 @@ class Metrics:
         ``queued`` is the number of planned actions that have not started.
         """
         self._status = status
+        if not status.lacks_plan:
+            self._last_with_plan = status
         self._queued.set(queued)
         self._journal.set(bool(journal_error))
 
@@ -224,10 +230,15 @@ class Metrics:
 
     def _render_gauges(self, now: datetime | None) -> bytes:
         status = self._status if now is None else unknown_where_unproven(self._status, now)
-        gauges = self._gauges
-        if status.lacks_plan:
-            gauges = [known for known in gauges if known.name not in NEED_PLAN]
-        return gauge.render(gauges, status)
+        if not status.lacks_plan:
+            return gauge.render(self._gauges, status)
+        current = [known for known in self._gauges if known.name not in NEED_PLAN]
+        text = gauge.render(current, status)
+        if self._last_with_plan is BEFORE_FIRST_CYCLE:
+            return text
+        kept = [known for known in self._gauges if known.name in NEED_PLAN]
+        last = unknown_where_unproven(self._last_with_plan, now or status.at)
+        return text + gauge.render(kept, last)
 
     def families(self) -> tuple[Family, ...]:
         """Return the descriptions of all metrics."""

@@ -10,6 +10,7 @@ from qlop.render import explain, history
 from qlop.render.explanation import Explanation, explanations_of, selection_for
 from qlop.text import line, subject_names
 from qlop.text.route import Answer, NoAnswerError
+from qlop.text.stops_all import STOPS_ALL
 from qlop.web import bug_query
 
 
@@ -18,9 +19,7 @@ def no_plan(view: View) -> NoAnswerError:
     if view.status is not None and view.status.only_watches:
         return NoAnswerError(404, f"There is no plan. {ONLY_WATCHES}.\n")
     if bug_query.cycles_fail(view):
-        return NoAnswerError(
-            503, f"{bug_query.STOPS_ALL}, so there is no plan", remedy="run `qlop status`"
-        )
+        return NoAnswerError(503, f"{STOPS_ALL}, so there is no plan", remedy="run `qlop status`")
     return NoAnswerError(503, "no plan yet")
 
 

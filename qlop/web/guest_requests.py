@@ -20,7 +20,7 @@ from qlop.ports import PortError
 from qlop.telemetry.clock import SystemIds
 from qlop.text.line import printable
 from qlop.text.route import NoAnswerError
-from qlop.web import health, journal_threads, page, page_orders, queries
+from qlop.web import bug_query, health, journal_threads, page, page_orders, queries
 from qlop.web.authorization import Caller, Right
 from qlop.web.bodies import document_answer, orders_answer
 from qlop.web.page_orders import Form
@@ -63,7 +63,8 @@ class GuestRequests:
                 raise web.HTTPConflict(text=view.local(printable(text))) from None
             except (ValueError, OverflowError, PortError) as error:
                 raise web.HTTPConflict(text=printable(str(error))) from None
-        return document_answer(request, *orders_answer(orders))
+        cycles_fail = bug_query.cycles_fail(view)
+        return document_answer(request, *orders_answer(orders, cycles_fail=cycles_fail))
 
     async def _progress(self, request: web.Request) -> web.Response:
         await self._operator(request)

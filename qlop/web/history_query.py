@@ -73,7 +73,8 @@ def changes(
     orders = []
     if bug_query.cycles_fail(view):
         newest = bug_query.newest_orders(view.orders, view.now)
-        orders = bug_query.order_lines(newest, is_whole=is_whole)
+        finished = bug_query.finished_ids(newest, view)
+        orders = bug_query.order_lines(newest, finished, is_whole=is_whole)
     parts = ShownParts("the history")
     found = parts.make("changes", lambda: _changes(view, typed, since, is_whole=is_whole), None)
     if found is None:

@@ -20,7 +20,7 @@ from qlop.render.foresight import foresight_document
 from qlop.sources import transfer
 from qlop.text.json_value import json_value
 from qlop.text.route import Handler, NoAnswerError, Routes
-from qlop.web import authorization, health, journal_threads, page
+from qlop.web import authorization, bug_query, health, journal_threads, page
 from qlop.web.authorization import Caller
 from qlop.web.bodies import document_answer, orders_answer, sent_json, text_answer
 
@@ -85,7 +85,8 @@ class Operations:
             await self.control.give(orders)
         except PortError as error:
             return text_answer(f"The orders could not be written: {error}\n", 503)
-        return document_answer(request, *orders_answer(orders))
+        cycles_fail = bug_query.cycles_fail(self.control.view())
+        return document_answer(request, *orders_answer(orders, cycles_fail=cycles_fail))
 
     async def _foresight(self, request: web.Request) -> web.Response:
         """Say what will wait for people with the orders in the request. Store none of them."""

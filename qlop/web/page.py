@@ -34,6 +34,7 @@ from qlop.render.status.situation import Fields, Situation, situation_of
 from qlop.text import line
 from qlop.text.json_value import Plain, json_value
 from qlop.text.labelled import labelled
+from qlop.text.stops_all import STOPS_ALL
 from qlop.version import full_version
 from qlop.web import bug_query, health, history_query, journal_threads, page_orders
 from qlop.web.authorization import Caller, Refusal, Right
@@ -386,7 +387,7 @@ def _plan(view: View, situation: Situation, _: Mapping[str, str]) -> Fields:
 
 def _plan_lines(view: View) -> list[line.Line]:
     if bug_query.cycles_fail(view):
-        return [line.line(line.Span(f"{bug_query.STOPS_ALL}.", line.Tone.BAD))]
+        return [line.line(line.Span(f"{STOPS_ALL}.", line.Tone.BAD))]
     return labelled(plan.plan_lines(view.plan), view.labels) if view.plan is not None else []
 
 

@@ -43,6 +43,7 @@ from qlop.render.page.approvals import tonight
 from qlop.render.plan import asked_about
 from qlop.telemetry.clock import SystemIds
 from qlop.text.json_value import iso_text
+from qlop.text.stops_all import STOPS_ALL_ADVICE
 
 REASON_LENGTH_MAX = 200
 SUSPENDED_FOR_MAX = timedelta(days=3)
@@ -174,6 +175,8 @@ def _request(form: Form, status: Status) -> Planned:
     for planned in status.awaiting_approval:
         if approval_key(planned.action) == form.get("target"):
             return planned
+    if status.lacks_plan:
+        raise ValueError(STOPS_ALL_ADVICE)
     raise ValueError("This change no longer waits for approval, or it is different now.")
 
 

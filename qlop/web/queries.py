@@ -71,12 +71,13 @@ def _read_orders(view: View) -> Sequence[Order]:
 
 
 def _orders(view: View) -> Answer:
-    return orders_answer(
-        bug_query.orders_in_force(_read_orders(view), view.now), book=view.order_book()
-    )
+    orders = bug_query.orders_in_force(_read_orders(view), view.now)
+    finished = bug_query.finished_ids(orders, view)
+    return orders_answer(orders, book=view.order_book(), finished=[*finished])
 
 
 def _order(view: View, wanted: str) -> Answer:
+    bug_query.require_plan(view)
     progress = progress_of(view, wanted)
     return json_value(progress), [line.line(progress.message)]
 
@@ -101,6 +102,7 @@ def progress_of(view: View, wanted: str) -> order_progress.OrderProgress:
 
 
 def _progress(view: View) -> Answer:
+    bug_query.require_plan(view)
     if view.inputs is None or view.status is None:
         raise NoAnswerError(503, "no plan yet")
     found = site_progress.progress(view.inputs, view.status, view.dumps)

@@ -11,6 +11,7 @@ from qlop.render.status.situation import situation_of
 from qlop.text import line
 from qlop.text.json_value import Plain
 from qlop.text.route import LateAnswer, NoAnswerError
+from qlop.text.stops_all import STOPS_ALL
 from qlop.text.wrap import wrapped
 from qlop.web import bug_query, health
 
@@ -19,11 +20,10 @@ def briefing(view: View, since: str | None = None, *, is_whole: bool = False) ->
     """Return what is down, what needs a person, what waits, and what qlop has done."""
     has_failed_cycle = bug_query.cycles_fail(view)
     orders = bug_query.newest_orders(view.orders, view.now) if has_failed_cycle else None
+    finished = bug_query.finished_ids(orders, view)
     if view.status is None and has_failed_cycle:
-        listed = line.plain(bug_query.order_lines(orders, is_whole=is_whole))
-        raise NoAnswerError(
-            503, f"{bug_query.STOPS_ALL}. For a report, run `qlop doctor`.\n{listed}"
-        )
+        listed = line.plain(bug_query.order_lines(orders, finished, is_whole=is_whole))
+        raise NoAnswerError(503, f"{STOPS_ALL}. For a report, run `qlop doctor`.\n{listed}")
     if view.status is None:
         raise NoAnswerError(503)
     now, stale_after = view.now, health.stale_after(view)
@@ -37,7 +37,7 @@ def briefing(view: View, since: str | None = None, *, is_whole: bool = False) ->
         "the text", lambda: status.situation_lines(situation, parts, is_whole=is_whole)
     )
     lines += situation.parts.lines(
-        "the orders", lambda: wrapped(bug_query.order_lines(orders, is_whole=is_whole))
+        "the orders", lambda: wrapped(bug_query.order_lines(orders, finished, is_whole=is_whole))
     )
 
     def document() -> Plain:

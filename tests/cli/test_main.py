@@ -157,7 +157,15 @@ def test_bug_is_one_line_that_asks_for_a_report(capsys: pytest.CaptureFixture[st
 
     assert capsys.readouterr().err == (
         "error: this is a bug in qlop: KeyError: 'x'\n  run it again with --debug and report what it prints\n"
+        "  `qlop doctor` prints a bug report. If the bug began after an order, `qlop revoke` lists the orders.\n"
     )
+
+
+def test_command_line_keeps_the_report_of_bugs(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sys.excepthook", main.report_bug)
+
+    assert main.outcome(["schema", "--help"]) == 0
+    assert main.sys.excepthook is main.report_bug
 
 
 def test_accidents_are_listed_without_a_running_simulator(

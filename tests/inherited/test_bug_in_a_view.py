@@ -1,12 +1,14 @@
 """A bug in a gauge, in the page or in the status hides only its part, and commands help with it."""
 
 import json
+import re
 
 import pytest
 
-from qlop.cli import main, options
+from qlop.cli import daemon_client, main, options
 from qlop.cli.doctor import machine
-from qlop.controller import order_watch
+from qlop.controller import features, order_watch
+from qlop.features.templates.plan import plan_templates
 from qlop.model.orders import active_orders
 from qlop.planner import planner
 from qlop.render import status_tables
@@ -20,6 +22,7 @@ from tests.planted_bugs import planted
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
 
 SECRET = "planted-secret"
+BACKUP_STATUS = features.CycleFeatures._backup_status  # noqa: SLF001
 
 
 def get(site, path, expected=200):
@@ -38,8 +41,10 @@ def typed(site, line, *, fails=False):
 
 def bare_revoke(capsys):
     capsys.readouterr()
-    assert main.outcome(["revoke"]) != options.CONVERGED
-    return capsys.readouterr().out
+    assert main.outcome(["revoke"]) == options.USAGE
+    shown = capsys.readouterr()
+    assert shown.err.startswith("error: Nothing was ended")
+    return shown.out
 
 
 def suspend(site, name):
@@ -111,7 +116,8 @@ def test_views_say_that_there_is_no_plan(tmp_path):
             assert page["site"]["not_shown"] == []
         metrics = get(site, "/metrics")
         assert "qlop_stalled 1.0" in metrics
-        assert "qlop_guest_ready" not in metrics
+        assert "qlop_fuses_blown 0.0" in metrics
+        assert "qlop_backups_checked 0.0" in metrics
         assert "qlop_guest_down{" in metrics
         assert "the plan (cycle)" in typed(site, "qlop doctor", fails=True)
 
@@ -119,6 +125,79 @@ def test_views_say_that_there_is_no_plan(tmp_path):
         site.start_daemon()
         site.wait(60)
         assert "Orders in force" in typed(site, "qlop status", fails=True)
+
+
+def test_commands_work_if_the_time_zone_can_not_be_found(tmp_path, capsys):
+    with adopted(tmp_path, "wiki") as site:
+        order = suspend(site, "wiki")
+        with planted(daemon_client.ask, when=lambda *path, **_: "time-zone" in path) as bug:
+            assert order in typed(site, "qlop status")
+            assert "suspend wiki" in typed(site, "qlop history")
+            assert order in bare_revoke(capsys)
+            assert "Ended: suspend" in typed(site, f"qlop revoke {order}")
+        assert bug.strikes
+
+
+@pytest.mark.parametrize("function", [plan_templates.plan_templates, order_watch.with_true_ends])
+def test_commands_say_that_their_orders_wait_for_the_end_of_a_bug(tmp_path, function):
+    with adopted(tmp_path, "erp-app") as site, planted(function):
+        site.wait(60)
+        for command in ("drain pve2 --yes", "restart erp-app --wait", "rebalance --wait"):
+            began = site.now()
+            shown = typed(site, f"qlop {command}", fails="restart" not in command)
+
+            assert "A bug in qlop stops all changes" in shown
+            assert "waits until the bug ends" in shown
+            assert f"qlop revoke {site.view().orders()[-1].id}" in shown
+            assert (site.now() - began).total_seconds() < 120
+
+        assert "waits until the bug ends" in typed(site, "qlop restart erp-app --no-wait")
+        for command in ("approve erp-app", "restart --waiting --yes"):
+            assert "A bug in qlop stops all changes" in typed(site, f"qlop {command}", fails=True)
+
+
+def test_maintenance_stops_while_something_is_not_checked(tmp_path):
+    def is_daemon(cycle_features, *_):
+        return cycle_features.risks is not None
+
+    with adopted(tmp_path, "erp-app") as site, planted(BACKUP_STATUS, when=is_daemon):
+        site.wait(60)
+
+        shown = typed(site, "qlop maintain pve2 --yes --no-spare", fails=True)
+
+        assert "Not checked because of a bug: the declared backups." in shown
+        assert site.guest("erp-app").node == "pve2"
+
+
+@pytest.mark.parametrize("function", [planner.plan, BACKUP_STATUS])
+def test_backups_are_not_checked_instead_of_undeclared(tmp_path, function):
+    with adopted(tmp_path, "unifi", privileges=["BACKUP_JOBS"]) as site:
+        site.add("unifi", "backup: {schedule: '01:30', storage: nas}")
+        with planted(function):
+            suspend(site, "unifi")
+            site.wait(60)
+            shown = typed(site, "qlop backups")
+
+            assert "No manifest declares backups" not in shown
+            assert "Not checked because of a bug" in shown
+            assert "qlop_backups_checked 0.0" in get(site, "/metrics")
+            if function is planner.plan:
+                assert "A bug in qlop" in typed(site, "qlop patching", fails=True)
+
+
+def test_orders_have_their_time_and_finished_ones_come_last(tmp_path, capsys):
+    with adopted(tmp_path, "erp-app", "wiki") as site:
+        order = suspend(site, "erp-app")
+        site.type("qlop restart wiki --wait")
+        site.wait(60)
+        with planted(planner.plan):
+            suspend(site, "wiki")
+            site.wait(60)
+
+            for shown in (typed(site, "qlop status"), " ".join(bare_revoke(capsys).split())):
+                listed = shown.split("Orders in force")[1]
+                assert re.search(rf"{order} \S+ \d\d:\d\d", listed)
+                assert listed.index(order) < listed.index("done: restart wiki")
 
 
 def test_doctor_prints_a_bug_report_without_secrets(tmp_path):

@@ -7,10 +7,13 @@ from qlop.model import bugs
 from qlop.render.page import overview, services, uptime
 from qlop.render.status import situation
 from qlop.telemetry.bug_log import BugLog
+from qlop.web.authorization import Right
+from qlop.web.tokens import line_of
 from tests import builders as b
 from tests.page import clinic
 from tests.page.browser import visiting
 from tests.page.fixed_daemon import serving
+from tests.page.test_parts import monday
 from tests.planted_bugs import planted
 from tests.web.views import Obedient
 
@@ -45,3 +48,16 @@ def test_bug_hides_only_its_part(browser, path, function, hidden, shown):
             )
         if shown:
             expect(page.get_by_role("region", name=shown, exact=True)).to_be_visible()
+
+
+def test_page_has_its_order_buttons_after_a_bug_in_the_headline(browser, tmp_path):
+    (tmp_path / "ani").write_text(line_of("act", Right.OPERATE))
+    with (
+        bugs.handled_by(BugLog(lambda: b.NOW, lambda _: None)),
+        planted(overview.headline),
+        serving(Obedient(seen=monday()), tmp_path) as url,
+        visiting(browser, url) as visit,
+    ):
+        visit.sign_in("act")
+        expect(visit.page.get_by_role("region", name="Needs you")).to_contain_text("Approve now")
+        expect(visit.page.locator(".summary")).to_contain_text("Not checked:")

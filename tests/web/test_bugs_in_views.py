@@ -1,13 +1,16 @@
 """A bug in one part of an answer leaves the other parts, and no green word."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
 from qlop.model import bugs
 from qlop.model.bugs import Part, PartKind
 from qlop.model.orders import active_orders
+from qlop.render.page import overview
 from qlop.render.status.briefing import present, safe
+from qlop.render.status.situation import situation_of
 from qlop.telemetry.bug_log import BugLog
 from qlop.telemetry.metrics import NEED_PLAN, Metrics
 from qlop.text import gauge, line
@@ -15,6 +18,7 @@ from qlop.text.route import NoAnswerError
 from qlop.web import bug_query, history_query, journal_threads, status_query
 from qlop.wiring import features
 from tests.page.fixed_daemon import QUIET
+from tests.page.test_parts import monday
 from tests.planted_bugs import PlantedBugError, planted
 from tests.render import worlds
 from tests.web.views import VIEW
@@ -41,7 +45,7 @@ def test_gauge_that_fails_halfway_has_no_series(log):
     assert "qlop_good 1.0" in text
 
 
-def test_gauges_that_need_a_plan_exist_and_are_left_out_without_one():
+def test_gauges_that_need_a_plan_exist_and_are_left_out_before_the_first_one():
     metrics = Metrics(version="1", gauges=features.GAUGES)
     metrics.publish(replace(QUIET, lacks_plan_since=QUIET.at), queued=0)
 
@@ -50,6 +54,27 @@ def test_gauges_that_need_a_plan_exist_and_are_left_out_without_one():
     assert {f"qlop_{name}" for name in NEED_PLAN} <= {known.name for known in metrics.families()}
     assert [name for name in NEED_PLAN if f"qlop_{name} " in text] == []
     assert "qlop_guests_wanted 1.0" in text
+
+
+def test_gauges_keep_the_last_plan_but_no_outdated_green_word():
+    metrics = Metrics(version="1", gauges=features.GAUGES)
+    planned = monday().status
+    metrics.publish(planned, queued=0)
+    before = metrics.render(planned.at).decode().splitlines()
+    later = planned.at + timedelta(hours=1)
+    metrics.publish(replace(QUIET, at=later, lacks_plan_since=later), queued=0)
+
+    after = metrics.render(later).decode().splitlines()
+
+    assert "qlop_approvals_wanted 1.0" in after
+    assert "qlop_guests_ready 0.0" not in before
+    assert "qlop_guests_ready 0.0" in after
+
+
+def test_headline_after_a_bug_has_all_keys():
+    situation = situation_of(QUIET, now=QUIET.at, is_old=False)
+
+    assert overview.unknown_headline(situation).keys() == overview.headline(situation).keys()
 
 
 @pytest.mark.parametrize(

@@ -66,14 +66,30 @@ def headline(situation: Situation) -> Fields:
 
 def unknown_headline(situation: Situation) -> Fields:
     """Return what the page needs after a bug in ``headline``. It then shows no state as current."""
+    status = situation.status
+    no_rows: Fields = {"rows": [], "total": 0}
+    night = situation.parts.make("headline", lambda: tonight(situation.now, status.zone), None)
     return {
         "now": situation.now,
-        "zone": situation.status.zone,
+        "zone": status.zone,
+        "tonight": night or (situation.now, situation.now),
+        "observed_at": status.observed_at,
         "is_current": False,
         "revision": "",
-        "only_watches": situation.status.only_watches,
+        "commit": None,
+        "has_manifests": status.revision is not None,
+        "refused": None,
+        "cluster_cause": None,
+        "guests_unknown": no_rows,
+        "guests_left_off": no_rows,
+        "only_watches": status.only_watches,
         "foreign_orders": [],
+        "nodes_down": 0,
         "nodes_absent": [],
+        "services_down": 0,
+        "storages_down": 0,
+        "networks_down": 0,
+        "guests_down": 0,
     }
 
 

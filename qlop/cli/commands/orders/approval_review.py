@@ -62,6 +62,7 @@ def read(given: OrderOptions) -> Review:
     """Return what waits with the newest manifests."""
     socket = options.socket_of(given.config, given.overrides)
     answer = daemon_client.ask(socket, "status")
+    daemon_client.require_plan(answer)
     if not isinstance(answer, DaemonReply):
         state = order_options.state_of_cluster(given)
         return Review(before=state, state=state)

@@ -321,6 +321,7 @@ def acknowledge(
     as_json: options.Json = False,
 ) -> int:
     """Allow exactly the changes that a fuse has held."""
+    order_options.require_plan(given)
     fuses = order_options.read_state(given).fuses
     fuse = next((fuse for fuse in fuses if fuse.fingerprint == fingerprint), None)
     if fuse is None:

@@ -54,6 +54,11 @@ def revoke(
     """
     if name is None and not (everything or as_json):
         _show_orders(given)
+        terminal.show_error(
+            "Nothing was ended, because no order was named.",
+            "Run `qlop revoke ID` or `qlop revoke NAME`.",
+        )
+        return options.USAGE
     if everything == (name is not None) or (everything and stay):
         raise typer.BadParameter("give either NAME or --all: `qlop status --all` lists the orders")
     active = order_options.listed_orders(given)
@@ -87,7 +92,8 @@ def _show_orders(given: OrderOptions) -> None:
 
     with contextlib.suppress(PortError):  # The missing name is the error of this command.
         orders = bug_query.newest_first(order_options.listed_orders(given))
-        terminal.show(bug_query.order_lines(orders, is_whole=True))
+        finished = order_options.finished_orders(given)
+        terminal.show(bug_query.order_lines(orders, finished, is_whole=True))
 
 
 def _only_freezes(active: Sequence[Order], given: OrderOptions) -> Sequence[Order]:

@@ -79,12 +79,20 @@ def backup_lines(status: Status, *, now: datetime) -> list[Line]:
         found.jobs for found in status.backups if found.is_needed
     )
     is_declared = any(backup.state is not BackupState.UNDECLARED for backup in status.backups)
-    if not (is_saved or is_declared or status.only_watches):
+    if is_hidden_by_bug(status):
+        notes.append(line(Span("Not checked because of a bug: the declared backups.", Tone.WARN)))
+    elif not (is_saved or is_declared or status.only_watches):
         notes.append(line(NONE_DECLARED))
     return [
         *table([backup_row(found, now + status.cluster_ahead) for found in backups]),
         *notes,
     ]
+
+
+def is_hidden_by_bug(status: Status) -> bool:
+    """Return whether the status lacks the declared backups, so that an empty list says nothing."""
+    has_failed = any(part.name == "the declared backups" for part in status.hiding_parts)
+    return status.lacks_plan or has_failed
 
 
 def _known_backup(guest: GuestRecord) -> BackupStatus:

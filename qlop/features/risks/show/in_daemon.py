@@ -8,6 +8,7 @@ from typing import Final
 
 from typing_extensions import override
 
+from qlop.features.backups.show.backups import is_hidden_by_bug
 from qlop.model.features.backups import BackupState
 from qlop.model.features.protections.backup_causes import backup_causes
 from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
@@ -165,7 +166,7 @@ GAUGES = (
     single(
         "backups_checked",
         "1 while qlop has checked the backups of all guests.",
-        is_complete,
+        lambda status: is_complete(status) and not is_hidden_by_bug(status),
         after="guests_backup",
     ),
 )

@@ -9,6 +9,7 @@ from qlop.model.subject import SubjectKind
 from qlop.model.verdict import held_in
 from qlop.text.gauge import Series, StatusGauge
 from qlop.text.route import Answer, NoAnswerError, Routes
+from qlop.text.stops_all import STOPS_ALL_ADVICE
 
 _KINDS = {
     SubjectKind.PROVISION.value,
@@ -40,6 +41,8 @@ def last_round(view: View) -> Answer:
     """Answer ``qlop patching``."""
     if view.status is None:
         raise NoAnswerError(503)
+    if view.status.lacks_plan:
+        raise NoAnswerError(503, STOPS_ALL_ADVICE)
     last = view.status.patching or PatchRound()
     return patching.document(last), patching.table_lines(last, labels_of(view.status))
 

@@ -11,7 +11,7 @@ import typer
 
 from qlop.cli import options, order_options, terminal
 from qlop.cli.commands.features.drain.progress import Consent, follow
-from qlop.cli.daemon_poll import DaemonPoll
+from qlop.cli.daemon_poll import DaemonPoll, order_stays
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
@@ -117,7 +117,7 @@ def drain(
         )
     if no_wait:
         return order_options.give([order], given, as_json=as_json)
-    poll = DaemonPoll.of(given.config, given.overrides)
+    poll = DaemonPoll.of(given.config, given.overrides, afterwards=order_stays(order.id))
     order_options.deliver([order], given)
     consent = Consent(given=given, may_ask=not (yes or as_json), order=order)
     last = follow(order.node, consent, poll, is_quiet=as_json)

@@ -26,6 +26,7 @@ from qlop.model.orders.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.ports import ErrorKind, PortError
 from qlop.remote.node_shell import NodeShell
+from qlop.render.shown_parts import not_checked_text
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.wiring import cluster_access
 
@@ -206,12 +207,19 @@ class _Site:
     async def ceph(self, node: NodeName, asked: Sequence[NodeName]) -> CephState | None:
         return await drain.ceph_of(node, asked, self.given)
 
-    def view(self) -> DaemonView:
+    def _checked_status(self) -> DaemonStatus:
+        """Return the status. No node may be rebooted while a bug can hide an obstacle."""
         status = daemon_status(self.poll)
+        if status.not_checked:
+            raise CommandError(f"{not_checked_text(status.not_checked)} Run `qlop doctor`.")
+        return status
+
+    def view(self) -> DaemonView:
+        status = self._checked_status()
         # The run must not overlook a working guest only because a new daemon has not checked it.
         while self.poll.is_settling and _lacks_health(status):
             self.poll.pause()
-            status = daemon_status(self.poll)
+            status = self._checked_status()
         return DaemonView(
             orders=frozenset(order.id for order in status.orders),
             drains=status.drains,
@@ -229,7 +237,7 @@ class _Site:
         if not orders:
             return
         if self.poll.has_daemon():
-            self.poll.ask("status")  # The daemon may restart just now.
+            self._checked_status()  # The daemon may restart just now.
         order_options.deliver(orders, self.given)
 
     async def run_on(self, node: NodeName, command: str) -> str:

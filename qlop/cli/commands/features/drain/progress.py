@@ -56,6 +56,7 @@ class DaemonStatus(BaseModel):
     cycle: str
     stalled: str
     acting: bool = True
+    not_checked: list[str] = []
     balance: str = ""
     balance_hold: Hold | None = None
     orders: list[_Order]

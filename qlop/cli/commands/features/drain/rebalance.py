@@ -10,7 +10,7 @@ from qlop.cli import options, order_options, terminal
 from qlop.cli.applying import apply_state
 from qlop.cli.commands.features.drain import progress
 from qlop.cli.commands.features.drain.drain import DryRun, read_with
-from qlop.cli.daemon_poll import DaemonPoll
+from qlop.cli.daemon_poll import DaemonPoll, order_stays
 from qlop.cli.order_options import EndOptions, OrderOptions
 from qlop.cli.progress import step_bar
 from qlop.cli.recovery import follow_order
@@ -49,7 +49,7 @@ def rebalance(
     """
     order = Rebalance(**order_options.head(given, end, default=ORDERED_FOR))
     if not dry_run:
-        poll = DaemonPoll.of(given.config, given.overrides)
+        poll = DaemonPoll.of(given.config, given.overrides, afterwards=order_stays(order.id))
         code = order_options.give([order], given, as_json=as_json)
         if not follow_order.should_wait(wait=wait, as_json=as_json):
             return code

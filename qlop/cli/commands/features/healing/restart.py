@@ -83,6 +83,8 @@ def restart(
     if not reset:
         fresh_manifests.refresh(options.socket_of(given.config, given.overrides))
     state = order_options.read_state(given)
+    if waiting or not state.known:
+        order_options.require_plan(given)
     if waiting:
         return _restart_waiting(state, given, yes=yes)
     if len(names) > 1:
