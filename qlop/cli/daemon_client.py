@@ -11,7 +11,7 @@ from typing import Final
 from urllib.parse import quote
 
 from qlop.cli import terminal
-from qlop.model.bugs import CYCLE
+from qlop.model.bugs import CYCLE, Part
 from qlop.text import line
 from qlop.text.json_value import Plain
 from qlop.text.line import Line
@@ -64,20 +64,18 @@ def has_value(reply: DaemonReply | Refusal | None, key: str) -> bool:
     return isinstance(document, dict) and bool(document.get(key))
 
 
-def is_stopped_by_bug(reply: DaemonReply | Refusal | None) -> bool:
-    """Return whether a reply says that the cycles of the daemon fail."""
-    match reply:
+def has_failed(part: Part, status: DaemonReply | Refusal | None) -> bool:
+    """Return whether a status says that a part of the daemon fails with a bug."""
+    match status:
         case DaemonReply(document={"not_checked": list() as names}):
-            return CYCLE.name in names
-        case Refusal(message=message):
-            return message.startswith(STOPS_ALL)
+            return part.name in names
         case _:
             return False
 
 
-def require_plan(reply: DaemonReply | Refusal | None) -> None:
+def require_plan(status: DaemonReply | Refusal | None) -> None:
     """Raise ``CommandError`` if a bug keeps a status from saying what waits."""
-    if is_stopped_by_bug(reply):
+    if has_failed(CYCLE, status):
         raise terminal.CommandError(
             f"{STOPS_ALL}, so qlop does not know what waits. No order was given.",
             "`qlop status` says what to do.",

@@ -9,8 +9,8 @@ from typing import Final, Self
 from qlop.cli import daemon_client, options, terminal
 from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.cli.terminal import CommandError
-from qlop.model.bugs import CYCLES_TOLD_AFTER
-from qlop.text.stops_all import STOPS_ALL, STOPS_ALL_ADVICE
+from qlop.model.bugs import CYCLE, CYCLES_TOLD_AFTER
+from qlop.text.stops_all import STOPS_ALL_ADVICE
 
 POLL_S: Final = 0.5
 PATIENCE_S: Final = 180.0
@@ -20,6 +20,7 @@ SETTLE_S: Final = 30.0
 ORDER_STAYS: Final = "The order stays."
 
 _NO_MANIFESTS: Final = Refusal(message="it has not read valid manifests yet")
+_NO_PLAN: Final = Refusal(message=STOPS_ALL_ADVICE)
 _UNTIL_BUG_ENDS: Final = "All work waits until the bug ends."
 _STANDBY: Final = "If the other machine has taken over, run `qlop status` there."
 
@@ -101,7 +102,7 @@ class DaemonPoll:
         answer = self.answer(*route)
         if isinstance(answer, DaemonReply):
             return answer
-        if daemon_client.is_stopped_by_bug(answer):
+        if answer is _NO_PLAN:
             raise WaitEndedError(STOPS_ALL_ADVICE, f"{_UNTIL_BUG_ENDS} {self._afterwards}")
         if not _is_temporary(answer):
             raise WaitEndedError(f"{_reason(answer)}.", self._afterwards)
@@ -123,7 +124,7 @@ class DaemonPoll:
         with terminal.immediate_interrupt():
             while _is_temporary(answer) and time.monotonic() - began_at < self.patience_s:
                 is_lasting = time.monotonic() - began_at > CYCLES_TOLD_AFTER.total_seconds()
-                if is_lasting and daemon_client.is_stopped_by_bug(answer):
+                if is_lasting and answer is _NO_PLAN:
                     break
                 if _reason(answer) != shown:
                     shown = _reason(answer)
@@ -142,8 +143,8 @@ class DaemonPoll:
 
     def _request(self, route: tuple[str, ...]) -> DaemonReply | Refusal | None:
         answer = daemon_client.ask(self._socket, *route)
-        if daemon_client.is_stopped_by_bug(answer):
-            return Refusal(message=STOPS_ALL)  # Without a plan, the status shows no progress.
+        if daemon_client.has_failed(CYCLE, answer):
+            return _NO_PLAN  # Without a plan, the status shows no progress.
         if route != ("status",) or not isinstance(answer, DaemonReply):
             return answer
         if _has_value(answer, "revision"):

@@ -192,9 +192,11 @@ def leaves(error: BaseException | None) -> list[Exception]:
 
 
 def report_bug(
-    kind: type[BaseException], error: BaseException, _trace: TracebackType | None
+    kind: type[BaseException], error: BaseException, trace: TracebackType | None
 ) -> None:
-    """Report an unexpected error without its traceback."""
+    """Print the traceback of an unexpected error, and below it what a person can do."""
+    if trace is not None:
+        sys.__excepthook__(kind, error, trace)
     terminal.show_error(
         f"this is a bug in qlop: {kind.__name__}: {error}",
         f"run it again with {DEBUG} and report what it prints\n`qlop doctor` prints a bug report."

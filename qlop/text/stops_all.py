@@ -1,4 +1,4 @@
-"""The words for a daemon whose cycles fail. Commands look for them in its refusals."""
+"""The words for a daemon whose cycles fail."""
 
 from typing import Final
 

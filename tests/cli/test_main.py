@@ -152,7 +152,7 @@ def test_errors_of_several_tasks_have_a_line_each(capsys: pytest.CaptureFixture[
     assert capsys.readouterr().err == ("error: invalid token\nerror: /x: No such file\n")
 
 
-def test_bug_is_one_line_that_asks_for_a_report(capsys: pytest.CaptureFixture[str]) -> None:
+def test_bug_ends_with_what_a_person_can_do(capsys: pytest.CaptureFixture[str]) -> None:
     main.report_bug(KeyError, KeyError("x"), None)
 
     assert capsys.readouterr().err == (

@@ -180,6 +180,7 @@ def test_backups_are_not_checked_instead_of_undeclared(tmp_path, function):
 
             assert "No manifest declares backups" not in shown
             assert "Not checked because of a bug" in shown
+            assert "Not checked" in typed(site, "qlop backups --json", fails=True)
             assert "qlop_backups_checked 0.0" in get(site, "/metrics")
             if function is planner.plan:
                 assert "A bug in qlop" in typed(site, "qlop patching", fails=True)

@@ -5,6 +5,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from qlop.model.archives.archives import enabling
+from qlop.model.bugs import judgement
 from qlop.model.features.backups import (
     SHARED_STORAGE,
     BackupState,
@@ -54,6 +55,8 @@ _TONES: Mapping[BackupState, Tone] = {
     BackupState.AT_RISK: Tone.BAD,
     BackupState.UNDECLARED: Tone.DIM,
 }
+DECLARED_BACKUPS = judgement("the declared backups")
+NOT_CHECKED = f"Not checked because of a bug: {DECLARED_BACKUPS.name}."
 HARMLESS = frozenset({BackupState.GOOD, BackupState.UNDECLARED})
 
 
@@ -80,7 +83,7 @@ def backup_lines(status: Status, *, now: datetime) -> list[Line]:
     )
     is_declared = any(backup.state is not BackupState.UNDECLARED for backup in status.backups)
     if is_hidden_by_bug(status):
-        notes.append(line(Span("Not checked because of a bug: the declared backups.", Tone.WARN)))
+        notes.append(line(Span(NOT_CHECKED, Tone.WARN)))
     elif not (is_saved or is_declared or status.only_watches):
         notes.append(line(NONE_DECLARED))
     return [
@@ -91,8 +94,7 @@ def backup_lines(status: Status, *, now: datetime) -> list[Line]:
 
 def is_hidden_by_bug(status: Status) -> bool:
     """Return whether the status lacks the declared backups, so that an empty list says nothing."""
-    has_failed = any(part.name == "the declared backups" for part in status.hiding_parts)
-    return status.lacks_plan or has_failed
+    return status.lacks_plan or DECLARED_BACKUPS in status.hiding_parts
 
 
 def _known_backup(guest: GuestRecord) -> BackupStatus:

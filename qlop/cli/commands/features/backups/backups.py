@@ -7,6 +7,8 @@ import typer
 
 from qlop.cli import daemon_client, options, terminal
 from qlop.cli.daemon_client import DaemonReply
+from qlop.features.backups.show.backups import DECLARED_BACKUPS, NOT_CHECKED
+from qlop.model.bugs import CYCLE
 
 Name = Annotated[
     str | None,
@@ -30,13 +32,23 @@ def backups(
         return _list(name, config, overrides, as_json=as_json)
     reply, code = None, 0
     if not fresh:
-        reply = daemon_client.ask(options.socket_of(config, overrides), "backups")
+        socket = options.socket_of(config, overrides)
+        reply = daemon_client.ask(socket, "backups")
+        if as_json and isinstance(reply, DaemonReply) and not reply.document:
+            _require_check(socket)
     if reply is None:
         reply, code = _backups_now(config, overrides)
         if not (fresh or as_json):
             terminal.show_note("no daemon answers, so the cluster was read now")
     daemon_client.show(reply, as_json=as_json)
     return code
+
+
+def _require_check(socket: Path) -> None:
+    """Raise ``CommandError`` if a bug is the reason for the daemon's empty list."""
+    status = daemon_client.ask(socket, "status", may_lack_parts=True)
+    if any(daemon_client.has_failed(part, status) for part in (CYCLE, DECLARED_BACKUPS)):
+        raise terminal.CommandError(NOT_CHECKED, "`qlop status` says what to do.")
 
 
 def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_json: bool) -> int:
