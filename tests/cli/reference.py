@@ -93,7 +93,7 @@ this overview:
 - An *order* is what you tell qlop with a command such as `approve`, `suspend` or `drain`. qlop saves the order,
   and follows it until it is done, expires, or you end it with `qlop revoke`.
 - `--yes` skips the question of a command. `-r` is `--reason`, `-c` is `--config`, and `-o` is `--out`.
-- An error is shown as a short message. For a bug report, add `--debug` to get the traceback, and the
+- An error is shown as a short message, and a bug with its traceback. For a bug report, add `--debug` to get the
   [API calls](monitoring.md#the-debug-log) of the command.
 
 | Exit code | Meaning |
