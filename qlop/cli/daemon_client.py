@@ -11,9 +11,11 @@ from typing import Final
 from urllib.parse import quote
 
 from qlop.cli import terminal
+from qlop.model.bugs import CYCLE, Part
 from qlop.text import line
 from qlop.text.json_value import Plain
 from qlop.text.line import Line
+from qlop.text.stops_all import STOPS_ALL
 from qlop.web import local_socket
 
 TIMEOUT_S = 10.0
@@ -60,6 +62,24 @@ def has_value(reply: DaemonReply | Refusal | None, key: str) -> bool:
     """Return whether the document of a reply has a key that is neither false nor empty."""
     document = reply.document if isinstance(reply, DaemonReply) else None
     return isinstance(document, dict) and bool(document.get(key))
+
+
+def has_failed(part: Part, status: DaemonReply | Refusal | None) -> bool:
+    """Return whether a status says that a part of the daemon fails with a bug."""
+    match status:
+        case DaemonReply(document={"not_checked": list() as names}):
+            return part.name in names
+        case _:
+            return False
+
+
+def require_plan(status: DaemonReply | Refusal | None) -> None:
+    """Raise ``CommandError`` if a bug keeps a status from saying what waits."""
+    if has_failed(CYCLE, status):
+        raise terminal.CommandError(
+            f"{STOPS_ALL}, so qlop does not know what waits. No order was given.",
+            "`qlop status` says what to do.",
+        )
 
 
 def send(

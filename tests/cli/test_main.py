@@ -152,12 +152,20 @@ def test_errors_of_several_tasks_have_a_line_each(capsys: pytest.CaptureFixture[
     assert capsys.readouterr().err == ("error: invalid token\nerror: /x: No such file\n")
 
 
-def test_bug_is_one_line_that_asks_for_a_report(capsys: pytest.CaptureFixture[str]) -> None:
+def test_bug_ends_with_what_a_person_can_do(capsys: pytest.CaptureFixture[str]) -> None:
     main.report_bug(KeyError, KeyError("x"), None)
 
     assert capsys.readouterr().err == (
         "error: this is a bug in qlop: KeyError: 'x'\n  run it again with --debug and report what it prints\n"
+        "  `qlop doctor` prints a bug report. If the bug began after an order, `qlop revoke` lists the orders.\n"
     )
+
+
+def test_command_line_keeps_the_report_of_bugs(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sys.excepthook", main.report_bug)
+
+    assert main.outcome(["schema", "--help"]) == 0
+    assert main.sys.excepthook is main.report_bug
 
 
 def test_accidents_are_listed_without_a_running_simulator(
