@@ -105,9 +105,8 @@ def test_part_that_a_plan_needs_is_contained_only_without_a_plan(daemon):
     assert daemon.named_after() == [NEEDED]
 
 
-def test_error_that_no_test_has_planted_is_kept_for_the_failure_of_the_test(
-    daemon, contained_errors
-):
+@pytest.mark.usefixtures("daemon")
+def test_error_that_no_test_has_planted_is_kept_for_the_failure_of_the_test(contained_errors):
     with contained(READ):
         raise ZeroDivisionError
 
