@@ -36,7 +36,7 @@ from qlop.features.oversight.run.incident_log import IncidentLog
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model import bugs
-from qlop.model.bugs import Hides, Part, PartKind, attempt, contained, judgement
+from qlop.model.bugs import Hides, attempt, contained, judgement
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.selection import (
@@ -334,13 +334,9 @@ class Daemon:
     async def _run_parts(self, parts: Components) -> None:
         self._parts = parts
         features.add_tasks(parts)
-        with contained(
-            Part(PartKind.TASK, "the services of nodes, until a restart", Hides.OUTAGES)
-        ):
+        with contained(bugs.until_restart("the services of nodes", Hides.OUTAGES)):
             self._incidents = incidents.follow(parts, self._relieved_until)
-        with contained(
-            Part(PartKind.TASK, "the end of the token, until a restart", Hides.PROBLEMS)
-        ):
+        with contained(bugs.until_restart("the end of the token", Hides.PROBLEMS)):
             parts.warn_early()
         parts.cycle_runner.features.lists_backups = True
         parts.cycle_runner.features.report_risks()

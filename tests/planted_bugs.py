@@ -64,6 +64,13 @@ def planted(function, when: Callable[..., object] = lambda *_, **__: True) -> It
         function.__code__ = code
 
 
+@contextlib.contextmanager
+def planted_once(function) -> Iterator[Plant]:
+    """Let a function raise an error in its next call only."""
+    with planted(function, when=lambda *_, **__: not plant.strikes) as plant:
+        yield plant
+
+
 def _stand_in(code: CodeType, plant: Plant) -> CodeType:
     """Return code that calls the plant, and has the name, kind and closure of ``code``."""
     cells = ", ".join(f"cell{number}" for number in range(len(code.co_freevars)))

@@ -154,6 +154,7 @@ class CycleRunner:
             active = await self.manifests.refresh()
         else:
             active = self.manifests.in_force()
+        active.report_bug()
         if active.desired is None:
             return await self._without_manifests(active, now, cycle)
 

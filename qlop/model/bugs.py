@@ -7,7 +7,8 @@ The error goes to the ``Handler`` of the running program, which logs it and tell
 a handler, as in a unit test, nothing is contained.
 """
 
-from collections.abc import Callable, Iterator
+import traceback
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -55,17 +56,56 @@ class Part:
     hides: Hides = Hides.NOTHING
     stops_plan: bool = False
     """No action is safe without this part. So only a cycle without a plan goes on after its error."""
+    is_retried: bool = True
+    """False if only a restart runs this part again."""
 
 
 CYCLE: Final = Part(PartKind.CYCLE, "the plan", Hides.PROBLEMS)
 CYCLES_TOLD_AFTER: Final = timedelta(seconds=25)
 """After cycles have failed for so long, people hear that all changes have stopped."""
+UNREAD_BY_BUG: Final = "a bug in qlop keeps it from reading this"
 
 
 @cache
 def judgement(name: str, hides: Hides = Hides.PROBLEMS, *, stops_plan: bool = False) -> Part:
     """Return a part that runs in each cycle, and adds to its status or its problems."""
     return Part(PartKind.JUDGEMENT, name, hides, stops_plan)
+
+
+def until_restart(name: str, hides: Hides) -> Part:
+    """Return a part that runs only when the daemon starts."""
+    return Part(PartKind.TASK, f"{name}, until a restart", hides, is_retried=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Origin:
+    """The type of an error and its calls. A worker sends this, because the text may be secret."""
+
+    error: str
+    frames: Sequence[tuple[str, int, str]]
+    """The file, line and function of each call, the outermost first."""
+
+
+class WorkerError(Exception):
+    """A bug in another process of qlop."""
+
+    def __init__(self, origin: Origin) -> None:
+        calls = (f"  {file}:{line}, {function}" for file, line, function in origin.frames)
+        super().__init__("\n".join([origin.error, *calls]))
+        self.origin = origin
+
+
+def origin_of(error: BaseException) -> Origin:
+    """Return the origin of an error, or of the first one of a group of tasks."""
+    while isinstance(error, BaseExceptionGroup):
+        error = error.exceptions[0]
+    if isinstance(error, WorkerError):
+        return error.origin
+    frames = [
+        (frame.f_code.co_filename, line, frame.f_code.co_name)
+        for frame, line in traceback.walk_tb(error.__traceback__)
+    ]
+    return Origin(type(error).__name__, frames)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -141,11 +181,13 @@ def passed(part: Part) -> None:
 class contained:  # noqa: N801 - it is used like ``contextlib.suppress``
     """Ends its block at an error, and lets the code after the block go on."""
 
-    __slots__ = ("_part", "has_failed")
+    __slots__ = ("_part", "has_failed", "has_worked")
 
     def __init__(self, part: Part) -> None:
         self._part = part
         self.has_failed = False
+        self.has_worked = True
+        """A block sets this to False if it proves nothing, as when no work was due."""
 
     def __enter__(self) -> "contained":  # noqa: PYI034 - it has no subclass
         return self
@@ -157,7 +199,8 @@ class contained:  # noqa: N801 - it is used like ``contextlib.suppress``
         trace: TracebackType | None,
     ) -> bool:
         if error is None:
-            passed(self._part)
+            if self.has_worked:
+                passed(self._part)
             return False
         self.has_failed = isinstance(error, Exception) and failed(self._part, error)
         return self.has_failed

@@ -11,6 +11,8 @@ from dataclasses import asdict, dataclass, field
 from hashlib import sha256
 from typing import Final
 
+from qlop.model import bugs
+from qlop.model.bugs import Hides, Origin, Part, PartKind, WorkerError
 from qlop.notify.message import Message
 from qlop.notify.parts import Refused
 from qlop.settings.reporting import NotifySettings
@@ -18,6 +20,7 @@ from qlop.system import workers
 
 SEND_S: Final = 90.0
 """The time for the start of the process and all requests. Each request has a shorter limit."""
+SENDING: Final = Part(PartKind.MESSAGE, "the sending of messages", Hides.OUTAGES)
 
 _SCHEME: Final = re.compile(r"([a-z0-9]{1,20})://")
 
@@ -80,7 +83,16 @@ async def _run_worker(request: dict[str, object]) -> str:
     if process.returncode:
         return Refused(f"the sending process ended with status {process.returncode}")
     try:
-        failure, is_refused = json.loads(output)
+        answer = json.loads(output)
+        if isinstance(answer, dict):
+            return _report_bug(Origin(**answer))
+        failure, is_refused = answer
     except ValueError:
         return "the answer of the sending process is invalid"
     return Refused(failure) if is_refused else str(failure)
+
+
+def _report_bug(bug: Origin) -> Refused:
+    """Report a bug of the sending process. Return a refusal, because a shorter form may avoid it."""
+    bugs.failed(SENDING, WorkerError(bug))
+    return Refused(f"a bug in qlop has ended the sending process ({bug.error})")

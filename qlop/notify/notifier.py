@@ -8,7 +8,7 @@ from typing import Final
 
 import structlog
 
-from qlop.model.bugs import Hides, Part, PartKind, attempt, contained
+from qlop.model.bugs import Part, PartKind, attempt, contained
 from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.problem import Problem
@@ -29,7 +29,6 @@ RETRY_MAX_S: Final = 300.0
 PROCESSES_MAX: Final = 3
 """Each sending process needs about 60 MiB."""
 
-_SENDING: Final = Part(PartKind.MESSAGE, "the sending of messages", Hides.OUTAGES)
 _CHOICE: Final = Part(PartKind.MESSAGE, "the ends and updates of sent problems")
 _KEYS: Final = Part(PartKind.MESSAGE, "the problems of renamed guests")
 _WORDING: Final = Part(PartKind.MESSAGE, "the wording of messages")
@@ -142,8 +141,9 @@ class Notifier:
         pause_s = self._settings.group_wait.total_seconds()
         await asyncio.sleep(pause_s)
         while True:
-            with contained(_SENDING):
-                if await self._attempt(delivery):
+            with contained(destination.SENDING) as block:
+                block.has_worked = await self._attempt(delivery)
+                if block.has_worked:
                     break
             pause_s = grown(pause_s, RETRY_MAX_S)
             await asyncio.sleep(pause_s)

@@ -2,6 +2,7 @@
 
 The request is JSON on the standard input. The output has the reason for a failure, and whether it
 is a refusal. It never quotes apprise or the server, because their texts may contain parts of the URL.
+After a bug, the output is the ``Origin`` of the error.
 """
 
 import contextlib
@@ -14,12 +15,14 @@ import smtplib
 import ssl
 import sys
 from collections.abc import Mapping
+from dataclasses import asdict
 from typing import Any, Final
 
 import apprise
 from apprise.conversion import convert_between
 from typing_extensions import override
 
+from qlop.model.bugs import origin_of
 from qlop.notify.parts import Parts, Refused
 
 ANSWER_S: Final = 30.0
@@ -38,9 +41,13 @@ def main() -> None:
     if authorities := ssl.get_default_verify_paths().cafile:
         # Otherwise requests would ignore a private CA that is installed on this machine.
         os.environ.setdefault("REQUESTS_CA_BUNDLE", authorities)
-    with contextlib.redirect_stdout(sys.stderr):
-        failure = send(request["url"], request["message"])
-    json.dump([failure, isinstance(failure, Refused)], sys.stdout)
+    try:
+        with contextlib.redirect_stdout(sys.stderr):
+            failure = send(request["url"], request["message"])
+    except Exception as error:  # noqa: BLE001 - the other process reports it
+        json.dump(asdict(origin_of(error)), sys.stdout)
+    else:
+        json.dump([failure, isinstance(failure, Refused)], sys.stdout)
 
 
 def send(url: str, message: Mapping[str, Any] | None) -> str:

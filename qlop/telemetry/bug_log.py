@@ -1,6 +1,5 @@
 """Remember the bugs that the daemon has contained. Each is logged once, and counted each time."""
 
-import traceback
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -9,15 +8,22 @@ from typing import Final
 
 import structlog
 
-from qlop.model.bugs import CYCLE, CYCLES_TOLD_AFTER, Bug, Hides, Part, PartKind
+from qlop.model.bugs import CYCLE, CYCLES_TOLD_AFTER, Bug, Hides, Origin, Part, PartKind, origin_of
 
 NAMED_FOR: Final = timedelta(minutes=2)
 """A part that works again is still named for so long, or for twice its longest time between errors.
 So a bug that comes and goes is told once."""
 NAMED_MAX: Final = timedelta(hours=3)
+ENDED_AFTER: Final = timedelta(minutes=7)
+"""A part that has not failed for so long has no bug or no work, as after a revert. Each part that
+hides something is tried again within five minutes."""
+HARMLESS_ENDED_AFTER: Final = timedelta(minutes=30)
+"""The same for a part that hides nothing. The pauses of actions and dumps are longer."""
 REMEMBERED: Final = timedelta(hours=25)
 TRACE_MAX: Final = 30
 
+_NOT_ENDED_BY_TIME: Final = frozenset({PartKind.CYCLE, PartKind.GUEST, PartKind.PAGE})
+"""Only a plan ends the first two. A page runs only when somebody opens it."""
 _PACKAGE: Final = Path(__file__).parents[1]
 
 log = structlog.get_logger(__name__)
@@ -58,9 +64,8 @@ class BugLog:
     def failed(self, part: Part, error: Exception) -> bool:
         """Note an error of a part. The daemon contains all of them."""
         now = self._now()
-        cause = _first_cause(error)
-        frames = traceback.extract_tb(cause.__traceback__)
-        signature = (type(cause).__name__, _place(frames))
+        origin = origin_of(error)
+        signature = (origin.error, _place(origin))
         if self._is_logged and signature not in self._logged:
             event = "cycle failed" if part == CYCLE else "bug contained"
             log.error(event, part=part.name, kind=part.kind.value, exc_info=error)
@@ -69,8 +74,7 @@ class BugLog:
         if part in failures:
             failures[part] = _repeated(failures[part], now, has_worked=part not in self._failing)
         else:
-            trace = tuple(map(_frame_text, frames[-TRACE_MAX:]))
-            failures[part] = _Failure(trace=trace, since=now, began_at=now, last_at=now)
+            failures[part] = _Failure(trace=_trace(origin), since=now, began_at=now, last_at=now)
         self._failing[part] = signature
         self._failed_in_cycle.add(part)
         self._count(part.kind)
@@ -105,6 +109,7 @@ class BugLog:
         if not self._logged:
             return ()
         now = self._now()
+        self._end_quiet_parts(now)
         self._forget_old(now)
         found = []
         for signature, failures in [*self._failures.items()]:
@@ -130,6 +135,12 @@ class BugLog:
             last_at=max(failure.last_at for failure in failures),
             count=max(failure.count for failure in failures),
         )
+
+    def _end_quiet_parts(self, now: datetime) -> None:
+        for part, signature in [*self._failing.items()]:
+            failure = self._failures.get(signature, {}).get(part)
+            if failure is not None and _has_ended(part, abs(now - failure.last_at)):
+                self.passed(part)
 
     def _forget_old(self, now: datetime) -> None:
         """Forget old errors. A part that hides nothing may never run again, as that of a page."""
@@ -162,23 +173,24 @@ def _is_named(part: Part, failure: _Failure, now: datetime) -> bool:
     return abs(now - failure.last_at) < failure.named_for
 
 
-def _first_cause(error: BaseException) -> BaseException:
-    """Return the error itself, or the first one of a group of tasks."""
-    while isinstance(error, BaseExceptionGroup):
-        error = error.exceptions[0]
-    return error
+def _has_ended(part: Part, quiet: timedelta) -> bool:
+    """Return whether a part would have failed again by now, if it still had its bug and its work."""
+    if not part.is_retried or part.kind in _NOT_ENDED_BY_TIME:
+        return False
+    return quiet >= (HARMLESS_ENDED_AFTER if part.hides is Hides.NOTHING else ENDED_AFTER)
 
 
-def _place(frames: traceback.StackSummary) -> str:
+def _place(origin: Origin) -> str:
     """Return the innermost function of qlop. The one of a library would not tell two bugs apart."""
-    for frame in reversed(frames):
-        if Path(frame.filename).is_relative_to(_PACKAGE):
-            return f"{_short(frame.filename)}, {frame.name}"
+    for file, _, function in reversed(origin.frames):
+        if Path(file).is_relative_to(_PACKAGE):
+            return f"{_short(file)}, {function}"
     return "a library"
 
 
-def _frame_text(frame: traceback.FrameSummary) -> str:
-    return f"{_short(frame.filename)}:{frame.lineno}, {frame.name}"
+def _trace(origin: Origin) -> tuple[str, ...]:
+    frames = origin.frames[-TRACE_MAX:]
+    return tuple(f"{_short(file)}:{line}, {function}" for file, line, function in frames)
 
 
 def _short(file: str) -> str:

@@ -35,7 +35,7 @@ from qlop.features.software.run import round_file
 from qlop.features.software.show import in_daemon as software
 from qlop.features.survive.show import in_daemon as survive
 from qlop.features.templates.show import in_daemon as templates
-from qlop.model.bugs import Hides, Part, PartKind, contained
+from qlop.model.bugs import Hides, contained, until_restart
 from qlop.model.features.firewall import AccessProbed, AccessStatus
 from qlop.model.features.load_tests import LoadTested
 from qlop.text.gauge import StatusGauge
@@ -178,5 +178,5 @@ def add_tasks(parts: Components) -> None:
     """Add the tasks of all features."""
     for feature in FEATURES:
         if feature.tasks is not None:
-            with contained(Part(PartKind.TASK, f"{feature.name}, until a restart", Hides.OUTAGES)):
+            with contained(until_restart(feature.name, Hides.OUTAGES)):
                 parts.tasks += feature.tasks(parts)

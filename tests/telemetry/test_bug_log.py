@@ -51,12 +51,23 @@ def test_bug_is_logged_once_and_counted_each_time(daemon):
 
 def test_part_is_named_until_it_has_worked_for_two_minutes(daemon):
     daemon.fail(READ)
-    assert daemon.named_after(hours=48) == [READ]
+    assert daemon.named_after(minutes=6) == [READ]
 
     daemon.fail(READ)
     bugs.passed(READ)
     assert daemon.named_after(seconds=110) == [READ]
     assert daemon.named_after(seconds=20) == []
+
+
+def test_bug_of_a_part_that_no_longer_runs_ends_unless_it_needs_a_restart(daemon):
+    action = Part(PartKind.TASK, "an action")
+    start = bugs.until_restart("a feature", Hides.OUTAGES)
+    for part in (READ, action, start):
+        daemon.fail(part)
+
+    assert daemon.named_after(minutes=8) == [action, start]
+    assert daemon.named_after(minutes=30) == [start]
+    assert daemon.named_after(hours=48) == [start]
 
 
 def test_bug_that_comes_back_each_hour_stays_named_in_between(daemon):
@@ -105,9 +116,8 @@ def test_part_that_a_plan_needs_is_contained_only_without_a_plan(daemon):
     assert daemon.named_after() == [NEEDED]
 
 
-def test_error_that_no_test_has_planted_is_kept_for_the_failure_of_the_test(
-    daemon, contained_errors
-):
+@pytest.mark.usefixtures("daemon")
+def test_error_that_no_test_has_planted_is_kept_for_the_failure_of_the_test(contained_errors):
     with contained(READ):
         raise ZeroDivisionError
 

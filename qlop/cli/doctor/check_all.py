@@ -30,7 +30,7 @@ from qlop.cli.doctor.connection import Connection
 from qlop.cli.own_bugs import OwnBugs
 from qlop.controller.lease import lease_setup
 from qlop.controller.manifests.active import ActiveManifests
-from qlop.model.bugs import Part, PartKind, attempt, contained, handled_by
+from qlop.model.bugs import Part, PartKind, WorkerError, attempt, contained, handled_by
 from qlop.model.messages.check_result import (
     CheckedArea,
     CheckResult,
@@ -111,6 +111,8 @@ async def _areas(settings: Settings) -> tuple[list[CheckedArea], Connection, Act
         _results("SSH", lambda: machine.check_ssh(settings)),
         _results("the notifications", lambda: reporting.check_notifications(settings)),
     )
+    with contextlib.suppress(WorkerError):  # The other checks go on without manifests.
+        manifests.report_bug()
     desired = manifests.desired
     areas = [CheckedArea(name="the connection", results=connected.results)]
     observed = None

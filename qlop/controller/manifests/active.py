@@ -2,8 +2,9 @@
 
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Protocol
+from typing import Final, Protocol
 
+from qlop.model import bugs
 from qlop.model.desired.commit import Commit
 from qlop.model.desired.manifest_files import SINGLE_READ, ManifestReads
 from qlop.model.desired.site_policy import Pruning
@@ -11,6 +12,8 @@ from qlop.model.desired.state import Desired
 from qlop.model.ids import ServiceName
 from qlop.model.messages.finding import Finding
 from qlop.ports import Clock
+
+NEW_MANIFESTS: Final = bugs.judgement("new manifests")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,6 +33,20 @@ class ActiveManifests:
     """The commit with the active manifests, None if they come from a directory."""
     refused_commit: Commit | None = None
     """The newest commit, if its manifests have errors."""
+    bug: bugs.Origin | None = None
+    """The bug that has ended the newest read."""
+
+    def report_bug(self) -> None:
+        """Report the bug of the newest read, if there is one. Most commands show only its finding.
+
+        Raises:
+            WorkerError: if the program handles bugs, and has no earlier manifests to go on with.
+        """
+        if self.bug is None:
+            return
+        error = bugs.WorkerError(self.bug)
+        if bugs.failed(NEW_MANIFESTS, error) and self.desired is None:
+            raise error
 
 
 class ManifestSource(Protocol):
@@ -78,6 +95,7 @@ class LastGoodManifests:
         busy: str,
         is_changed: bool,
         commit: Commit | None = None,
+        bug: bugs.Origin | None = None,
     ) -> None:
         """Update ``in_force`` after a read. ``fresh`` is None if the manifests have an error."""
         before = self.in_force.desired
@@ -97,6 +115,7 @@ class LastGoodManifests:
             reads=reads,
             commit=self.in_force.commit if fresh is None else commit,
             refused_commit=commit if fresh is None else None,
+            bug=bug,
         )
 
 

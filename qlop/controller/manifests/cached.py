@@ -45,6 +45,7 @@ class CachedManifests:
             busy=found.reads.busy,
             is_changed=True,
             commit=found.commit,
+            bug=found.bug,
         )
         return self._kept.in_force
 

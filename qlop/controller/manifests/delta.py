@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from itertools import islice
 
+from qlop.model.bugs import Origin
 from qlop.model.desired.commit import Commit
 from qlop.model.desired.state import Desired, DesiredGuest, DesiredService
 from qlop.model.ids import ServiceName
@@ -56,7 +57,8 @@ class Copied:
     """None if the system has refused another process."""
 
 
-Message = SomeServices | ReadResult | Copied
+Message = SomeServices | ReadResult | Copied | Origin
+"""An ``Origin`` is the last message of a process that a bug has ended."""
 
 
 def without_services(desired: Desired) -> Desired:

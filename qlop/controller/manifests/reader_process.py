@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from qlop.controller.manifests.active import ActiveManifests, LastGoodManifests
+from qlop.controller.manifests.active import NEW_MANIFESTS, ActiveManifests, LastGoodManifests
 from qlop.controller.manifests.delta import (
     COPY,
     READ,
@@ -19,8 +19,8 @@ from qlop.controller.manifests.delta import (
     SomeServices,
 )
 from qlop.controller.manifests.reader_copy import ReaderCopy
-from qlop.controller.manifests.reader_source import Source, crashed, name_of
-from qlop.model.bugs import Part, PartKind, contained
+from qlop.controller.manifests.reader_source import Source, crashed, name_of, unread_by_bug
+from qlop.model.bugs import Origin, contained
 from qlop.model.desired.manifest_files import SINGLE_READ, SourceTree, digest_of_tree
 from qlop.ports import Clock
 from qlop.sources.tree_process import hanging
@@ -229,16 +229,15 @@ class ManifestProcess:
         return worker
 
     async def _listen(self, worker: _Worker, reader: asyncio.StreamReader) -> None:
-        with (
-            contained(Part(PartKind.JUDGEMENT, "new manifests")),
-            contextlib.suppress(asyncio.IncompleteReadError, OSError),
-        ):
+        with contained(NEW_MANIFESTS), contextlib.suppress(asyncio.IncompleteReadError, OSError):
             while True:
                 self._receive(worker, await workers.received(reader))
         self._handle_end(worker)
 
     def _receive(self, worker: _Worker, message: Message) -> None:
         match message:
+            case Origin():
+                self._handle_end(worker, message)
             case Copied():
                 copy = worker.awaited_copies.pop(0)
                 copy.note_start(message.pid, self._state.copy())
@@ -284,13 +283,15 @@ class ManifestProcess:
         self._kept.take(None, (found,), busy="", is_changed=False)
         self._end(worker)
 
-    def _handle_end(self, worker: _Worker) -> None:
-        """Prepare a restart of a process that ended by itself, probably for lack of memory."""
+    def _handle_end(self, worker: _Worker, bug: Origin | None = None) -> None:
+        """Prepare a restart of a process that a bug has ended, or else probably a lack of memory."""
         if worker is not self._worker:
             return
-        if worker.is_reading:
+        if worker.is_reading or bug is not None:
+            root = name_of(self._source)
+            found = crashed(root) if bug is None else unread_by_bug(root, bug)
             self._digest = b""
-            self._kept.take(None, (crashed(name_of(self._source)),), busy="", is_changed=True)
+            self._kept.take(None, (found,), busy="", is_changed=True, bug=bug)
         self._end(worker)
         loop = asyncio.get_running_loop()
         self._restart = loop.call_later(RESTART_PAUSE_S, self.on_end)

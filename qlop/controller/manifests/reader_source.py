@@ -5,6 +5,7 @@ Both processes use this module. So only the reading one has to import the schema
 
 from pathlib import Path
 
+from qlop.model.bugs import Origin
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.messages.finding import Finding
 from qlop.sources.git_tree import GitSource
@@ -34,6 +35,15 @@ def too_large(root: str) -> Finding:
         "manifests-too-large",
         f"Reading the manifests in {root} needs more than {limit} MiB of memory.",
         hint="Remove large files that are not manifests. Use a Profile instead of YAML aliases.",
+    )
+
+
+def unread_by_bug(root: str, bug: Origin) -> Finding:
+    """Return the finding for a read that a bug has ended."""
+    return Finding.error(
+        "manifests-reader-crashed",
+        f"A bug keeps qlop from reading the manifests in {root} ({bug.error}).",
+        hint="Revert the newest edit. Please report the bug with the output of `qlop doctor`.",
     )
 
 

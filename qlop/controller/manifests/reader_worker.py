@@ -31,6 +31,7 @@ from qlop.controller.manifests import delta
 from qlop.controller.manifests.delta import Copied, Message, ReadResult
 from qlop.controller.manifests.reader_source import MEMORY_BYTES_MAX, Source, name_of, too_large
 from qlop.manifest.load import Loaded, load
+from qlop.model.bugs import origin_of
 from qlop.model.desired.manifest_files import SourceTree, digest_of_tree
 from qlop.model.desired.state import Desired
 from qlop.sources import files, git, git_tree, watch
@@ -57,7 +58,10 @@ def main() -> None:
         source = _receive_source(channel)
         if isinstance(source, Path):
             threading.Thread(target=_watch, args=(source, noticed), daemon=True).start()
-        _serve(source, channel, changes)
+        try:
+            _serve(source, channel, changes)
+        except Exception as error:  # noqa: BLE001 - the other process reports it
+            channel.sendall(workers.packed(origin_of(error)))
     os._exit(0)  # The watching thread may wait for a network mount.
 
 
@@ -153,7 +157,7 @@ class _Reader:
             with contextlib.suppress(OSError):  # The daemon no longer waits.
                 self.answer(_receive_source(self._channel), requests=1)
         finally:
-            os._exit(0)  # After a bug, a new process checks the files and logs the traceback.
+            os._exit(0)  # After a bug, a new process checks the files and reports it.
 
     def collect_ended_copies(self) -> None:
         """Remove ended copies from the table of processes, where they count for ``TasksMax``."""

@@ -110,6 +110,8 @@ class HealthMonitor:
         """No turn occurs twice, so a VMID with new checks drops the waiting ones."""
         self._is_changed = asyncio.Event()
         """Set when ``_due`` has changed."""
+        self._has_lost_checks = False
+        """Whether a bug has ended ``run``, and with it the checks that had left ``_due``."""
         self._shown: Mapping[VmId, Health] = {}
         self._whole: Mapping[VmId, Health] = {}
         self._entries: tuple[ChecksEntry, ...] = ()
@@ -236,6 +238,17 @@ class HealthMonitor:
 
     async def run(self) -> NoReturn:
         """Run all checks at their intervals. Never returns."""
+        if self._has_lost_checks:
+            for checked in self._guests.values():
+                self._schedule(checked, self._clock.now())
+            self._has_lost_checks = False
+        try:
+            await self._launch_forever()
+        except Exception:
+            self._has_lost_checks = True
+            raise
+
+    async def _launch_forever(self) -> NoReturn:
         async with asyncio.TaskGroup() as group:
             while True:
                 self._is_changed.clear()
@@ -282,14 +295,16 @@ class HealthMonitor:
                     known.power, known.since = checked.power, self._clock.now()
                     self._stale = True
                     if checked.power is Power.RUNNING:
+                        del self._guests[vmid]  # After a bug, the next cycle adds it again.
                         self._begin(known)
+                        self._guests[vmid] = known
                 continue
             earlier = self._away.pop(vmid, known)
             if earlier is not None and earlier.checks == checked.checks:
                 checked.ever_passed = earlier.ever_passed
-            self._guests[vmid] = checked
             checked.since = self._may_have_worked_at[vmid] = self._clock.now()
             self._begin(checked)
+            self._guests[vmid] = checked
 
     def _begin(self, checked: CheckedGuest, acted_at: datetime | None = None) -> None:
         now = self._clock.now()

@@ -79,6 +79,8 @@ class BackupOpener:
             self.found = {**self._contents}
         if self._task.done():
             task, self._task = self._task, None
+            if task.exception() is not None:
+                self._retry_at = now + RETRY
             task.result()
             if all(isinstance(one, Known) for one in self._contents.values()):
                 self._retry_at, self._retries = None, 0

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
 
-from qlop.model.bugs import Part, PartKind, contained
+from qlop.model.bugs import UNREAD_BY_BUG, Part, PartKind, contained
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig
@@ -72,10 +72,18 @@ async def ask(
     timeout_s: float = TIMEOUT_S,
 ) -> Known[T] | Unknown:
     """Return the parsed answer to one read, or the reason for its failure."""
-    with contained(Part(PartKind.READ, f"PVE's {call.route}")):
+    with contained(Part(PartKind.READ, _name_of(call))):
         answer = await read(api, call, timeout_s)
         return parse(answer.value) if isinstance(answer, Known) else answer
-    return Unknown(f"{call.path}: a bug in qlop keeps it from reading this")
+    return Unknown(f"{call.path}: {UNREAD_BY_BUG}")
+
+
+def _name_of(call: PveCall) -> str:
+    """Return what a call reads. Each guest has its own name, so that another one ends no bug."""
+    _, is_of_guest, rest = call.route.partition("{vmid}/")
+    if is_of_guest:
+        return f"PVE's data of guest {call.at['vmid']} ({rest})"
+    return f"PVE's {call.route}"
 
 
 async def _versions(shell: RemoteShell | None) -> Known[str] | Unknown | None:

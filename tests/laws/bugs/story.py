@@ -26,9 +26,11 @@ from tests.planted_bugs import is_planted, planted
 
 PACKAGE = Path(qlop.__file__).parent
 GUESTS = ("dc1", "erp-app", "pacs", "intranet", "pharmacy", "wiki", "unifi")
+WITH_AGENT = ("dc1", "intranet")
 DEAD_NODE = "pve3"
 ENDED = "the daemon has ended"
 TOLD_WITHIN = timedelta(minutes=5)
+HANG_TOLD_WITHIN = timedelta(minutes=15)
 ONE_CYCLE = timedelta(seconds=5)
 
 
@@ -84,13 +86,20 @@ class Play:
         return "\n".join(lines)
 
 
-def play(root: Path, function: FunctionType | None, *, restarts: bool = False) -> Play:
-    """Play the story. With ``restarts``, the daemon begins with the bug, as after an upgrade."""
+def play(
+    root: Path, function: FunctionType | None, *, restarts: bool = False, once: bool = False
+) -> Play:
+    """Play the story. With ``restarts``, the daemon begins with the bug, as after an upgrade.
+
+    With ``once``, the bug strikes only once, and a VM hangs after the good day.
+    """
     result = Play(name_of(function) if function else "")
     with _site(root) as site, _audited(result):
         data = _data(site)
 
         def strikes(*_, **__) -> bool:
+            if once and result.strikes:
+                return False
             is_daemon = threading.current_thread() is not threading.main_thread()
             if is_daemon:
                 result.strikes.append(site.now())
@@ -107,6 +116,8 @@ def play(root: Path, function: FunctionType | None, *, restarts: bool = False) -
         result.messages = [*zip(site.sent_at, site.messages, strict=True)]
         result.harm += [f"{lost} is lost" for lost in sorted(data - _data(site))]
         result.left_over = [ENDED] if has_ended else _left_over(site)
+        if once and not has_ended:
+            result.left_over += _untold_hangs(site)
     return result
 
 
@@ -170,6 +181,16 @@ def _good_day(site: InheritedSite) -> None:
     site.do("guest 104 stop")
     site.do("guest 104 start")
     site.do(f"node {DEAD_NODE} up", wait_s=600)
+
+
+def _untold_hangs(site: InheritedSite) -> list[str]:
+    """Let VMs with an agent and no health check hang. Return the hangs that are not told."""
+    site.forget_messages()
+    for name in WITH_AGENT:
+        site.do(f"guest {site.guest(name).vmid} hang")
+    site.sleep_through(HANG_TOLD_WITHIN.total_seconds())
+    told = " ".join(site.messages)
+    return [f"the hang of {name} is not told" for name in WITH_AGENT if name not in told]
 
 
 def _has_ended(site: InheritedSite) -> bool:

@@ -5,6 +5,8 @@ import random
 import pytest
 
 from qlop.controller import order_watch
+from qlop.features.backups.run import read_archives
+from qlop.features.oversight.run.agents import AgentWatch
 from qlop.observer.health import check_state
 from qlop.planner import planner
 from qlop.pve.parsers import parse
@@ -13,6 +15,7 @@ from tests.laws.bugs import story
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each test runs a daemon.
 
 DRAWS = 100
+SINGLE_DRAWS = 30
 
 TO_READ = {
     "qlop.ports",
@@ -82,11 +85,19 @@ def test_pinned_bugs_keep_the_law(tmp_path, function, restarts):
     judge(played, function)
 
 
-@pytest.mark.parametrize("draw", range(DRAWS))
+@pytest.mark.parametrize("function", [read_archives._joined, AgentWatch._check])  # noqa: SLF001
+def test_pinned_single_errors_keep_the_law(tmp_path, function):
+    played = story.play(tmp_path, function, once=True)
+
+    assert played.strikes
+    judge(played, function)
+
+
+@pytest.mark.parametrize("draw", range(DRAWS + SINGLE_DRAWS))
 def test_drawn_bug_keeps_the_law(tmp_path, functions, pytestconfig, record_property, draw):
     function = random.Random(f"{pytestconfig.option.hypothesis_seed}/{draw}").choice(functions)
 
-    played = story.play(tmp_path, function)
+    played = story.play(tmp_path, function, once=draw >= DRAWS)
 
     record_property("function", story.name_of(function))
     record_property("strikes", len(played.strikes))

@@ -147,7 +147,10 @@ class ArchiveReader:
             await asyncio.wait({self._reading}, timeout=WAIT_S)
         if self._reading is None or not self._reading.done():
             return
-        found, self._reading = self._reading.result(), None
+        finished = self._reading
+        self._reading = None
+        self._is_outdated |= finished.exception() is not None
+        found = finished.result()
         self._read_at, self.read_at = now, self._began_at
         self.listed = self.listed if found == self.listed else found
         if not self._is_wanted:

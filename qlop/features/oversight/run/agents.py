@@ -53,6 +53,8 @@ class AgentWatch:
     _turns: list[tuple[datetime, VmId]] = field(default_factory=list)
     _silent: list[tuple[datetime, VmId]] = field(default_factory=list)
     """Both are heaps of the times at which agents are due."""
+    _unqueued: set[VmId] = field(default_factory=set)
+    """The VMs that need a new place in a heap. They wait here, so that no bug loses them."""
     _prefers_silent: bool = False
 
     def note_guests(
@@ -80,7 +82,7 @@ class AgentWatch:
                 self._agents[vmid] = _Agent(due=now)
                 if known.is_awaited:
                     self.silent[vmid] = now
-                self._queue(vmid)
+                self._unqueued.add(vmid)
         self.unproven = {
             vmid for vmid in self._agents if not self.memory.guests[vmid].has_answered
         }
@@ -103,7 +105,7 @@ class AgentWatch:
             self._unanswered.pop(vmid, None)
             self.silent.setdefault(vmid, now)
             self._agents[vmid] = _Agent(due=now)
-            self._queue(vmid)
+            self._unqueued.add(vmid)
 
     def silence_before(self, vmid: VmId, at: datetime) -> datetime | None:
         """Return since when a VM was silent at its reset or stop, None if it had answered."""
@@ -120,6 +122,9 @@ class AgentWatch:
 
     async def read_next(self, inputs: PlanInput, now: datetime) -> bool:
         """Ask one agent. Return False if none is due."""
+        for vmid in self._unqueued:
+            self._queue(vmid)
+        self._unqueued.clear()
         self._prefers_silent = not self._prefers_silent
         for heap in (self._silent, self._turns)[:: 1 if self._prefers_silent else -1]:
             while heap and heap[0][0] <= now:
@@ -127,8 +132,8 @@ class AgentWatch:
                 agent = self._agents.get(vmid)
                 if agent is not None and agent.due == due:
                     agent.due = now + EVERY
+                    self._unqueued.add(vmid)
                     await self._check(inputs.observed.guests[vmid], agent, inputs, now)
-                    self._queue(vmid)
                     return True
         return False
 

@@ -42,7 +42,6 @@ class ClockWatch:
             is_fresh = name in self._asked_at and abs(now - self._asked_at[name]) < pause
             if is_fresh or seen.silent_service or not observed.is_online(name):
                 continue
-            self._asked_at[name] = now
             answer = await ask(self.api, read_calls.node_time(name), parse_node_time, TIMEOUT_S)
             if isinstance(answer, Known):
                 # The node has read its clock at some time during the call.
@@ -50,3 +49,4 @@ class ClockWatch:
                 ahead_s = round((answer.value - nearest).total_seconds())
                 limit_s = RIGHT_BELOW_S if seen.clock_ahead_s else WRONG_FROM_S
                 seen.clock_ahead_s = ahead_s if abs(ahead_s) >= limit_s else 0
+            self._asked_at[name] = now

@@ -38,8 +38,8 @@ class ServiceWatch:
     """When each node was asked, and whether it was online then."""
     _silent_since: dict[NodeName, datetime] = field(default_factory=dict)
 
-    async def read_due(self, observed: Observed, now: datetime) -> None:
-        """Ask the nodes whose turn it is."""
+    async def read_due(self, observed: Observed, now: datetime) -> bool:
+        """Ask the nodes whose turn it is. Return False if none is due."""
         # If the cluster can't be read, the node of the only endpoint may be the cause.
         known = [ObservedNode(name=name, online=False) for name in self.memory.nodes]
         due = [
@@ -47,6 +47,7 @@ class ServiceWatch:
         ]
         self._asked |= {node.name: (now, node.online) for node in due}
         await asyncio.gather(*(self._judge(node, observed, now) for node in due))
+        return bool(due)
 
     def _is_due(self, node: ObservedNode, observed: Observed, now: datetime) -> bool:
         if node.name not in self._asked:

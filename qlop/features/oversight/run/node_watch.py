@@ -130,21 +130,25 @@ class NodeWatch:
                     await self.boots.read_due(self._inputs)
                 with contained(Part(PartKind.READ, "older tasks of PVE")):
                     await self._read_older_tasks(self._inputs.observed, self.clock.now())
-            with contained(Part(PartKind.READ, "the services of nodes", Hides.OUTAGES)):
-                await self.services.read_due(self._inputs.observed, self.clock.now())
+            with contained(Part(PartKind.READ, "the services of nodes", Hides.OUTAGES)) as block:
+                block.has_worked = await self.services.read_due(
+                    self._inputs.observed, self.clock.now()
+                )
             with contained(Part(PartKind.READ, "the clocks of nodes", Hides.PROBLEMS)):
                 await clocks.read_due(self._inputs.observed)
 
     async def _read_older_tasks(self, observed: Observed, now: datetime) -> None:
         """Read the lists of all nodes together: a guest may have been deleted on another one."""
         tasks: list[ObservedTask] = []
+        asked: list[NodeName] = []
         for node in filter(observed.is_online, observed.nodes):
             if node in self._tasks_at and now - self._tasks_at[node] < TASKS_EVERY:
                 continue
-            self._tasks_at[node] = now
+            asked.append(node)
             listed = await ask(
                 self.api, oversight.finished_tasks(node), parse.parse_tasks, TIMEOUT_S
             )
             if isinstance(listed, Known):
                 tasks += listed.value
         self._older_tasks += tasks
+        self._tasks_at |= dict.fromkeys(asked, now)

@@ -234,6 +234,7 @@ class SiteWatch:
             inputs = self._inputs
             has_read = False
             if inputs is not None:
-                with contained(part):
+                with contained(part) as block:
                     has_read = await read_next(inputs, self._clock.now())
+                    block.has_worked = has_read
             await self._clock.sleep(READ_PAUSE if has_read else IDLE_PAUSE)

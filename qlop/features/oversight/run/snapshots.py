@@ -95,7 +95,11 @@ class SnapshotLists:
             if not self._due:
                 return
             guest = self._due.popleft()
-            snapshots = await read(self._api, guest)
+            try:
+                snapshots = await read(self._api, guest)
+            except Exception:
+                self._due.append(guest)
+                raise
             digest = _digest_of(guest)
             if digest is None or digest != _digest_of(self._guests.get(guest.vmid)):
                 continue  # The guest has changed during the read, and is due again.

@@ -84,6 +84,8 @@ class SideReads:
     async def run(self, api: PveApi, clock: Clock) -> NoReturn:
         """Send the due reads until this is cancelled."""
         self._is_running = True
+        for entry in self._entries.values():
+            entry.is_sent = False  # A bug may have ended the last run before it sent this read.
         async with asyncio.TaskGroup() as group:
             while True:
                 await self._has_due.wait()

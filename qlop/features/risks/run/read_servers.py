@@ -78,6 +78,7 @@ class ServerReader:
                 await asyncio.wait({self._reading}, timeout=FIRST_WAIT_S)
         if self._reading is not None and self._reading.done():
             finished, self._reading = self._reading, None
+            self._has_gap |= finished.exception() is not None
             finished.result()
         return self._known(servers)
 
