@@ -21,7 +21,7 @@ ORDER_STAYS: Final = "The order stays."
 
 _NO_MANIFESTS: Final = Refusal(message="it has not read valid manifests yet")
 _NO_PLAN: Final = Refusal(message=STOPS_ALL_ADVICE)
-_UNTIL_BUG_ENDS: Final = "All work waits until the bug ends."
+_UNTIL_BUG_ENDS: Final = "All work waits until the bug ends, and an order may expire first."
 _STANDBY: Final = "If the other machine has taken over, run `qlop status` there."
 
 

@@ -291,7 +291,8 @@ def _stored_orders(answer: DaemonReply | Refusal, daemon: Path) -> tuple[Order, 
     )
     if revoke and daemon_client.has_value(answer, "cycles_fail"):
         terminal.show_note(
-            f"{STOPS_ALL}. The order waits until the bug ends. To end the order: `{revoke}`."
+            f"{STOPS_ALL}. The order waits until the bug ends, unless it expires first."
+            f" To end the order: `{revoke}`."
         )
     return orders
 

@@ -35,7 +35,9 @@ class AcceptedCauses:
         """Return the orders that qlop gives after a cycle."""
         if not status.is_read:
             return []
-        self._first_read_at = self._first_read_at or status.at
+        is_partial = bool(status.hiding_parts)
+        if is_partial or self._first_read_at is None:
+            self._first_read_at = status.at  # After a bug the checks need time, as after a start.
         age = status.at - self._first_read_at
         covered = _covered_by_each_order(status, problems)
         self._covered = {
@@ -46,13 +48,25 @@ class AcceptedCauses:
         given: list[Order] = []
         for order, its_problems in covered.items():
             if _is_for_whole_kind(order, its_problems):
-                if evidence.sees_everything or age >= FIRST_READS:
+                is_due = evidence.sees_everything or age >= FIRST_READS
+                if is_due and not is_partial:
                     given += _replacement(order, its_problems, status.at)
             elif its_problems:
                 self._covered[order.id] = its_problems[0]
             elif self._is_over(order, problems, evidence, age):
                 given += ends_of({order.id: "the accepted fault is over"}, status.at)
         return given
+
+    def is_checked(self, order: OrderId, status: Status) -> bool:
+        """Return whether no bug can hide the problem of an order."""
+        if not status.hiding_parts:
+            return True
+        last = self._covered.get(order)
+        if last is None:
+            return False
+        if last.key in status.checked_keys:
+            return True
+        return Evidence(status).has_ended(last.key, last.subject, last.proof, status.at)
 
     def _is_over(
         self, order: Accept, problems: Sequence[Problem], evidence: Evidence, age: timedelta

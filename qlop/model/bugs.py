@@ -42,7 +42,7 @@ class Hides(Enum):
     NOTHING = "nothing"
     """The part only shows something, or its result says "unknown" by itself."""
     PROBLEMS = "problems"
-    """Its open problems stay open, and no acceptance ends."""
+    """Its open problems stay open, and so do their acceptances."""
     OUTAGES = "outages"
     """In addition, ``/readyz`` and ``/cluster-ok`` fail."""
 

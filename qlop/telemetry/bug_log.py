@@ -15,15 +15,14 @@ NAMED_FOR: Final = timedelta(minutes=2)
 So a bug that comes and goes is told once."""
 NAMED_MAX: Final = timedelta(hours=3)
 ENDED_AFTER: Final = timedelta(minutes=7)
-"""A part that has not failed for so long has no bug or no work, as after a revert. Each part that
-hides something is tried again within five minutes."""
-HARMLESS_ENDED_AFTER: Final = timedelta(minutes=30)
-"""The same for a part that hides nothing. The pauses of actions and dumps are longer."""
+"""A part that hides something is tried again within five minutes. If it has not failed for so long,
+it has no bug or no work, as after a revert."""
 REMEMBERED: Final = timedelta(hours=25)
+"""The same for a part that hides nothing. It may run only once a day, or for a message or a page."""
 TRACE_MAX: Final = 30
 
-_NOT_ENDED_BY_TIME: Final = frozenset({PartKind.CYCLE, PartKind.GUEST, PartKind.PAGE})
-"""Only a plan ends the first two. A page runs only when somebody opens it."""
+_NOT_ENDED_BY_TIME: Final = frozenset({PartKind.CYCLE, PartKind.GUEST})
+"""Only a plan ends these."""
 _PACKAGE: Final = Path(__file__).parents[1]
 
 log = structlog.get_logger(__name__)
@@ -143,17 +142,11 @@ class BugLog:
                 self.passed(part)
 
     def _forget_old(self, now: datetime) -> None:
-        """Forget old errors. A part that hides nothing may never run again, as that of a page."""
+        failing = {*self._failing.values()}
         for signature, at in [*self._logged.items()]:
-            if abs(now - at) < REMEMBERED:
-                continue
-            failing = [part for part, own in [*self._failing.items()] if own == signature]
-            if any(part.hides is not Hides.NOTHING for part in failing):
-                continue
-            for part in failing:
-                self._failing.pop(part, None)
-            self._failures.pop(signature, None)
-            self._logged.pop(signature, None)
+            if abs(now - at) >= REMEMBERED and signature not in failing:
+                self._failures.pop(signature, None)
+                self._logged.pop(signature, None)
 
 
 def _repeated(before: _Failure, now: datetime, *, has_worked: bool) -> _Failure:
@@ -177,7 +170,7 @@ def _has_ended(part: Part, quiet: timedelta) -> bool:
     """Return whether a part would have failed again by now, if it still had its bug and its work."""
     if not part.is_retried or part.kind in _NOT_ENDED_BY_TIME:
         return False
-    return quiet >= (HARMLESS_ENDED_AFTER if part.hides is Hides.NOTHING else ENDED_AFTER)
+    return quiet >= (REMEMBERED if part.hides is Hides.NOTHING else ENDED_AFTER)
 
 
 def _place(origin: Origin) -> str:

@@ -67,12 +67,14 @@ class OrderEnds:
     _accepted: AcceptedCauses = field(default_factory=AcceptedCauses)
 
     def note(self, status: Status, problems: Sequence[Problem]) -> None:
-        """Write these ends. While a bug hides problems, nobody knows whether a reason is gone."""
-        if status.hiding_parts:
+        """Write these ends. Nobody knows whether a reason is gone if a bug may hide it."""
+        if status.lacks_plan:
             self._accepted = AcceptedCauses()  # The checks need time again, as after a start.
             return
         ended = self._accepted.orders(status, problems)
-        ended += ended_acceptance.revocations(status, problems)
+        for end in ended_acceptance.revocations(status, problems):
+            if self._accepted.is_checked(end.order, status):
+                ended.append(end)
         if ended:
             with contextlib.suppress(PortError):  # The next cycle tries again.
                 self.book.extend(ended)

@@ -7,6 +7,7 @@ from qlop.features.oversight.run.agents import AgentWatch
 from qlop.features.oversight.run.pools import PoolWatch
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.pve.parsers import parse_config
+from qlop.pve.parsers.parse_protections.hardware import parse_disks
 from tests.inherited.site import adopted, watched
 from tests.inherited.test_failing_cycles import answer, restart
 from tests.planted_bugs import planted, planted_once
@@ -55,6 +56,15 @@ def test_lasting_bug_in_a_rare_read_is_not_resolved_between_its_turns(tmp_path):
 
         assert site.told("A bug ")
         assert not site.told("Resolved")
+
+
+def test_lasting_bug_in_a_daily_read_is_not_resolved_between_its_turns(tmp_path):
+    with adopted(tmp_path, "dc1") as site, planted(parse_disks):
+        restart(site)
+        site.sleep_through(2700)
+
+        assert site.told("A bug ")
+        assert not site.told("Resolved: A bug")
 
 
 def test_bug_of_a_health_check_ends_after_the_revert_of_the_check(tmp_path):

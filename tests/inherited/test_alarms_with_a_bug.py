@@ -5,6 +5,7 @@ import pytest
 from qlop.controller import order_watch
 from qlop.controller.status import working
 from qlop.model.orders import active_orders
+from qlop.notify import message
 from qlop.planner import existing_guest, planner
 from qlop.problems import accepted
 from qlop.rules.by_hand import left_off
@@ -102,6 +103,30 @@ def test_accepted_node_is_not_told_again_but_another_one_is(tmp_path, function):
             site.do("node pve3 up", wait_s=300)
             site.do("node pve2 down", wait_s=180)
             assert site.told("Node pve2 is offline")
+
+
+def test_accepted_node_that_dies_again_is_told_while_a_guest_is_held(tmp_path):
+    with adopted(tmp_path, "erp-app", "dc1") as site:
+        site.do("node pve3 down", wait_s=300)
+        site.type("qlop accept node/pve3 stays-off -r repair")
+        site.wait(60)
+        with bug_in_plan_of("dc1"):
+            site.wait(60)
+            site.do("node pve3 up", wait_s=600)
+            site.forget_messages()
+            site.do("node pve3 down", wait_s=300)
+
+            assert site.told("Node pve3 is offline")
+
+
+def test_lasting_bug_in_the_wording_is_not_resolved_on_a_quiet_site(tmp_path):
+    with adopted(tmp_path, "wiki") as site, planted(message.compose):
+        site.do("node pve3 down", wait_s=200)
+        site.do("node pve3 up", wait_s=100)
+        site.sleep_through(2700)
+
+        assert site.told("A bug ")
+        assert not site.told("Resolved: A bug")
 
 
 def test_hang_is_not_told_again_under_the_name_of_an_unmanaged_guest(tmp_path):

@@ -151,7 +151,7 @@ def test_commands_say_that_their_orders_wait_for_the_end_of_a_bug(tmp_path, func
             assert f"qlop revoke {site.view().orders()[-1].id}" in shown
             assert (site.now() - began).total_seconds() < 120
 
-        assert "waits until the bug ends" in typed(site, "qlop restart erp-app --no-wait")
+        assert "unless it expires first" in typed(site, "qlop restart erp-app --no-wait")
         for command in ("approve erp-app", "restart --waiting --yes"):
             assert "A bug in qlop stops all changes" in typed(site, f"qlop {command}", fails=True)
 

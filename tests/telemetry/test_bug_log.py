@@ -66,8 +66,8 @@ def test_bug_of_a_part_that_no_longer_runs_ends_unless_it_needs_a_restart(daemon
         daemon.fail(part)
 
     assert daemon.named_after(minutes=8) == [action, start]
-    assert daemon.named_after(minutes=30) == [start]
-    assert daemon.named_after(hours=48) == [start]
+    assert daemon.named_after(hours=24) == [action, start]
+    assert daemon.named_after(hours=2) == [start]
 
 
 def test_bug_that_comes_back_each_hour_stays_named_in_between(daemon):
