@@ -63,7 +63,6 @@ class Part:
 CYCLE: Final = Part(PartKind.CYCLE, "the plan", Hides.PROBLEMS)
 CYCLES_TOLD_AFTER: Final = timedelta(seconds=25)
 """After cycles have failed for so long, people hear that all changes have stopped."""
-UNREAD_BY_BUG: Final = "a bug in qlop keeps it from reading this"
 
 
 @cache

@@ -29,11 +29,15 @@ class Unknown:
     reason: str
     is_early: bool = field(default=False, compare=False, kw_only=True)
     """No read has failed: the guest was just started."""
+    is_bug: bool = field(default=False, compare=False, kw_only=True)
+    """A bug in qlop has ended the read."""
 
     def remedy(self, after_failure: str) -> str:
         """Return the advice for people: ``after_failure`` if a read has failed, otherwise to wait."""
         if self.is_early or self in {NOT_READ, CHANGED}:
             return "No action needed: qlop reads it in a moment."
+        if self.is_bug:
+            return "Please report the bug with the output of `qlop doctor`."
         return after_failure
 
 

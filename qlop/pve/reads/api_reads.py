@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
 
-from qlop.model.bugs import UNREAD_BY_BUG, Part, PartKind, contained
+from qlop.model.bugs import Part, PartKind, contained
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig
@@ -75,7 +75,7 @@ async def ask(
     with contained(Part(PartKind.READ, _name_of(call))):
         answer = await read(api, call, timeout_s)
         return parse(answer.value) if isinstance(answer, Known) else answer
-    return Unknown(f"{call.path}: {UNREAD_BY_BUG}")
+    return Unknown(f"{call.path}: a bug in qlop keeps it from reading this", is_bug=True)
 
 
 def _name_of(call: PveCall) -> str:

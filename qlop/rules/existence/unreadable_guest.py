@@ -7,7 +7,6 @@ second one.
 
 from collections.abc import Mapping
 
-from qlop.model.bugs import UNREAD_BY_BUG
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
@@ -96,8 +95,8 @@ def _unreadable(builder: PlanBuilder, guest: ObservedGuest, what: str) -> Held:
         remedy = "Check that the node answers, and that the API token has VM.Audit on this guest."
         if "VM.Config.Options" in why:
             remedy = "Use a token with VM.Config.Options. PVE requires it to read a container with variables."
-        if UNREAD_BY_BUG in why:
-            remedy = "Please report the bug with the output of `qlop doctor`."
+        if isinstance(guest.config, Unknown) and guest.config.is_bug:
+            remedy = guest.config.remedy(remedy)
     else:
         reason, why = Hold.NODE_OFFLINE, f"node {guest.node} is offline"
         remedy = power.ha_remedy(guest, builder.inputs.observed) or offline_remedy(guest.node)
