@@ -58,7 +58,7 @@ from qlop.model.status.green_words import unknown_where_unproven
 from qlop.model.status.problem import Problem
 from qlop.model.status.service_uptime import ServiceUptime
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
-from qlop.model.status.view import OfferedRestore, View
+from qlop.model.status.view import GuestOrders, OfferedRestore, View
 from qlop.notify.notifier import Notifier
 from qlop.ports import ErrorKind, PortError
 from qlop.render.event import is_warning
@@ -489,9 +489,9 @@ class Daemon:
             self._parts.triggers.request_cycle("new order")
         await self._standby.confirm_orders()
 
-    def guest_order(self, form: Mapping[str, str], head: Head) -> Order:
-        """Return the order for a snapshot or a reset."""
-        return guest_forms.order_of(self.view(), form, head)
+    def guest_orders(self, form: Mapping[str, str], new_head: Callable[[], Head]) -> GuestOrders:
+        """Return the orders for a snapshot or a reset."""
+        return guest_forms.orders_of(self.view(), form, new_head)
 
     def offer_restore(self, head: Head, name: GuestName) -> OfferedRestore:
         """Return the order that would restore a missing guest."""

@@ -216,6 +216,8 @@ def request(route: str, form: Mapping[str, str], given: OrderOptions) -> tuple[O
         return None
     if isinstance(answer, Refusal):
         raise terminal.CommandError(answer.message)
+    if isinstance(answer.document, dict) and (warning := answer.document.get("warning")):
+        terminal.show_on_stderr([line(f"Warning: {warning}")])
     return _stored_orders(answer, daemon)
 
 

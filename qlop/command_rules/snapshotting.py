@@ -8,9 +8,10 @@ from zoneinfo import ZoneInfo
 from qlop.command_rules.managed_guest import Target
 from qlop.features.backups.plan.timed import taking
 from qlop.model.messages.command_error import CommandError
+from qlop.model.messages.remedy import Remedy, command
 from qlop.model.orders.active_orders import Orders
 from qlop.model.orders.orders import Head
-from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState, TimedSnapshot
+from qlop.model.orders.timed_snapshot import AtEnd, KeepSnapshot, SnapshotState, TimedSnapshot
 from qlop.model.status.status import Status
 
 IN_PVE = "Take the snapshot in PVE, in the tab Snapshots of the guest."
@@ -18,7 +19,7 @@ KEPT_FOR_MAX = timedelta(days=90)
 
 
 def take(
-    target: Target, status: Status, stored: Orders, head: Head, span: timedelta
+    target: Target, status: Status, stored: Orders, head: Head, span: timedelta, *, at_end: AtEnd
 ) -> KeepSnapshot:
     """Return the order for a new snapshot. ``stored`` may be newer than the last cycle.
 
@@ -42,6 +43,7 @@ def take(
         ends_at=_end(now, span, now),
         first=head["id"],
         first_at=now,
+        is_unattended=at_end is AtEnd.DELETE or None,
     )
 
 
@@ -60,21 +62,44 @@ def chosen(target: Target, status: Status, stored: Orders, name: str) -> KeepSna
         CommandError: if there is no such snapshot, or several.
     """
     guest = target.want.name
-    existing = [
-        timed
-        for timed in status.timed_snapshots
-        if timed.guest == guest and timed.exists
-        if timed.order.first in stored.snapshots or timed.order.is_automatic
-    ]
+    existing = _existing(target, status, stored)
     matching = [timed for timed in existing if name in {"", timed.order.snapshot}]
     if len(matching) == 1:
-        return stored.snapshots.get(matching[0].order.first, matching[0].order)
+        return matching[0].order
     if matching:
-        raise CommandError(f"{guest} has several snapshots with an end.", _choice(existing))
+        remedy = Remedy(
+            f"{_choice(existing)} To delete all whose end has passed: ",
+            command("qlop", "snapshot", guest, "--delete-ended"),
+            ".",
+        )
+        raise CommandError(f"{guest} has several snapshots with an end.", remedy)
     raise CommandError(
         f"qlop sees no such snapshot of {guest} that it has taken on an order.",
         _choice(existing) if existing else "Other snapshots are in PVE, in the tab Snapshots.",
     )
+
+
+def ended(target: Target, status: Status, stored: Orders, now: datetime) -> list[KeepSnapshot]:
+    """Return the orders of the snapshots whose end has passed.
+
+    qlop may still need a snapshot that it has taken by itself, unless it asks about that one.
+    """
+    return [
+        timed.order
+        for timed in _existing(target, status, stored)
+        if timed.order.ends_at <= now and not timed.order.stays
+        if not timed.order.is_automatic or timed.state is SnapshotState.ASKING
+    ]
+
+
+def _existing(target: Target, status: Status, stored: Orders) -> list[TimedSnapshot]:
+    """Return the timed snapshots of a guest, each with its newest order."""
+    return [
+        replace(timed, order=stored.snapshots.get(timed.order.first, timed.order))
+        for timed in status.timed_snapshots
+        if timed.guest == target.want.name and timed.exists
+        if timed.order.first in stored.snapshots or timed.order.is_automatic
+    ]
 
 
 def _choice(existing: Sequence[TimedSnapshot]) -> str:

@@ -1,6 +1,7 @@
 """Take the requests for a snapshot or a reset. The page and the commands use the same routes."""
 
 import asyncio
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 
@@ -11,11 +12,10 @@ from qlop.model.ids import OrderId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.orders.orders import (
     Head,
-    Order,
     with_proven_user,
 )
 from qlop.model.status.status import Status
-from qlop.model.status.view import Control, View
+from qlop.model.status.view import Control, GuestOrders, View
 from qlop.ports import PortError
 from qlop.telemetry.clock import SystemIds
 from qlop.text.line import printable
@@ -55,8 +55,9 @@ class GuestRequests:
             view = self._control.view()
             try:
                 unsigned = _orders(self._control, {**form, **fixed}, view)
-                orders = [with_proven_user(order, by) for order in unsigned]
-                await self._control.give(orders)
+                orders = [with_proven_user(order, by) for order in unsigned.orders]
+                if orders:
+                    await self._control.give(orders)
             except CommandError as error:
                 self._control.trigger()  # The obstacle may have ended since the last cycle.
                 text = f"{error} {error.remedy}".strip()
@@ -64,7 +65,9 @@ class GuestRequests:
             except (ValueError, OverflowError, PortError) as error:
                 raise web.HTTPConflict(text=printable(str(error))) from None
         cycles_fail = bug_query.cycles_fail(view)
-        return document_answer(request, *orders_answer(orders, cycles_fail=cycles_fail))
+        warning = view.local(unsigned.warning)
+        answer = orders_answer(orders, cycles_fail=cycles_fail, warning=warning)
+        return document_answer(request, *answer)
 
     async def _progress(self, request: web.Request) -> web.Response:
         await self._operator(request)
@@ -103,10 +106,12 @@ def _head(form: Form, view: View, until: datetime | None) -> Head:
     )
 
 
-def _orders(control: Control, form: Form, view: View) -> list[Order]:
+def _orders(control: Control, form: Form, view: View) -> GuestOrders:
     status = _status(view)
-    order = control.guest_order(form, _head(form, view, None))
+    found = control.guest_orders(form, partial(_head, form, view, None))
     if form.get("step") != "take" or not form.get("suspend"):
-        return [order]
+        return found
     until = view.now + page_orders.suspended_for(form["suspend"])
-    return [order, page_orders.suspension(subject_of(order), status, _head(form, view, until))]
+    (order,) = found.orders
+    suspension = page_orders.suspension(subject_of(order), status, _head(form, view, until))
+    return replace(found, orders=(order, suspension))

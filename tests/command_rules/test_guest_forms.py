@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.command_rules.guest_forms import order_of
+from qlop.command_rules.guest_forms import orders_of
 from qlop.model.action.verb import Verb
 from qlop.model.desired.state import ExistingSource
 from qlop.model.guest.guest import GuestKind, Power
@@ -53,8 +53,13 @@ def with_snapshots(*orders, state=SnapshotState.KEPT):
     return replace(view, status=replace(view.status, timed_snapshots=tuple(timed)))
 
 
+def all_orders(view, **form):
+    return orders_of(view, {"name": "web"} | form, lambda: head() | {"until": None}).orders
+
+
 def submit(view, **form):
-    return order_of(view, {"name": "web"} | form, head() | {"until": None})
+    (given,) = all_orders(view, **form)
+    return given
 
 
 def refusal(view, **form):
@@ -195,6 +200,33 @@ def test_only_the_named_snapshot_is_deleted():
 )
 def test_no_snapshot_is_deleted_in_doubt(orders, state, form, why):
     assert why in refusal(with_snapshots(*orders, state=state), step="delete", **form)
+
+
+ENDED = replace(OTHER, ends_at=b.NOW)
+OF_UPDATE = replace(ENDED, id="update-1", first="update-1")
+
+
+@pytest.mark.parametrize(
+    ("old", "state", "newer", "is_deleted"),
+    [
+        (ENDED, SnapshotState.KEPT, [], True),
+        (ENDED, SnapshotState.ASKING, [replace(OTHER, id="longer")], False),
+        (OF_UPDATE, SnapshotState.ASKING, [], True),
+        (OF_UPDATE, SnapshotState.KEPT, [], False),
+        (OF_UPDATE, SnapshotState.ASKING, [replace(OF_UPDATE, id="keep", stays=True)], False),
+    ],
+    ids=["awaits-window", "just-extended", "update-asks", "update-needs-it", "just-kept"],
+)
+def test_ended_snapshot_is_deleted_unless_it_is_still_wanted(old, state, newer, is_deleted):
+    view = replace(with_snapshots(KEPT, old, state=state), orders=lambda: [KEPT, old, *newer])
+
+    given = all_orders(view, step="delete-ended")
+
+    assert [deletion.snapshot for deletion in given] == (["tuesday"] if is_deleted else [])
+
+
+def test_order_of_the_page_keeps_the_question():
+    assert submit(view_of(), **TAKE).is_unattended is None
 
 
 def test_snapshot_is_kept_by_revoking_its_order():

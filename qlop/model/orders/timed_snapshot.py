@@ -7,7 +7,7 @@ snapshots of qlop can delete it, and it is still recognised after the loss of th
 import re
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from enum import Enum
+from enum import Enum, StrEnum
 
 from qlop.model.ids import GuestName, OrderId, VmId
 from qlop.model.orders.base import ReplicaOrder
@@ -44,6 +44,8 @@ class KeepSnapshot(ReplicaOrder):
     """A person wants it deleted now, whatever the health of the guest is."""
     stays: bool | None = None
     """A person keeps an automatic snapshot for good. It has no first order to revoke."""
+    is_unattended: bool | None = None
+    """Nobody waits for a question at the end, as with a script. So qlop asks in fewer cases."""
 
     @property
     def is_before_update(self) -> bool:
@@ -73,6 +75,13 @@ def order_in(description: str) -> str:
     """
     mark = _MARK.fullmatch(description)
     return mark[1] if mark else ""
+
+
+class AtEnd(StrEnum):
+    """The rules that a new order can have for the end of its snapshot."""
+
+    ASK = "ask"
+    DELETE = "delete"
 
 
 class SnapshotState(Enum):

@@ -47,6 +47,14 @@ class OfferedRestore:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class GuestOrders:
+    """The orders for a snapshot or a reset, with a warning about their effect."""
+
+    orders: tuple[Order, ...]
+    warning: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class View:
     """The state of the daemon at one moment."""
 
@@ -210,8 +218,8 @@ class Control(Protocol):
             PortError: if the manifests do not come from git.
         """
 
-    def guest_order(self, form: Mapping[str, str], head: Head) -> Order:
-        """Return the order for a snapshot or a reset. It is not stored.
+    def guest_orders(self, form: Mapping[str, str], new_head: Callable[[], Head]) -> GuestOrders:
+        """Return the orders for a snapshot or a reset. They are not stored.
 
         Raises:
             CommandError: if it is not possible now.

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from qlop.features.backups.plan.timed import automatic
 from qlop.model.action import expect
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.health import RunningCheck
 from qlop.model.guest.impact import Impact
 from qlop.model.hold_table import STOPS_CARE
 from qlop.model.observed.state import ObservedSnapshot
@@ -49,6 +50,19 @@ def plan_end(
     return state, message
 
 
+def pause_warning(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> str:
+    """Return a warning if the deletion at the end can pause the VM, and waits for no window."""
+    disk = pausing_disk(builder.ownership.owned[order.replica], builder.inputs.observed)
+    if not disk or _needs_quiet_time(builder, want, order):
+        return ""
+    if _needed_life(builder, want, order) is None:
+        return ""
+    return (
+        f"The deletion at {utc_text(order.ends_at)} can pause the VM for minutes, because {disk}."
+        " The guest has no window. To choose the time yourself, use `--at-end ask`."
+    )
+
+
 def _plan_complete(
     builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot, snapshot: ObservedSnapshot
 ) -> tuple[SnapshotState, str]:
@@ -61,22 +75,22 @@ def _plan_complete(
         return SnapshotState.KEPT, f"{name} exists. {why}"
 
     needed = _needed_life(builder, want, order)
-    pauses = bool(pausing_disk(builder.ownership.owned[order.replica], builder.inputs.observed))
+    waits = _needs_quiet_time(builder, want, order)
     windows = _windows(builder, want, order)
     if builder.inputs.now < order.ends_at:
         builder.replan_at(order.ends_at)
         then = "asks whether to delete it"
-        if needed is not None and (windows or not pauses):
-            when = " in a window" if pauses else ""
+        if needed is not None and (windows or not waits):
+            when = " in a window" if waits else ""
             then = f"deletes it{when} if {_PROOFS[needed]}"
         return SnapshotState.KEPT, f"{name} exists, and is kept until {end}. Then qlop {then}."
 
     ended = f"{name} has reached its end, {end}."
     if needed is None:
         return SnapshotState.ASKING, f"{ended} No health check shows whether the guest works."
-    if pauses and not windows:
+    if waits and not windows:
         return SnapshotState.ASKING, f"{ended} The guest has no window, so choose a quiet time."
-    if pauses and not builder.window(windows)[0]:
+    if waits and not builder.window(windows)[0]:
         opens_at = builder.window(windows)[1]
         later = f"qlop deletes it in the next window if {_PROOFS[needed]}"
         if opens_at is None or opens_at - order.ends_at > _WINDOW_WITHIN:
@@ -86,7 +100,7 @@ def _plan_complete(
     # A person who was asked relies on the snapshot, unless qlop has announced its deletion.
     deadline = order.ends_at + PATIENCE
     doubt = _doubt(builder, want, needed)
-    if not (order.is_automatic or pauses):
+    if not (order.is_automatic or waits):
         doubt = doubt or _was_asked(builder, order, deadline)
     elif doubt:
         doubt += f" qlop may still delete the snapshot when {_PROOFS[needed]}."
@@ -95,7 +109,8 @@ def _plan_complete(
     if doubt:
         builder.replan_at(deadline)
         return SnapshotState.ENDING, f"{ended} qlop waits for the health checks."
-    if needed is Life.SYSTEM and (why := automatic.why_suspect(builder, order)):
+    is_unproven = order.is_automatic and needed is Life.SYSTEM
+    if is_unproven and (why := automatic.why_suspect(builder, order)):
         return SnapshotState.ASKING, f"{ended} {why}"
     what = _delete_if_confirmed(builder, want, order, snapshot, needed)
     return SnapshotState.ENDING, f"{ended} {what}"
@@ -107,7 +122,17 @@ def _needed_life(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) 
         return Life.APPLICATION
     if order.is_automatic and not automatic.has_failed(builder, order):
         return Life.SYSTEM
+    deciding = builder.inputs.desired.services[want.service].checks
+    if order.is_unattended and any(not isinstance(check, RunningCheck) for check in deciding):
+        return Life.SYSTEM
     return None
+
+
+def _needs_quiet_time(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> bool:
+    """Return whether the deletion waits for a window or a person, because it can pause the VM."""
+    if order.is_unattended and not _windows(builder, want, order):
+        return False
+    return bool(pausing_disk(builder.ownership.owned[order.replica], builder.inputs.observed))
 
 
 def _windows(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> tuple[Window, ...]:
