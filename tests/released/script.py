@@ -1,0 +1,99 @@
+"""Act as an unattended script: no terminal, no keyboard, and an eye only for stable results."""
+
+import asyncio
+import contextlib
+import io
+import json
+import shlex
+import socket
+import sys
+
+import pytest
+import yaml
+
+from qlop.cli import main
+from tests.inherited.site import InheritedSite
+from tests.released import facts
+
+Steps = dict[str, dict[str, str]]
+"""The facts of a story, by the title of their step."""
+
+
+class Script:
+    """Notes the facts of each command, request and look under the title of the present step."""
+
+    def __init__(self, site: InheritedSite) -> None:
+        self.site = site
+        self.steps: Steps = {}
+        self._facts: dict[str, str] = {}
+        self._seen_tasks = set(site.cluster.world.tasks)
+
+    def step(self, title: str) -> None:
+        assert title not in self.steps, f"two steps are called {title!r}"
+        self._facts = self.steps[title] = {}
+
+    def run(self, line: str) -> str:
+        """Run a command, and return its standard output. pytest shows it if the test fails."""
+        output, errors = io.StringIO(), io.StringIO()
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(sys, "stdin", io.StringIO())
+            patch.setattr(sys, "stdout", output)
+            patch.setattr(sys, "stderr", errors)
+            self.site.sleep_through(0)
+            code = main.outcome(shlex.split(line)[1:])
+        print(f"$ {line}  # {code}\n{output.getvalue()[:3000]}{errors.getvalue()}")  # noqa: T201
+        self._note(line, {"exit code": str(code)})
+        if "--json" in line:
+            self._note_json(line, output.getvalue())
+        self.site.wait(10)
+        return output.getvalue()
+
+    def request(self, line: str, token: str = "") -> None:
+        """Send a request such as ``GET /status`` to the daemon's port."""
+        status, body = self._answer(line, token)
+        name = f"{line} with a token" if token else line
+        self._note(name, {"status": str(status)})
+        if body.startswith(("{", "[")):
+            self._note_json(name, body)
+        elif line == "GET /metrics":
+            self._note(name, facts.of_metrics(body))
+
+    def monitor(self) -> None:
+        """Ask what Prometheus and Uptime Kuma ask."""
+        for path in ("/metrics", "/cluster-ok", "/healthz", "/readyz"):
+            self.request(f"GET {path}")
+
+    def look(self) -> None:
+        """Note the state of pvesim, and the tasks that qlop has started since the last look."""
+        tasks = self.site.cluster.world.tasks
+        new = [upid for upid in tasks if upid not in self._seen_tasks]
+        self._seen_tasks.update(new)
+        of_qlop = [tasks[upid] for upid in new if tasks[upid].user.startswith("qlop@")]
+        self._note("pvesim", facts.of_cluster(self.site.cluster.world, of_qlop))
+
+    def _note_json(self, source: str, text: str) -> None:
+        with contextlib.suppress(ValueError):  # A command that fails may print no document.
+            self._note(source, dict.fromkeys(facts.of_json(json.loads(text)), facts.PRESENT))
+
+    def _note(self, source: str, found: dict[str, str]) -> None:
+        for name, value in found.items():
+            assert f"{source}: {name}" not in self._facts, f"{source} is twice in one step"
+            self._facts[f"{source}: {name}"] = value
+
+    def _answer(self, line: str, token: str) -> tuple[int, str]:
+        settings = yaml.safe_load((self.site.root / "qlop.yaml").read_text())
+        host, _, port = settings["web"]["listen"].partition(":")
+        headers = [f"{line} HTTP/1.0", f"Host: {host}:{port}", "Accept: application/json"]
+        if token:
+            headers.append(f"Authorization: Bearer {token}")
+        connection = socket.create_connection((host, int(port)))
+
+        async def exchange() -> bytes:
+            reader, writer = await asyncio.open_connection(sock=connection)
+            with contextlib.closing(writer):
+                writer.write("\r\n".join([*headers, "Content-Length: 0", "", ""]).encode())
+                return await reader.read()
+
+        answer = self.site._beside(exchange())  # noqa: SLF001 - lets the daemon run meanwhile
+        head, _, body = answer.decode().partition("\r\n\r\n")
+        return int(head.split()[1]), body

@@ -1,0 +1,28 @@
+"""Today's code gives each script the results that the releases gave it."""
+
+import pytest
+
+from tests.released import corrections, records
+from tests.released.stories import STORIES
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # Each has a daemon.
+
+SHOWN = 40
+
+
+@pytest.mark.parametrize("story", STORIES)
+def test_script_gets_the_released_results(story, tmp_path):
+    today = STORIES[story].play(tmp_path)
+
+    found = [
+        difference
+        for release in records.releases()
+        if STORIES[story].is_played_by(release)
+        for difference in corrections.differences(release, story, today)
+    ]
+    allowed = [one for one in corrections.exemptions() if one.pattern.startswith(f"{story} / ")]
+    breaks = [one for one in found if not any(each.allows(one) for each in allowed)]
+    breaks.sort(key=lambda one: "--json: ." in one.name)  # Lost keys often follow from the others.
+    assert not breaks, "\n".join([f"{len(breaks)} facts differ:", *map(str, breaks[:SHOWN])])
+    unused = [each for each in allowed if not any(map(each.allows, found))]
+    assert not unused, f"Remove these places from corrections.yaml: {unused}"
