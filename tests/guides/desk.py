@@ -93,7 +93,7 @@ class _Keyboard(_Screen):
 class _Pipe(io.StringIO):
     """Writes to the screen, but is no terminal, so that qlop draws no progress bars."""
 
-    def __init__(self, screen: _Screen) -> None:
+    def __init__(self, screen: io.StringIO) -> None:
         super().__init__()
         self.write = screen.write
 
@@ -107,18 +107,24 @@ class Desk(Machine):
         self._daemon: Daemon | None = None
         self._typist = threading.current_thread()
         self.has_webhook = True
+        self.exit_code: int | None = None
+        """The exit code of the last command of qlop."""
         self.may_fail: set[str] = set()
         """The verbs of the actions whose failure is no error of the test."""
         self._thread = ThreadPoolExecutor(1)
         """The daemon has its own thread, because a command may ask it from another event loop."""
 
-    def type(self, line: str, answer: str = "", *, fails: bool = False) -> str:
-        """Run a line with qlop or with git, and return what qlop has printed."""
+    def type(
+        self, line: str, answer: str = "", *, fails: bool = False, terminal: bool = True
+    ) -> str:
+        """Run a line with qlop or with git, and return what qlop has printed.
+
+        Without ``terminal``, qlop runs as in a script. ``exit_code`` has its result.
+        """
         self._turns = 0
         if line.startswith("qlop "):
-            shown = self._qlop(
-                shlex.split(line.replace(" ~/", f" {self.root}/"))[1:], answer, fails=fails
-            )
+            words = shlex.split(line.replace(" ~/", f" {self.root}/"))[1:]
+            shown = self._qlop(words, answer, fails=fails, terminal=terminal)
         else:
             dates = dict.fromkeys(
                 ("GIT_AUTHOR_DATE", "GIT_COMMITTER_DATE"), f"{self.now():%FT%TZ}"
@@ -138,13 +144,15 @@ class Desk(Machine):
         """Let the daemon read its secret files, as it does every two seconds outside these tests."""
         self._beside(self._daemon._secrets.read())  # noqa: SLF001
 
-    def _qlop(self, words: list[str], answer: str, *, fails: bool = False) -> str:
-        screen = _Screen()
+    def _qlop(
+        self, words: list[str], answer: str, *, fails: bool = False, terminal: bool = True
+    ) -> str:
+        screen = _Screen() if terminal else io.StringIO()
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(sys, "stdin", _Keyboard(answer))
+            patch.setattr(sys, "stdin", _Keyboard(answer) if terminal else io.StringIO())
             patch.setattr(sys, "stdout", screen)
             patch.setattr(sys, "stderr", _Pipe(screen))
-            code = main.outcome(words)
+            self.exit_code = code = main.outcome(words)
         assert code in ({options.ERROR} if fails else {options.CONVERGED, 2, options.HELD}), (
             screen.getvalue()
         )
