@@ -89,7 +89,7 @@ def _sharing_a_guest(requests: Sequence[Request]) -> list[Request]:
 def moves_beside_changes(state: Waiting, names: Sequence[str]) -> list[Request]:
     """Return the disk moves of the guests for which another change waits, unless an id names them.
 
-    A script that names such a guest means the other change, and can't be asked about the move.
+    A script that names such a guest means the other change, also with ``--yes``.
     """
     requests = state.awaiting_approval
     moves = [one for one in requests if _moves_disk(one)]

@@ -6,7 +6,6 @@ import pytest
 
 from pvesim.accidents import colleague
 from pvesim.accidents.colleague import Step
-from tests.guides import desk
 from tests.inherited.site import adopted
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
@@ -95,14 +94,14 @@ def test_container_stays_off_if_its_target_was_full_for_a_part_of_the_copy(tmp_p
         assert "nas was full during the copy" in " ".join(site.type("qlop status").split())
 
 
-def test_script_that_names_a_guest_approves_its_other_change_and_not_its_move(tmp_path):
+@pytest.mark.parametrize("flags", ["", "--yes", "--yes --json"])
+def test_script_that_names_a_guest_approves_its_other_change_and_not_its_move(tmp_path, flags):
     with adopted(tmp_path, "erp-app") as site:
         move_to(site, "erp-app", "tank")
         site.add("erp-app", "memory: 6GiB")
 
-        with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(desk._Keyboard, "isatty", lambda _: False)  # noqa: SLF001
-            shown = site.type("qlop approve erp-app")
+        shown = site.type(f"qlop approve erp-app {flags}", terminal=False)
+        assert site.exit_code == 0
         site.sleep_through(180)
 
         config = site.guest("erp-app").config
@@ -111,6 +110,41 @@ def test_script_that_names_a_guest_approves_its_other_change_and_not_its_move(tm
         site.type(move)
         site.sleep_through(180)
         assert site.guest("erp-app").config["scsi0"].startswith("tank:")
+
+
+def test_script_that_passes_a_fuse_moves_only_the_disk_of_a_guest_without_other_changes(tmp_path):
+    changed = ("erp-app", "wiki")
+    with adopted(tmp_path, *changed, "print") as site:
+        site.add("cluster", "policy: {fuse: {reboot: {guests: 1, share: 1%}}}")
+        for name in (*changed, "print"):
+            move_to(site, name, "tank")
+        site.add("erp-app", "memory: 6GiB")
+        site.add("wiki", "dns: {servers: [10.10.10.9]}")
+
+        shown = site.type("qlop approve erp-app wiki print --yes --pass-fuse", terminal=False)
+        site.sleep_through(600)
+
+        assert "trips a fuse" in shown
+        assert [kinds(site, name)[-1] for name in changed] == ["qmreboot", "vzreboot"]
+        assert not any("move" in kind for name in changed for kind in kinds(site, name))
+        assert kinds(site, "print") == WITH_STOP
+        moves = re.findall(r"To approve it: `qlop approve (\w{8})`", " ".join(shown.split()))
+        site.type(f"qlop approve {' '.join(moves)} --pass-fuse", terminal=False)
+        site.sleep_through(600)
+        assert site.guest("erp-app").config["scsi0"].startswith("tank:")
+        assert site.guest("wiki").config["rootfs"].startswith("tank:")
+
+
+def test_person_who_answers_in_advance_approves_the_move_too(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        move_to(site, "erp-app", "tank")
+        site.add("erp-app", "memory: 6GiB")
+
+        site.type("qlop approve erp-app --yes")
+        site.sleep_through(360)
+
+        config = site.guest("erp-app").config
+        assert (config["memory"], config["scsi0"].partition(":")[0]) == ("6144", "tank")
 
 
 def test_approval_of_all_changes_moves_no_disk(tmp_path):

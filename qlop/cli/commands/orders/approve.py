@@ -184,7 +184,7 @@ def give(
     )  # Refuse an invalid end first.
     review = approval_review.read(given)
     state = approval_review.with_coming(approval_review.with_offers(review.state, names), names)
-    is_script = not (yes or Dialog(says_yes=False).can_ask)
+    is_script = not Dialog(says_yes=False).can_ask
     moves = approving.moves_beside_changes(state, names) if is_script and names else []
     others = [request for request in state.awaiting_approval if request not in moves]
     state = replace(state, awaiting_approval=others)
