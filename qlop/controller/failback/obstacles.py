@@ -155,6 +155,8 @@ def _why_down(entry: Returning, guest: ObservedGuest, *, works: bool) -> str:
         return ""
     if guest.power is Power.STOPPED and want is not None and want.power is Power.STOPPED:
         return ""
+    if sign.is_only_silent and not _is_silence_an_outage(entry, guest):
+        return ""
     if sign.is_only_silent or want is None:
         if works:
             return ""
@@ -163,6 +165,17 @@ def _why_down(entry: Returning, guest: ObservedGuest, *, works: bool) -> str:
             f" If nothing is wrong, add `--works {guest.vmid}`."
         )
     return f"Guest {guest.vmid} does not work. {sign.text} See `qlop explain {want.name}`."
+
+
+def _is_silence_an_outage(entry: Returning, guest: ObservedGuest) -> bool:
+    """Return False if the agent may never have been installed, and no check has failed either."""
+    inputs = entry.builder.inputs
+    health = inputs.observed.whole_health(guest.vmid)
+    if inputs.known_agents is None or (health is not None and health.failed):
+        return True
+    if entry.old is not None and entry.old.vmid in inputs.known_agents:
+        return True
+    return guest.vmid in inputs.known_agents
 
 
 def _still_needed(entry: Returning) -> str:

@@ -89,6 +89,8 @@ class PlanInput:
     """When the stored dumps were taken, by name and place. Only the daemon reads them."""
     verified_dumps: VerifiedDumps = field(default_factory=dict)
     writing: Writing = field(default_factory=Writing)
+    known_agents: frozenset[VmId] | None = None
+    """The VMs whose guest agent has answered before, None if unknown. Only a failback reads them."""
 
     @property
     def absence(self) -> Absence | None:

@@ -20,6 +20,7 @@ from qlop.controller.failback import failback_plan
 from qlop.controller.failback.failback_plan import Wishes
 from qlop.controller.failback.progress import Progress
 from qlop.controller.prediction.preview import problem_of
+from qlop.features.oversight.run import known_agents
 from qlop.model.ids import NodeName
 from qlop.model.messages.labels import Labels
 from qlop.model.plan.failback import Failback
@@ -190,10 +191,15 @@ def _read(wishes: Wishes, given: OrderOptions) -> CycleResult:
         if seen.inputs is None or not seen.inputs.observed.complete:
             raise CommandError("The cluster can't be read completely.", "see `qlop status`")
 
-    def ask(seen: CycleResult) -> Questions:
-        return failback_plan.questions(_inputs_of(seen), wishes)
+    def with_agents(seen: CycleResult) -> CycleResult:
+        inputs = _inputs_of(seen)
+        agents = known_agents.read(settings.journal.parent, inputs)
+        return replace(seen, inputs=replace(inputs, known_agents=agents))
 
-    return node_reading.read(settings, ask, check)
+    def ask(seen: CycleResult) -> Questions:
+        return failback_plan.questions(_inputs_of(with_agents(seen)), wishes)
+
+    return with_agents(node_reading.read(settings, ask, check))
 
 
 def _document(plan: Failback) -> dict[str, Plain]:
