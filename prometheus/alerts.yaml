@@ -152,7 +152,11 @@ groups:
 
       - alert: QlopNeedsYou
         # Whatever `qlop status` shows as down or under NEEDS YOU. Many guests share one alert.
-        expr: sum without (subject) (qlop_problem) > 0
+        # The guests of a lost network start no alert of their own.
+        expr: >-
+          sum without (subject) (qlop_problem unless (qlop_problem{topic="outages"}
+          and on (instance, subject) label_replace(qlop_guest_network_lost, "subject", "$1", "guest", "(.+)")
+          unless on (instance, code, topic) ALERTS{alertname="QlopNeedsYou", alertstate="firing"})) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -257,10 +261,14 @@ groups:
       - alert: QlopGuestDown
         # A backup can make health checks fail. It prevents a new alert, but does not end one.
         # Guests on an offline node have no qlop_guest_running, so their backup does not count.
+        # A lost network has QlopNetworkLost. It also prevents a new alert, and ends none.
         expr: >-
           last_over_time(qlop_guest_down[10m]) == 1
           unless on (instance, guest) (qlop_guest_maintenance
           and on (instance, guest) qlop_guest_running
+          unless on (instance, guest) ALERTS{alertname="QlopGuestDown", alertstate="firing"})
+          unless on (instance, guest) ((qlop_guest_network_lost
+          or last_over_time(qlop_guest_network_lost[10m]) unless qlop_guest_down)
           unless on (instance, guest) ALERTS{alertname="QlopGuestDown", alertstate="firing"})
         for: 3m
         labels: {severity: critical}
@@ -274,6 +282,8 @@ groups:
         expr: >-
           qlop_guest_maintenance
           and on (instance, guest) (qlop_guest_running == 0 or qlop_guest_healthy == 0)
+          unless on (instance, guest) (qlop_guest_network_lost
+          unless on (instance, guest) ALERTS{alertname="QlopMaintenanceTooLong", alertstate="firing"})
         for: 30m
         labels: {severity: critical}
         annotations:
@@ -317,7 +327,9 @@ groups:
             the guest with `qlop restart {{ $labels.guest }}`.
 
       - alert: QlopGuestUnseen
-        expr: qlop_guest_unseen
+        expr: >-
+          qlop_guest_unseen unless on (instance, guest) (qlop_guest_network_lost
+          unless on (instance, guest) ALERTS{alertname="QlopGuestUnseen", alertstate="firing"})
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -337,7 +349,7 @@ groups:
             nothing. Open one of the services yourself, then run `qlop status`.
 
       - alert: QlopNetworkLost
-        # Meanwhile, the silent guests have no series in qlop_guest_down.
+        # This one alert stands for all guests in qlop_guest_network_lost.
         expr: qlop_problem{code="network-lost"}
         for: 3m
         labels: {severity: critical}

@@ -84,6 +84,26 @@ def test_problems_of_a_load_balancer_cause_alerts(tmp_path: Path) -> None:
     check(tmp_path, case([found] * 32, expect(4, [], which), expect(31, alerts, which)))
 
 
+@pytest.mark.parametrize(
+    ("alert", "cause"),
+    [
+        ("GuestUnseen", {f"qlop_guest_unseen{OF_DB}": 1.0}),
+        ("MaintenanceTooLong", {IN_BACKUP: 1.0, f"qlop_guest_healthy{OF_DB}": 0.0}),
+    ],
+)
+def test_lost_network_prevents_an_alert_of_its_guest_and_ends_none(
+    tmp_path: Path, alert: str, cause: Scrape
+) -> None:
+    lost = {**cause, f"qlop_guest_network_lost{OF_DB}": 1.0}
+    which = f'ALERTS{{alertstate="firing",alertname="Qlop{alert}"}}'
+
+    check(
+        tmp_path,
+        case([lost] * 40, expect(39, [], which)),
+        case([cause] * 35 + [lost] * 5, expect(39, [f"{alert} guest=db"], which)),
+    )
+
+
 async def test_lock_of_a_backup_does_not_hide_an_outage_for_long(tmp_path: Path) -> None:
     async with small_site() as site:
         await site.after(8, f"guest {DB} agent hang", f"guest {WEB} stop", f"lock {WEB} backup")

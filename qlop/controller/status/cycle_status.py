@@ -13,7 +13,7 @@ from qlop.model.orders.active_orders import in_force
 from qlop.model.orders.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
-from qlop.model.status import seen_boots
+from qlop.model.status import guests_alone, seen_boots
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, NodeStatus, Status, SubjectStatus
 
 
@@ -63,11 +63,18 @@ class StatusBuilder:
 
         unhealthy = before.unhealthy
         other_unhealthy = before.other_unhealthy
+        alone = before.unhealthy_alone
+        others_alone = before.other_unhealthy_alone
         other_health: Mapping[VmId, Health] = {}
         with contained(judgement("the failed health checks", Hides.OUTAGES, stops_plan=True)):
             other_health = status.of_unmanaged(observed)
             unhealthy = working.reported_unhealthy(inputs, subjects, unhealthy)
             other_unhealthy = working.unhealthy_others(inputs, other_health, other_unhealthy)
+            alone = working.reported_unhealthy(
+                inputs, guests_alone.subjects_alone(subjects), alone
+            )
+            healths_alone = guests_alone.others_alone(other_health)
+            others_alone = working.unhealthy_others(inputs, healths_alone, others_alone)
 
         orders = before.orders
         lacks_orders = last is None or last.lacks_orders
@@ -109,6 +116,8 @@ class StatusBuilder:
             unhealthy=unhealthy,
             other_health=other_health,
             other_unhealthy=other_unhealthy,
+            unhealthy_alone=alone,
+            other_unhealthy_alone=others_alone,
             commit=active.commit,
         )
         with contained(judgement("the work of qlop", stops_plan=True)):

@@ -262,6 +262,9 @@ class Status:
     """The health of unmanaged guests with checks. Views read ``GuestRecords`` instead."""
     other_unhealthy: frozenset[VmId] = frozenset()
     """As ``unhealthy``, for these guests."""
+    unhealthy_alone: frozenset[GuestName] = field(default=frozenset(), repr=False)
+    other_unhealthy_alone: frozenset[VmId] = field(default=frozenset(), repr=False)
+    """The same with the guests in lost networks. Metrics read ``guests_alone.each_alone``."""
     timed_snapshots: tuple[TimedSnapshot, ...] = field(default=(), repr=False)
     access: tuple[AccessStatus, ...] = ()
     drains: tuple[NodeDrain, ...] = ()

@@ -1,17 +1,24 @@
 """The gauges of the state of guests."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.status.down import subjects_down, unseen_guests
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
+from qlop.model.status.guests_alone import each_alone
 from qlop.model.status.needs import Need
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.status.waits import need_in
 from qlop.model.verdict import Act, Held, Hold, held_in
 from qlop.render.guest_checks import shown_health
 from qlop.text.gauge import GUEST, Series, StatusGauge, counting, of_guests, single, timestamp
+
+
+def _by_own_checks(gauge: StatusGauge) -> StatusGauge:
+    """Return a gauge in which the guests of a lost network keep their series."""
+    return replace(gauge, series=lambda status: gauge.series(each_alone(status)))
 
 
 def _down(status: Status) -> Series:
@@ -34,6 +41,13 @@ def _deleted_by_hand(status: Status) -> Series:
 def _unseen(status: Status) -> Series:
     unseen = unseen_guests(status)
     return (((guest.name, guest.service), 1) for guest in status.subjects if guest.name in unseen)
+
+
+def _in_lost_network(status: Status) -> Series:
+    if status.is_read and any(health.lost_network for health in status.healths):
+        for guest in GuestRecords(status).unusual:
+            if guest.health and guest.health.lost_network and guest.state is not State.DOWN:
+                yield _own_labels(guest), 1
 
 
 def _info(status: Status) -> Series:
@@ -136,11 +150,13 @@ GAUGES = (
         lambda status: (held.reason for _, held in _holds(status)),
         reason=Hold,
     ),
-    counting(
-        "guests_health",
-        "Managed guests with health checks, by health.",
-        lambda status: (guest.health.condition for guest in status.subjects if guest.health),
-        condition=Condition,
+    _by_own_checks(
+        counting(
+            "guests_health",
+            "Managed guests with health checks, by health.",
+            lambda status: (guest.health.condition for guest in status.subjects if guest.health),
+            condition=Condition,
+        )
     ),
     single(
         "guests_warned",
@@ -160,11 +176,13 @@ GAUGES = (
         " the guest may be deleted; 0 if no guest is waiting for deletion.",
         _next_grace_end,
     ),
-    of_guests(
-        "healthy",
-        "1 while all health checks of the guest pass, 0 while one fails; no series while this"
-        " is unknown.",
-        _healthy,
+    _by_own_checks(
+        of_guests(
+            "healthy",
+            "1 while all health checks of the guest pass, 0 while one fails; no series while this"
+            " is unknown.",
+            _healthy,
+        )
     ),
     StatusGauge(
         "guest_info",
@@ -186,18 +204,22 @@ GAUGES = (
         GUEST,
         _newest_backups,
     ),
-    StatusGauge(
-        "guest_checks_pass",
-        "As `qlop_guest_healthy`, for each guest in `qlop_guest_state` that has health checks.",
-        GUEST,
-        _checks_pass,
+    _by_own_checks(
+        StatusGauge(
+            "guest_checks_pass",
+            "As `qlop_guest_healthy`, for each guest in `qlop_guest_state` that has health checks.",
+            GUEST,
+            _checks_pass,
+        )
     ),
-    StatusGauge(
-        "guest_down",
-        "1 while the guest should work and does not, except for planned interruptions; no series"
-        " while this is unknown.",
-        GUEST,
-        _down,
+    _by_own_checks(
+        StatusGauge(
+            "guest_down",
+            "1 while the guest should work and does not, except for planned interruptions; no series"
+            " while this is unknown.",
+            GUEST,
+            _down,
+        )
     ),
     StatusGauge(
         "guest_deleted_by_hand",
@@ -205,18 +227,29 @@ GAUGES = (
         GUEST,
         _deleted_by_hand,
     ),
-    StatusGauge(
-        "guest_unseen",
-        "1 for each guest that should work, while qlop can't see whether it does.",
-        GUEST,
-        _unseen,
+    _by_own_checks(
+        StatusGauge(
+            "guest_unseen",
+            "1 for each guest that should work, while qlop can't see whether it does.",
+            GUEST,
+            _unseen,
+        )
     ),
     StatusGauge(
-        "unmanaged_guest_down",
-        "1 while a guest without a manifest has crashed, hangs or fails a health check; no series"
-        " while this is unknown.",
-        ("guest", "vmid"),
-        _unmanaged_down,
+        "guest_network_lost",
+        "1 for each guest in `qlop_guest_state` that is silent together with all checked guests in"
+        " its network. The alerting rules group these guests.",
+        GUEST,
+        _in_lost_network,
+    ),
+    _by_own_checks(
+        StatusGauge(
+            "unmanaged_guest_down",
+            "1 while a guest without a manifest has crashed, hangs or fails a health check; no series"
+            " while this is unknown.",
+            ("guest", "vmid"),
+            _unmanaged_down,
+        )
     ),
     StatusGauge(
         "unmanaged_guest_backup_timestamp_seconds",

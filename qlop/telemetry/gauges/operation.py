@@ -4,7 +4,9 @@ from qlop.model.messages.finding import Severity
 from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import OrderKind, kind_of
 from qlop.model.status.fleet_report import COMMIT_WAITING, REPORTS_FAILED
+from qlop.model.status.guests_alone import each_alone
 from qlop.model.status.status import NOTIFICATION_FAILED, STANDBY_NOT_READY, Status
+from qlop.model.status.topic import Topic
 from qlop.problems.find import problems_of
 from qlop.text.gauge import Series, StatusGauge, counting, single, timestamp
 
@@ -16,15 +18,18 @@ def _seconds_left(status: Status) -> Series:
 
 
 def _problems(status: Status) -> Series:
-    found = (one for one in problems_of(status) if one.is_alarm)
-    return {(one.code, one.subject, one.topic.value): 1 for one in found}.items()
+    found = [*problems_of(status)]
+    if (alone := each_alone(status)) is not status:
+        found += [problem for problem in problems_of(alone) if problem.topic is Topic.OUTAGES]
+    alarms = (problem for problem in found if problem.is_alarm)
+    return {(alarm.code, alarm.subject, alarm.topic.value): 1 for alarm in alarms}.items()
 
 
 GAUGES = (
     StatusGauge(
         "problem",
         "1 for each problem that needs a person, also for an outage. Notifications tell of the"
-        " same problems. An accepted risk has no series.",
+        " same problems, but only once of a silent network and its guests. An accepted risk has no series.",
         ("code", "subject", "topic"),
         _problems,
     ),
