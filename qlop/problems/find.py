@@ -18,11 +18,13 @@ from qlop.features.survive.show import in_daemon as survive
 from qlop.model.bugs import Hides, attempt, contained, judgement
 from qlop.model.messages.finding import Severity
 from qlop.model.status.guest_record import GuestRecords
+from qlop.model.status.guests_alone import each_alone
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import Cause
 from qlop.model.status.problem import Problem, Proof
 from qlop.model.status.renamed_guests import new_subjects
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
+from qlop.model.status.topic import Topic
 from qlop.problems import (
     accepted,
     boots_and_gaps,
@@ -60,6 +62,19 @@ def problems_of(status: Status, now: datetime | None = None) -> tuple[Problem, .
         problems = _with_parts(problems)
     keys = {problem.key for problem in problems} if status.unchecked else set()
     return (*problems, *(problem for problem in status.unchecked if problem.key not in keys))
+
+
+def of_guests_in_lost_networks(status: Status, now: datetime | None = None) -> list[Problem]:
+    """Return the outages that the problem of a silent network stands for.
+
+    People get only that one problem. Metrics and JSON also have these, for programs.
+    """
+    alone = each_alone(status)
+    if alone is status:
+        return []
+    told = {problem.key for problem in problems_of(status, now)}
+    outages = (problem for problem in problems_of(alone, now) if problem.topic is Topic.OUTAGES)
+    return [problem for problem in outages if problem.key not in told]
 
 
 class _Found(list[Problem]):

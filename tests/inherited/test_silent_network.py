@@ -1,5 +1,7 @@
 """Guests in a silent network keep their own metrics, and share one message and one alert."""
 
+import json
+
 import pytest
 
 from tests.inherited.site import adopted, watched
@@ -63,6 +65,10 @@ def test_guests_that_hang_together_are_down_and_share_one_message_and_one_alert(
         scrapes = each_minute(site, 18)
         assert site.titles() == [f"[hospital] {LOST}"]
         assert_down(scrapes[-1])
+        status = json.loads(site.type("qlop status --json"))
+        assert {outage["subject"] for outage in status["down"]} > {*IN_VLAN}
+        down = [guest["name"] for guest in status["all_guests"] if guest["state"] == "down"]
+        assert sorted(down) == sorted(IN_VLAN)
 
         scrapes += [{}] * 5  # Prometheus gets no answer.
         do_in(site, "recover", "booking")

@@ -1,1 +1,101 @@
-[]
+# Each result of a release that scripts no longer get. CHANGELOG.md has the same texts.
+#
+# An entry needs one of two reasons: the old result was wrong, or two releases contradict each other.
+# Then the result wins that a script of either can live with, or else the one that changes less in
+# the cluster. A tidier or safer behaviour is no reason: offer that by an option, or at a terminal.
+#
+# `differs from` names the record, and in it the places "STORY / STEP / FACT", with * for any text.
+# The value is today's: a literal, `missing`, or `as VERSION` for the value in another record.
+# No story plays the entries without places.
+
+# The old result was wrong.
+
+- text: A plan that awaits an approval exits with 2, also beside a daemon. There it exited with 0, which means that nothing is to do.
+  differs from:
+    1.4.0:
+      "pipeline / a reboot / qlop plan: exit code": 2
+      "pipeline_that_replaces_a_vm / a new system* / qlop plan *: exit code": 2
+
+- text: >-
+    `qlop plan --strict` exits with 3 for an address that a running guest reports, and for a migration that PVE would refuse.
+    It passed these changes, although the first gave two guests one address, and the second could only fail.
+  differs from:
+    1.4.0:
+      "pipeline_with_risky_commits / an address that * / qlop plan *": as 1.5.0
+
+- text: >-
+    `qlop report --wait` also waits for a template, and for the guest agent of a VM that the commit has booted. It called such a commit
+    complete too early. For a refused commit it fails at once, instead of at the end of the wait.
+
+- text: >-
+    `qlop restart --reset --wait` exits with 0 if the VM works after the reset. It failed because of a check from before the reset.
+  differs from:
+    1.4.0:
+      "hung_guests / a script resets one / qlop restart *": as 1.5.0
+
+- text: >-
+    `qlop failback` keeps the old disks, and exits with 3, if the agent of the new guest has answered before and is now silent.
+    It deleted the only other copy of a guest that hangs.
+  differs from:
+    1.4.0:
+      "dead_node_with_a_hung_successor / the successor hangs at the failback / *": as 1.5.0
+
+- text: A new clone on a local storage starts on the node that `placement` chooses. It stayed on the node of its template.
+
+- text: "`qlop setup --git` refuses a URL. It took the URL for a path, and made a repository in a folder of that name."
+
+- text: "`qlop_guests_wanted` counts the guests in the manifests, as its help says. It also counted temporary copies."
+  differs from:
+    1.4.0:
+      "restore / a temporary copy / GET /metrics: qlop_guests_wanted{}": 2
+
+# Two releases contradict each other.
+
+- text: >-
+    A disk that is larger than its storage, and the start of a copy in the network of its original, need an approval. A replacement that
+    leaves a `persistent` disk behind needs `--yes`. 1.4.0 did not ask. 1.5.0 wins, because it changes less in the cluster.
+  differs from:
+    1.4.0:
+      "pipeline_with_risky_commits / a disk that is larger than its storage / *": as 1.5.0
+      "pipeline_with_risky_commits / a copy in the network of its original / *": as 1.5.0
+      "pipeline_that_replaces_a_vm / a new system without the data / *": as 1.5.0
+
+- text: >-
+    Another `storage` in a manifest is a move that awaits an approval, so `qlop plan --strict` exits with 2. `qlop approve NAME` moves the
+    disk if nothing else waits for that guest. 1.4.0 refused both. 1.5.0 wins, because its scripts move disks in this way.
+  differs from:
+    1.4.0:
+      "pipeline_with_another_storage / a reboot beside a move / qlop plan *": as 1.5.0
+      "pipeline_that_moves_a_disk / only a move / *": as 1.5.0
+
+- text: >-
+    Without a terminal, `qlop approve NAME --yes` moves no disk while another change waits for that guest. It approves the rest, and prints
+    the ID of the move. 1.5.0 approved both. 1.4.0 wins, because it changes less in the cluster.
+  differs from:
+    1.5.0:
+      "pipeline_with_another_storage / a reboot beside a move / pvesim: *": as 1.4.0
+      "pipeline_with_another_storage / a reboot beside a move / qlop report *": as 1.4.0
+
+- text: >-
+    A new snapshot of a script is deleted at its end if all checks pass, also with only an `agent` or SSH check, or on a network storage.
+    1.5.0 asked. 1.4.0 wins, because nobody answers for a script. `--at-end ask` keeps the question.
+  differs from:
+    1.5.0:
+      "nightly_snapshots / * / pvesim: *": as 1.4.0
+      "nightly_snapshots / the next morning / *: exit code": 0
+
+- text: >-
+    Guests in a silent network are `unhealthy` in `qlop_guests_health`, and `down` in `qlop status --json`. In 1.5.0 they were `unknown`.
+    1.4.0 wins, because an alarm about these guests must not end while they are down.
+  differs from:
+    1.5.0:
+      "hung_guests / * / GET /metrics: qlop_guests_health{*}": as 1.4.0
+      "hung_guests / both hang together / qlop status --json: .all_guests[].state is 'unknown'": missing
+
+- text: >-
+    `qlop failback` brings a VM home whose guest agent has never answered. 1.5.0 left it, and exited with 3. 1.4.0 wins, because an agent
+    that was never installed shows no outage.
+  differs from:
+    1.5.0:
+      "dead_node / the node is back / qlop failback *": as 1.4.0
+      "dead_node / the guests go home / *": as 1.4.0

@@ -158,12 +158,15 @@ def pipeline(script: Script) -> None:
     script.request("POST /orders", script.run("qlop token pipeline --operate").strip())
 
 
-@story("erp-app", "dns")
+@story("erp-app")
 def pipeline_with_another_storage(script: Script) -> None:
     edit(script, "erp-app", "storage: local-lvm", "storage: tank")
     edit(script, "erp-app", "cores: 2", "cores: 4")
     merge(script, "a reboot beside a move", "qlop approve erp-app --yes")
 
+
+@story("dns")
+def pipeline_that_moves_a_disk(script: Script) -> None:
     edit(script, "dns", "storage: local-lvm", "storage: tank")
     merge(script, "only a move", "qlop approve dns")
 

@@ -28,6 +28,7 @@ _IN_GATE_AND_ALL = {
     "features": ("features/",),
     "page": ("page/", "monitoring/", "web/"),
     "rest": ("",),
+    "released": ("released/",),
     "examples": ("inherited/examples/",),
     "commands": ("cli/", "controller/"),
 }

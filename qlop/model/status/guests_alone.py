@@ -1,7 +1,7 @@
 """Judge each guest by its own checks, also if its whole network is silent.
 
-People get one problem for a silent network. Metrics keep a series for each guest, because the
-alerting rules of a team would otherwise resolve when a second guest fails.
+People get one problem for a silent network. Metrics and JSON keep an entry for each guest, because
+the alerting rules and scripts of a team would otherwise lose an outage when a second guest fails.
 """
 
 from collections.abc import Mapping

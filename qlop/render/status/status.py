@@ -21,15 +21,17 @@ from qlop.model.status.checked import boot_proof, checked_guests
 from qlop.model.status.commit_outcomes import awaiting_boot
 from qlop.model.status.down import outages
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
+from qlop.model.status.guests_alone import each_alone
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import Outage
-from qlop.model.status.problem import Proof
+from qlop.model.status.problem import Problem, Proof
 from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.times.local_time import local_text
 from qlop.model.units import counted
 from qlop.model.verdict import SubjectVerdict
 from qlop.problems.accepted import problem_document
+from qlop.problems.find import of_guests_in_lost_networks
 from qlop.render import status_tables as tables
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.finding import finding_document, finding_lines
@@ -196,8 +198,8 @@ def briefing_document(situation: Situation, briefing: Briefing) -> Document:
     parts = situation.parts
     lists: dict[str, Callable[[], Plain]] = {
         "down": lambda: json_value(_down(situation)),
-        "all_guests": lambda: [*map(record_document, situation.records)],
-        "problems": lambda: [*map(problem_document, situation.problems)],
+        "all_guests": lambda: [*map(record_document, _records_alone(situation))],
+        "problems": lambda: [*map(problem_document, (*situation.problems, *_folded(situation)))],
     }
     document = status_document(status, parts)
     document["checked_guests"] = parts.make(
@@ -212,13 +214,24 @@ def briefing_document(situation: Situation, briefing: Briefing) -> Document:
     return document
 
 
+def _records_alone(situation: Situation) -> GuestRecords:
+    alone = each_alone(situation.status)
+    return situation.records if alone is situation.status else GuestRecords(alone)
+
+
+def _folded(situation: Situation) -> list[Problem]:
+    return of_guests_in_lost_networks(situation.status, situation.now)
+
+
 def _down(situation: Situation) -> list[Outage | None]:
+    folded = [problem.outage for problem in _folded(situation) if problem.outage is not None]
     if situation.status.only_watches:
-        return [*situation.outages.values()]
+        return [*situation.outages.values(), *folded]
     broken = (problem for problem in situation.problems if problem.proof is Proof.PROTECTION)
     return [
         *outages(situation.status),
         *(problem.outage for problem in broken if problem.fails_probe),
+        *folded,
     ]
 
 

@@ -4,10 +4,8 @@ from qlop.model.messages.finding import Severity
 from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import OrderKind, kind_of
 from qlop.model.status.fleet_report import COMMIT_WAITING, REPORTS_FAILED
-from qlop.model.status.guests_alone import each_alone
 from qlop.model.status.status import NOTIFICATION_FAILED, STANDBY_NOT_READY, Status
-from qlop.model.status.topic import Topic
-from qlop.problems.find import problems_of
+from qlop.problems.find import of_guests_in_lost_networks, problems_of
 from qlop.text.gauge import Series, StatusGauge, counting, single, timestamp
 
 
@@ -18,9 +16,7 @@ def _seconds_left(status: Status) -> Series:
 
 
 def _problems(status: Status) -> Series:
-    found = [*problems_of(status)]
-    if (alone := each_alone(status)) is not status:
-        found += [problem for problem in problems_of(alone) if problem.topic is Topic.OUTAGES]
+    found = [*problems_of(status), *of_guests_in_lost_networks(status)]
     alarms = (problem for problem in found if problem.is_alarm)
     return {(alarm.code, alarm.subject, alarm.topic.value): 1 for alarm in alarms}.items()
 
