@@ -20,7 +20,7 @@ COMPARED_KEYS = frozenset(
 """Scripts compare the values of these keys with fixed words."""
 
 _TYPES = {bool: "a boolean", int: "a number", float: "a number", str: "a string"}
-_MEASURED = ("_seconds", "_bytes", "_ratio", "_per_second")
+_MEASURED = re.compile(r"_(seconds|bytes|ratio|per_second)(_|$)")
 _OF_THE_BUILD = frozenset({"version", "commit", "revision"})
 
 
@@ -59,7 +59,7 @@ def of_metrics(text: str) -> dict[str, str]:
                 found[f"{sample.name}{{{','.join(sorted(sample.labels))}}}"] = PRESENT
                 continue
             labels = ",".join(f"{key}={value}" for key, value in sorted(sample.labels.items()))
-            value = PRESENT if family.name.endswith(_MEASURED) else f"{sample.value:g}"
+            value = PRESENT if _MEASURED.search(family.name) else f"{sample.value:g}"
             found[f"{sample.name}{{{labels}}}"] = value
     return found
 
