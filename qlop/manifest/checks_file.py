@@ -1,8 +1,9 @@
 """Load the file with the health checks of unmanaged guests."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
+from qlop.manifest import database_notes
 from qlop.manifest.checks.health_and_updates import check_network_keys, kinds_of
 from qlop.manifest.convert.health_and_updates import converted_check
 from qlop.manifest.schema.checks_file import ChecksFile, GuestChecks
@@ -43,7 +44,11 @@ def load_checks(file: SourceFile) -> LoadedChecks:
     findings = [*_check_guests(document, guests)]
     if any(finding.severity is Severity.ERROR for finding in findings):
         return LoadedChecks(entries=None, findings=tuple(findings))
-    entries = (_entry(document, guest, position) for position, guest in enumerate(guests))
+    databases = database_notes.parsed(file.content)
+    entries = (
+        replace(_entry(document, guest, position), databases=databases.get(guest.vmid, ()))
+        for position, guest in enumerate(guests)
+    )
     return LoadedChecks(entries=tuple(entries), findings=tuple(findings))
 
 

@@ -31,21 +31,27 @@ def problems(status: Status, records: GuestRecords, now: datetime) -> Problems:
 
 def ends_soon(certificate: Certificate, now: datetime) -> bool:
     """Return whether somebody has to renew a certificate."""
-    is_short_lived = certificate.ends_at - certificate.begins_at <= SHORT_LIVED
+    life = certificate.ends_at - certificate.begins_at
+    is_short_lived = life <= SHORT_LIVED and not certificate.is_of_issuer
     return certificate.ends_at - now <= (timedelta() if is_short_lived else TOLD_BEFORE)
 
 
 def _problem(guest: GuestRecord, check: str, certificate: Certificate, now: datetime) -> Problem:
     left, end = certificate.ends_at - now, utc_text(certificate.ends_at)
     verb = "ends" if left > timedelta() else "has ended"
+    what = "certificate"
+    remedy = "Renew the certificate, and let the server load the new one."
+    if certificate.is_of_issuer:
+        what = "certificate of a CA in the chain"
+        remedy = "Get the current chain from your CA, and let the server load it."
     return Problem(
         key=f"{CODE}/{guest.vmid}/{check}",
         code=CODE,
         subjects=(guest.name,),
         cause=f"{check} {certificate.ends_at.isoformat()}",
         title=f"A certificate of guest {guest.name} {verb} at {end}.",
-        message=f"The certificate that the check {check} sees {verb} at {end}.",
-        remedy="Renew the certificate, and let the server load the new one.",
+        message=f"The {what} that the check {check} sees {verb} at {end}.",
+        remedy=remedy,
         topic=Topic.HOLDS,
         delay=Delay.SHORT,
         proof=Proof.CERTIFICATE,

@@ -86,5 +86,10 @@ def _certificate_lines(states: tuple[CheckState, ...], now: datetime) -> list[Li
         if state.certificate is not None:
             end = state.certificate.ends_at
             verb = "ends" if end > now else "has ended"
-            lines.append(line(f"    The certificate of {state.check} {verb} at {utc_text(end)}."))
+            what = (
+                "A certificate in the chain"
+                if state.certificate.is_of_issuer
+                else "The certificate"
+            )
+            lines.append(line(f"    {what} of {state.check} {verb} at {utc_text(end)}."))
     return lines

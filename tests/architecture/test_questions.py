@@ -127,6 +127,7 @@ FILLED_IN_OTHER_TESTS = {
     "health": "the cycle adds it",
     "reported_health": "the cycle adds it",
     "listed_checks": "the cycle adds it",
+    "unchecked_databases": "the cycle adds it",
     "hidden_backups": "only the status reads it",
     "deleted_damage": "the status adds it",
     "answering": "it needs a running agent",

@@ -112,11 +112,13 @@ guests:
         assert connections(site) == {}
 
         checks_file(site).write_text(own)
-        site.type("qlop discover 104 wiki --yes")
+        site.type("qlop discover 104 wiki --yes", terminal=False)
 
         text = checks_file(site).read_text()
         assert all(one in text for one in ("# Ani's checks", "# the wiki", "# its title"))
-        assert "  - {http: {port: 8080}, interval: 30s, startPeriod: 5m}\n" in text
+        assert (
+            "  - {http: {port: 8080, status: 200-299}, interval: 30s, startPeriod: 5m}\n" in text
+        )
         assert "crm" not in text
         assert entries(site)[104]["name"] == "erp-app"
         assert probed(site) == {104, 121}
@@ -168,8 +170,8 @@ def test_managed_guests_get_one_commit_and_keep_inherited_checks(tmp_path):
         inherited, *new = yaml.safe_load(site.in_git("erp-app.yaml"))["spec"]["health"]
         assert inherited == {"running": True}
         assert [one.get("http") for one in new if one["reportOnly"]] == [
-            {"port": 443, "scheme": "https", "verify": False},
-            {"port": 8080},
+            {"port": 443, "scheme": "https", "status": "200-299", "verify": False},
+            {"port": 8080, "status": "200-299"},
         ]
         assert len(yaml.safe_load(site.in_git("wiki.yaml"))["spec"]["health"]) == 1
         assert connections(site)[108, 3389] > 2

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+from dataclasses import replace
 
 import pytest
 import yaml
@@ -27,6 +28,8 @@ def watcher(site):
 
 def test_operator_states_an_address_and_takes_the_checks(tmp_path):
     spec = cluster_spec.only(cluster_spec.site("inherited-apps"), "billing")
+    services = {**spec.guests[0].services, "kasir": ["80/http"]}
+    spec = replace(spec, guests=(replace(spec.guests[0], services=services),))
     with (
         serve_site(tmp_path, spec) as site,
         demo_network.simulated(site.cluster.world, tmp_path),
@@ -58,9 +61,11 @@ def test_operator_states_an_address_and_takes_the_checks(tmp_path):
             assert not site.cluster.world.truth.connections
 
             dialog.get_by_role("button", name="Connect").click()
+            dialog.get_by_label("Require these titles").check()
             dialog.get_by_role("button", name="Write the checks").click()
             expect(dialog).to_contain_text("has written the checks", timeout=WAIT_MS)
 
         (entry,) = yaml.safe_load(site.journal.with_name("checks.yaml").read_text())["guests"]
     assert entry["address"] == "10.10.20.108"
-    assert [one["protocol"] for one in entry["health"]] == ["smb", "rdp"]
+    assert entry["health"][0]["http"] == {"port": 80, "status": "200-299", "contains": "kasir"}
+    assert entry["health"][1]["protocol"] == "smb"

@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import os
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from typing_extensions import override
@@ -24,7 +25,7 @@ from qlop.model.guest.health import (
     Reply,
     TcpCheck,
 )
-from qlop.model.guest.http_answers import missing_text
+from qlop.model.guest.http_answers import TITLE_END, missing_text, title_in
 from qlop.ports import Clock, Prober, PveCall
 from tests.simulated.mirrors import SimMirrors
 
@@ -115,7 +116,13 @@ def _answer(accepted: Accepted, check: HttpCheck | ProtocolCheck) -> Answer:
         fault = f"{check.path} answers {status}"
     elif check.contains not in (accepted.page if status == 200 else ""):
         fault = missing_text(check)
-    return Answer(reply=Reply.WRONG if fault else Reply.GOOD, text=fault, certificate=certificate)
+    answer = Answer(
+        reply=Reply.WRONG if fault else Reply.GOOD, text=fault, certificate=certificate
+    )
+    if isinstance(check, ProtocolCheck):
+        return answer
+    title = title_in(accepted.page) if check.contains == TITLE_END and status == 200 else ""
+    return replace(answer, status=status, is_file=bool(accepted.headers), title=title)
 
 
 class SimSiteProber(SiteProber):

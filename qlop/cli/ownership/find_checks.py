@@ -42,6 +42,12 @@ class DiscoverOptions:
             "--host", metavar="HOSTNAME", help="The name of the site, for HTTP and TLS checks."
         ),
     ] = ""
+    port: Annotated[
+        list[int] | None,
+        typer.Option(
+            "--port", metavar="PORT", help="Also look for a web application on this port."
+        ),
+    ] = None
     leave_out: Annotated[
         list[str] | None,
         typer.Option(
@@ -89,6 +95,8 @@ class Run:
             host=how.host,
             leave_out=[*(how.leave_out or ())],
             dry_run=how.dry_run,
+            ports=[*(how.port or ())],
+            revises=sys.stdin.isatty() and sys.stdout.isatty() and not how.as_json,
         )
         self._cluster = str(scope["cluster"])
         self._note(scope, "addresses", "ports", "skipped", "left_out")
@@ -99,8 +107,9 @@ class Run:
             probed = self._step(step="probe", run=scope["run"])
             self.result["probed"] = True
             self._note(probed, "proposals", "only_system", "problems")
-            if taken := self._taken(documents_in(probed["proposals"])):
-                self._write(scope["run"], taken)
+            proposals = documents_in(probed["proposals"])
+            if taken := self._taken(proposals):
+                self._write(scope["run"], taken, titles=self._takes_titles(proposals, taken))
         remarks = [*documents_in(self.result["skipped"]), *documents_in(self.result["problems"])]
         is_complete = all(one["expected"] for one in remarks)
         has_failed = any(one["problem"] for one in documents_in(self.result["manifests"]))
@@ -110,7 +119,9 @@ class Run:
         if self._how.as_json and not self._how.yes:
             terminal.show_note("With --json, qlop asks no question. To probe, add --yes.")
             return False
-        return self._how.yes or terminal.is_confirmed("yes", "To connect, type yes", flag="--yes")
+        return self._how.yes or bool(
+            terminal.chosen_word(["yes", "y"], "To connect, type yes", flag="--yes")
+        )
 
     def _taken(self, proposals: Sequence[Document]) -> list[str]:
         everything = [str(one["name"]) for one in proposals]
@@ -125,7 +136,7 @@ class Run:
         for _ in range(3):
             question = "To write the checks, type all, or the names of some guests"
             typed = str(typer.prompt(question, default="none")).replace(",", " ").split()
-            if typed in (["all"], ["yes"]):
+            if typed in (["all"], ["yes"], ["y"]):
                 return everything
             if typed in (["none"], ["no"], ["n"]):
                 break
@@ -135,9 +146,30 @@ class Run:
         terminal.say("Nothing was written.")
         return []
 
-    def _write(self, run: Plain, names: Sequence[str]) -> None:
+    def _takes_titles(self, proposals: Sequence[Document], names: Sequence[str]) -> bool:
+        """Ask whether the pages must keep their titles. A title can change, so --yes takes none."""
+        typed = {name.casefold() for name in names}
+        has_titles = any(
+            str(word).casefold() in typed
+            for proposal in proposals
+            if proposal.get("titles")
+            for word in (proposal["name"], *_words(proposal))
+        )
+        if not has_titles:
+            return False
+        if self._how.yes:
+            self._show([line("No title is required. To choose, name the guest, without --yes.")])
+            return False
+        try:
+            return typer.confirm("Require these titles? A new title then raises an alarm.")
+        except typer.Abort as error:
+            if isinstance(error.__context__, KeyboardInterrupt):
+                raise
+            return False  # An older script has no more answers.
+
+    def _write(self, run: Plain, names: Sequence[str], *, titles: bool) -> None:
         written = self._step(
-            step="write", run=run, names=[*names], manifests=not self._how.checkout
+            step="write", run=run, names=[*names], manifests=not self._how.checkout, titles=titles
         )
         self._note(written, "file", "listed", "manifests")
         if unwritten := documents.parse_unwritten(written):

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from qlop.controller.keep.file_diff import diff_of
 from qlop.manifest.convert.health_and_updates import converted_check
-from qlop.manifest.export import edit, write_manifests
+from qlop.manifest.export import edit, revised_checks, write_manifests
 from qlop.manifest.export.edit import Edit, EditError, Verb
 from qlop.manifest.export.health_items import item_of
 from qlop.manifest.inherit import merge
@@ -14,7 +14,7 @@ from qlop.manifest.inherit.resolve import Resolver
 from qlop.manifest.load import Loaded, load
 from qlop.manifest.schema.guest.health_and_updates import Check
 from qlop.manifest.yaml.paths import value_at
-from qlop.manifest.yaml.positions import Yaml
+from qlop.manifest.yaml.positions import Path, Yaml
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.guest.added_checks import AddedChecks, EditedManifest, StatedAddress, is_covered
 from qlop.model.guest.health import NetworkCheck
@@ -63,7 +63,11 @@ class _Editor:
             for check in _checks_in(added)
             if not is_covered(check, service.all_checks)
         ]
-        values = {"health": [*_list(spec.get("health")), *items]} if items else {}
+        health = _list(spec.get("health"))
+        revisions = [*revised_checks.edits_of(health, added.revised, all_report=False)]
+        for revision in revisions:
+            health = _list(revision.applied(health))
+        values = {"health": [*health, *items]} if items or revisions else {}
         if added.stated is not None:
             slots = [nic.slot for nic in desired.guests[service.guests[0]].nics]
             values["networks"] = _with_address(spec, slots, added.stated)
@@ -136,9 +140,16 @@ def _edits(key: str, old: Yaml, new: list[Yaml]) -> Iterator[Edit]:
     for at, item in enumerate(new):
         if at >= len(old):
             yield Edit(Verb.INSERT, (key, at), item)
-        elif isinstance(item, dict):
-            changed = (name for name in item if item[name] != value_at(old, (at, name)))
-            yield from (Edit(Verb.PUT, (key, at, name), item[name]) for name in changed)
+        else:
+            yield from _changed((key, at), old[at], item)
+
+
+def _changed(path: Path, old: Yaml, new: Yaml) -> Iterator[Edit]:
+    if isinstance(old, dict) and isinstance(new, dict):
+        for name, value in new.items():
+            yield from _changed((*path, name), old.get(name), value)
+    elif old != new:
+        yield Edit(Verb.PUT, path, new)
 
 
 def _list(value: Yaml) -> list[Yaml]:

@@ -98,6 +98,7 @@ class StatusBuilder:
             guests=observed.guests,
             desired=inputs.desired,
             listed_checks=observed.listed_checks,
+            unchecked_databases=observed.unchecked_databases,
             unmanaged=plan.unmanaged,
             unknown=plan.unknown,
             findings=plan.findings,

@@ -2,14 +2,16 @@
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
-from qlop.manifest.export import edit
+from qlop.manifest.export import edit, revised_checks
 from qlop.manifest.export.edit import Edit, Verb
 from qlop.manifest.export.text import block_lines
 from qlop.manifest.yaml.document import parse_file
 from qlop.manifest.yaml.paths import value_at
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_files import SourceFile
+from qlop.model.guest.added_checks import Revision
 
 HEADER = """\
 # The health checks of guests that qlop does not manage. They only report.
@@ -24,6 +26,7 @@ def edited(
     changed: Mapping[int, Mapping[str, Yaml]],
     added: Sequence[Mapping[str, Yaml]],
     removed: Sequence[int],
+    revised: Mapping[int, Sequence[Revision]] | None = None,
 ) -> bytes:
     """Return a valid file with other entries. The numbers are positions in its list.
 
@@ -38,6 +41,10 @@ def edited(
     if not (isinstance(entries, list) and entries):
         return _with_first(content, added)
     edits = [one for at, values in changed.items() for one in _edits(at, entries[at], values)]
+    for at, revisions in (revised or {}).items():
+        health = value_at(entries[at], ("health",))
+        for change in revised_checks.edits_of(health, revisions, all_report=True):
+            edits.append(replace(change, path=("guests", at, "health", *change.path)))
     for at, entry in enumerate(added, len(entries)):
         edits.append(Edit(Verb.INSERT, ("guests", at), {**entry}))
     edits += [Edit(Verb.REMOVE, ("guests", at)) for at in sorted(removed, reverse=True)]

@@ -1,12 +1,12 @@
 """Describe the three steps of ``qlop discover``: list the addresses, probe them, write checks."""
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 from qlop.model.guest.added_checks import AddedChecks, EditedManifest, StatedAddress
-from qlop.model.guest.guest import OptionValue
-from qlop.model.guest.health import Check, NetworkCheck, proves_application
+from qlop.model.guest.application_proof import ApplicationProof
+from qlop.model.guest.health import Check, HttpCheck, NetworkCheck
 from qlop.model.ids import VmId
 
 
@@ -19,8 +19,12 @@ class Request:
     """The address of the one named VM, with or without its prefix."""
     host: str = ""
     """The name for the HTTP and TLS checks of the one named guest or service."""
+    ports: tuple[int, ...] = ()
+    """More ports of web applications."""
     leave_out: tuple[str, ...] = ()
     dry_run: bool = False
+    revises: bool = False
+    """A person sees the proposals, so existing checks may get a tighter form."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,11 +58,15 @@ class Target:
     service: str = ""
     awaited_by: str = ""
     """The service of a guest that is imported, but not adopted. Its manifest gets the checks too."""
-    os_type: OptionValue | None = None
+    proof: ApplicationProof = field(default_factory=ApplicationProof)
+    """Its checks, and what they prove."""
+    more_ports: tuple[int, ...] = ()
+    is_named: bool = False
     host: str = ""
     """The name that its HTTP and TLS checks ask for."""
     places: tuple[Place, ...] = ()
-    existing: tuple[Check, ...] = ()
+    revisable: tuple[HttpCheck, ...] = ()
+    """Existing checks that are tried again, for a tighter form."""
     carried: tuple[NetworkCheck, ...] = ()
     """Checks from the time before its adoption, which its manifest lacks."""
     stated: StatedAddress | None = None
@@ -76,9 +84,10 @@ class Target:
         """Return a name for commands that means no other guest."""
         return self.service or str(self.guests[0].vmid)
 
-    def has_proof(self, new: Sequence[Check] = ()) -> bool:
-        """Return whether one of its checks, or of the ``new`` ones, proves an application."""
-        return any(proves_application(check, self.os_type) for check in (*self.existing, *new))
+    @property
+    def existing(self) -> tuple[Check, ...]:
+        """Return the checks that it has."""
+        return (*self.proof.deciding, *self.proof.reporting)
 
     def is_called(self, text: str) -> bool:
         """Return whether a name or a VMID means this target."""
@@ -118,16 +127,60 @@ class Proposal:
 
     target: Target
     checks: tuple[NetworkCheck, ...]
+    revised: Mapping[HttpCheck, HttpCheck] = field(default_factory=dict)
+    """The form in which each existing check that was tried again has passed."""
+    titles: Mapping[HttpCheck, str] = field(default_factory=dict)
+    """The titles that are offered as ``contains``, for the new and the revised checks."""
+    pages: Mapping[str, bool] = field(default_factory=dict)
+    """The answers to the probes, as in ``ApplicationProof``."""
+    databases: tuple[int, ...] = ()
+    """The ports of databases that get no check, and that are not noted yet."""
+
+    @property
+    def proof(self) -> ApplicationProof:
+        """Return what the checks of the target prove with this proposal."""
+        old = self.target.proof
+        kept = (
+            self.revised.get(check, check) if isinstance(check, HttpCheck) else check
+            for check in old.reporting
+        )
+        return replace(
+            old,
+            reporting=(*kept, *self.checks),
+            databases=(*old.databases, *self.databases),
+            pages={**old.pages, **self.pages},
+        )
+
+    @property
+    def tightened(self) -> dict[HttpCheck, HttpCheck]:
+        """Return the existing checks that change, with their new forms."""
+        return {old: new for old, new in self.revised.items() if old != new}
 
     @property
     def is_new(self) -> bool:
         """Return whether there is something to write."""
-        return bool(self.checks or self.target.stated or self.target.replaces)
+        loses_proof = (
+            self.proof.proofs != replace(self.proof, databases=self.target.proof.databases).proofs
+        )
+        has_changes = self.checks or self.tightened or self.titles or loses_proof
+        return bool(has_changes or self.target.stated or self.target.replaces)
 
     @property
     def proves_only_system(self) -> bool:
         """Return whether the target has checks with this, but none of an application."""
-        return bool(self.target.existing or self.checks) and not self.target.has_proof(self.checks)
+        return bool(self.target.existing or self.checks) and not self.proof.proofs
+
+    def with_titles(self) -> "Proposal":
+        """Return the proposal in which each page must contain its title."""
+        titled = {check: replace(check, contains=title) for check, title in self.titles.items()}
+        return replace(
+            self,
+            checks=tuple(
+                titled.get(check, check) if isinstance(check, HttpCheck) else check
+                for check in self.checks
+            ),
+            revised={old: titled.get(new, new) for old, new in self.revised.items()},
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -149,6 +202,7 @@ class Written:
     unwritten: tuple[AddedChecks, ...] = ()
     """What this qlop may not write into the manifests, because of ``refusal``."""
     refusal: str = ""
+    warning: str = ""
 
 
 class Discovery(Protocol):
@@ -160,5 +214,10 @@ class Discovery(Protocol):
     async def probe(self, run: str, by: str) -> Probed:
         """Probe the addresses of a scope, and no others."""
 
-    async def write(self, run: str, names: Sequence[str], by: str, *, manifests: bool) -> Written:
-        """Write the proposals for these guests. Without ``manifests``, the caller edits those."""
+    async def write(
+        self, run: str, names: Sequence[str], by: str, *, manifests: bool, titles: bool = False
+    ) -> Written:
+        """Write the proposals for these guests. Without ``manifests``, the caller edits those.
+
+        With ``titles``, each page must contain the title that it has now.
+        """

@@ -26,12 +26,21 @@ class StatedAddress:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Revision:
+    """An existing HTTP check that only reports, and its tighter form. Both are items of ``health``."""
+
+    old: Mapping[str, object]
+    new: Mapping[str, object]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class AddedChecks:
     """New items for ``health``, and perhaps the address that they need."""
 
     service: str
     items: tuple[Mapping[str, object], ...]
     stated: StatedAddress | None = None
+    revised: tuple[Revision, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

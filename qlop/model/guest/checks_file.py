@@ -24,6 +24,8 @@ class ChecksEntry:
     checks: tuple[NetworkCheck, ...] = ()
     is_left_out: bool = False
     """``qlop discover`` does not try this guest."""
+    databases: tuple[int, ...] = ()
+    """The ports on which ``qlop discover`` had to leave a database unchecked."""
     origin: Origin
     position: int
     """Its place in the list of the file."""

@@ -10,9 +10,7 @@ from datetime import datetime, timedelta
 from enum import Enum
 from typing import assert_never
 
-from qlop.model.guest.guest import OptionValue
-from qlop.model.guest.option import is_windows
-from qlop.model.guest.protocols import LOGIN_PORTS, PROTOCOLS, Protocol
+from qlop.model.guest.protocols import Protocol
 from qlop.model.secrets.secret import SecretRef
 
 RUNNING = "running"
@@ -113,27 +111,6 @@ does nothing. So the network is never the cause."""
 Check = RunningCheck | AgentCheck | NetworkCheck | ProgramCheck
 
 
-def proves_application(check: Check, os_type: OptionValue | None) -> bool:
-    """Return whether a check passes only while an application works, and not just its system.
-
-    Windows listens for SMB by default.
-    """
-    if isinstance(check, HttpCheck):
-        return not shows_only_web_server(check)
-    if isinstance(check, TcpCheck):
-        is_smb = check.port == PROTOCOLS[Protocol.SMB].port
-        return check.port not in LOGIN_PORTS and not (is_smb and is_windows(os_type))
-    if isinstance(check, ProtocolCheck):
-        is_smb = check.protocol is Protocol.SMB
-        return not PROTOCOLS[check.protocol].is_login and not (is_smb and is_windows(os_type))
-    return not isinstance(check, RunningCheck | AgentCheck)
-
-
-def shows_only_web_server(check: Check) -> bool:
-    """Return whether a check accepts both 2xx and 4xx. A proxy passes it without its application."""
-    return isinstance(check, HttpCheck) and check.lowest < 300 and check.highest >= 400
-
-
 def check_text(check: Check) -> str:
     """Return the text of a check for people: ``http :8080/healthz``."""
     match check:
@@ -151,6 +128,15 @@ def check_text(check: Check) -> str:
             return name
         case _ as never:
             assert_never(never)
+
+
+def check_label(check: NetworkCheck) -> str:
+    """Return ``CheckState.label`` of a check that only reports."""
+    return _label(check_text(check), "" if isinstance(check, TcpCheck) else check.host)
+
+
+def _label(text: str, host: str) -> str:
+    return f"{text} for {host}" if host else text
 
 
 class Reply(Enum):
@@ -171,6 +157,8 @@ class Certificate:
 
     begins_at: datetime
     ends_at: datetime
+    is_of_issuer: bool = False
+    """These are the dates of a CA in its chain, which ends earlier."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -186,6 +174,17 @@ class Answer:
     has_connected: bool = field(default=False, compare=False)
     """The reply is ``SILENT``, although the guest has accepted the connection."""
     certificate: Certificate | None = field(default=None, compare=False)
+    status: int = field(default=0, compare=False)
+    """The status of an HTTP answer."""
+    is_file: bool = field(default=False, compare=False)
+    """The HTTP answer has the headers of a static file."""
+    title: str = field(default="", compare=False, repr=False)
+    """The title of the page, if the check has searched it for ``TITLE_END``."""
+
+    @property
+    def is_of_web_server(self) -> bool:
+        """Return whether a web server can give this answer without an application."""
+        return self.is_file or self.status >= 300
 
     @property
     def is_refusal(self) -> bool:
@@ -257,13 +256,15 @@ class CheckState:
     """Its first failure, if it only reports, and each attempt has failed for ``LASTING``."""
     certificate: Certificate | None = None
     """The last certificate that the server has shown."""
+    is_of_web_server: bool | None = None
+    """``Answer.is_of_web_server`` of its last good answer. None before the first one."""
     host: str = ""
     """The name that a check which only reports asks for. One port can serve several sites."""
 
     @property
     def label(self) -> str:
         """Return the name of the check in messages."""
-        return f"{self.check} for {self.host}" if self.host else self.check
+        return _label(self.check, self.host)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

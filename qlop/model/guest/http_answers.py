@@ -1,11 +1,32 @@
 """Say why an answer fails an HTTP check. The page itself is never shown: it may have secrets."""
 
+import re
+from collections.abc import Mapping
 from typing import Final
 
 from qlop.model.guest.health import HttpCheck
 
 PAGE_MAX: Final = 256 * 1024
 """Bytes of a page in which ``contains`` is searched."""
+TITLE_END: Final = "</title>"
+"""A check with this text gets the title of the page in its answer."""
+_TITLE = re.compile(r"<title[^<>]{0,200}>([^<]{1,500})</title>", re.IGNORECASE)
+_TITLE_MAX = 100
+
+
+def is_file(headers: Mapping[bytes, bytes]) -> bool:
+    """Return whether the headers, in lower case, are those of a static file.
+
+    Either one alone is not enough: wikis send a date, and caches offer ranges of each page.
+    """
+    return b"last-modified" in headers and headers.get(b"accept-ranges") == b"bytes"
+
+
+def title_in(page: str) -> str:
+    """Return the longest line of a page's title, as its source has it. Empty if none is usable."""
+    found = _TITLE.search(page)
+    title = max((part.strip() for part in found[1].splitlines()), key=len) if found else ""
+    return title[:_TITLE_MAX].rstrip() if title.isprintable() else ""
 
 
 def wrong_status(check: HttpCheck, status: int) -> str:

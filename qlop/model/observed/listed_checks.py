@@ -40,6 +40,15 @@ def guests_of(
     return found
 
 
+def unchecked_databases(
+    entries: tuple[ChecksEntry, ...], guests: Mapping[VmId, ObservedGuest]
+) -> dict[VmId, tuple[int, ...]]:
+    """Return the ports that ``qlop discover`` had to leave unchecked, also of managed guests."""
+    noted = tuple(entry for entry in entries if entry.databases)
+    found = guests_of(noted, guests) if noted else {}
+    return {vmid: entry.databases for vmid, entry in found.items()}
+
+
 def _fits(entry: ChecksEntry, guest: ObservedGuest | None) -> bool:
     if guest is None or guest.template:
         return False

@@ -288,6 +288,8 @@ class Observed:
     """The health by the checks that decide about starts, healing and rollbacks."""
     reported_health: Mapping[VmId, Health] = field(default_factory=dict, repr=False)
     """The health by all checks, where it differs. Read it with ``whole_health``."""
+    unchecked_databases: Mapping[VmId, tuple[int, ...]] = field(default_factory=dict, repr=False)
+    """The ports on which ``qlop discover`` had to leave a database unchecked."""
     listed_checks: Mapping[VmId, ChecksEntry] = field(default_factory=dict, repr=False)
     """The entry of each unmanaged guest that is in the file of checks."""
     silent_s: Mapping[VmId, int] = field(default_factory=dict)

@@ -4,14 +4,15 @@ from collections import Counter
 from dataclasses import dataclass, replace
 from enum import Enum
 
+from qlop.model.guest.application_proof import ApplicationProof, pages_of
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import (
     Condition,
     Health,
+    NetworkCheck,
     RunningCheck,
     check_text,
     health_of,
-    proves_application,
 )
 from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.os_type import os_type_of
@@ -58,16 +59,27 @@ def checked_of(status: Status, guest: GuestRecord) -> Checked:
     states = health.checks if health is not None and not health.is_cut_off else ()
     known = {state.check for state in states if state.condition is not Condition.UNKNOWN}
     asking = [check for check in guest.checks if not isinstance(check, RunningCheck)]
-    if proofs := _proofs(guest):
+    if proofs := _proofs(status, guest):
         return Checked.APPLICATION if proofs & known else Checked.NO_RESULT
     if any(check_text(check) in known for check in asking) or _has_watched_agent(status, guest):
         return Checked.SYSTEM
     return Checked.NO_RESULT if asking else Checked.NOTHING
 
 
-def _proofs(guest: GuestRecord) -> set[str]:
-    os_type = os_type_of(guest.in_pve)
-    return {check_text(check) for check in guest.checks if proves_application(check, os_type)}
+def _proofs(status: Status, guest: GuestRecord) -> set[str]:
+    services = status.desired.services if status.desired is not None else {}
+    service = services.get(guest.declared.service) if guest.declared is not None else None
+    deciding = service.checks if service and guest.checks == service.all_checks else ()
+    proof = ApplicationProof(
+        deciding=deciding,
+        reporting=tuple(
+            check for check in guest.checks[len(deciding) :] if isinstance(check, NetworkCheck)
+        ),
+        os_type=os_type_of(guest.in_pve),
+        databases=status.unchecked_databases.get(guest.vmid, ()) if guest.vmid else (),
+        pages=pages_of(guest.health),
+    )
+    return {check_text(check) for check in proof.proofs}
 
 
 def _has_watched_agent(status: Status, guest: GuestRecord) -> bool:
@@ -79,7 +91,9 @@ def boot_proof(status: Status, guest: GuestRecord) -> BootProof | None:
     """Return what would show that a guest is back after a restart, None if nothing would."""
     services = status.desired.services if status.desired is not None else {}
     service = services.get(guest.declared.service) if guest.declared is not None else None
-    if service is not None and any(not isinstance(one, RunningCheck) for one in service.checks):
+    if service is not None and any(
+        not isinstance(check, RunningCheck) for check in service.all_checks
+    ):
         return BootProof.CHECKS
     if _has_watched_agent(status, guest) and guest.vmid not in status.seen.unanswered:
         return BootProof.AGENT
@@ -100,7 +114,7 @@ def lacks_checks(status: Status, guest: GuestRecord) -> bool:
     entry = status.listed_checks.get(guest.vmid) if guest.vmid else None
     if entry is not None and entry.is_left_out:
         return False
-    return guest.in_pve is not None and not _proofs(guest)
+    return guest.in_pve is not None and not _proofs(status, guest)
 
 
 def checked_guests(status: Status, records: GuestRecords) -> CheckedGuests | None:

@@ -308,6 +308,10 @@ class Status:
     guests: Mapping[VmId, ObservedGuest] = field(default_factory=dict, compare=False, repr=False)
     """All guests as PVE lists them. Views read ``GuestRecords`` instead."""
     desired: Desired | None = field(default=None, compare=False, repr=False)
+    unchecked_databases: Mapping[VmId, tuple[int, ...]] = field(
+        default_factory=dict, compare=False, repr=False
+    )
+    """The ports on which ``qlop discover`` had to leave a database unchecked."""
     listed_checks: Mapping[VmId, ChecksEntry] = field(
         default_factory=dict, compare=False, repr=False
     )

@@ -29,7 +29,7 @@ class DiscoverDialog extends Component {
   }
 
   list(address = "") {
-    return this.send({ step: "list", names: [String(this.props.order.guest.vmid)], address });
+    return this.send({ step: "list", names: [String(this.props.order.guest.vmid)], address, revises: true });
   }
 
   async send(request) {
@@ -38,7 +38,8 @@ class DiscoverDialog extends Component {
       const { document: answer, lines } = await ask("discover?as=lines", { body: request, waitMs: ANSWER_MS });
       if (answer.error) return this.setState({ isSent: false, error: answer.error, remedy: answer.remedy, next: null });
       const needsAddress = answer.skipped?.some(({ takes_address: takesAddress }) => takesAddress) && !answer.has_targets;
-      this.setState({ isSent: false, lines, needsAddress, next: nextStep(request, answer) });
+      const hasTitles = answer.proposals?.some(({ titles }) => titles.length > 0);
+      this.setState({ isSent: false, lines, needsAddress, hasTitles, next: nextStep(request, answer) });
       if (answer.unwritten?.length) this.setState({ error: answer.refusal, remedy: `qlop discover ${answer.unwritten[0].service}` });
     } catch (error) {
       this.setState({ isSent: false, error: error instanceof Refusal ? error.message : t("qlop does not answer") });
@@ -47,10 +48,11 @@ class DiscoverDialog extends Component {
 
   submit = (event) => {
     event.preventDefault();
-    return this.state.next ? this.send(this.state.next.request) : this.list(new FormData(event.target).get("address").trim());
+    const form = new FormData(event.target);
+    return this.state.next ? this.send({ ...this.state.next.request, titles: form.has("titles") }) : this.list(form.get("address").trim());
   };
 
-  render({ order: { guest } }, { isSent, lines = [], next, needsAddress, error, remedy }) {
+  render({ order: { guest } }, { isSent, lines = [], next, needsAddress, hasTitles, error, remedy }) {
     const label = next?.label ?? (needsAddress && t("Use this address"));
     return html`<dialog ref=${this.dialog} class="card" aria-labelledby="order" onClose=${() => update({ order: null })}>
       <form onSubmit=${this.submit}>
@@ -60,6 +62,7 @@ class DiscoverDialog extends Component {
           ${isSent && html`<p class="minor">${t("Not done yet. Please wait.")}</p>`}
         </div>
         ${needsAddress && html`<label>${t("Address of the VM")}<input name="address" maxlength="50" autocomplete="off" required /></label>`}
+        ${hasTitles && html`<label class="check"><input name="titles" type="checkbox" />${t("Require these titles")}</label>`}
         ${error && html`<p role="alert" class="text bad"><${Message} text=${error} /></p><${Remedy} text=${remedy} />`}
         <div class="buttons">
           <button type="button" onClick=${this.close}>${label ? t("Cancel") : t("Close")}</button>

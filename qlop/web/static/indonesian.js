@@ -17,6 +17,7 @@ export default {
   "Find applications": "Cari aplikasi",
   "Connect": "Hubungkan",
   "Write the checks": "Tulis pemeriksaan",
+  "Require these titles": "Wajibkan judul ini",
   "Address of the VM": "Alamat VM",
   "Use this address": "Gunakan alamat ini",
 

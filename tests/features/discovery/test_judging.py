@@ -57,7 +57,7 @@ def test_ssh_is_proposed_only_without_a_check_of_an_application():
     ("result", "told"),
     [
         ((MYSQL_CONNECT, GOOD), "Adopt the guest, and add `query: SELECT 1`"),
-        ((HTTP, wrong(wrong_status(HTTP, 403))), "fail2ban would ban qlop"),
+        ((HTTP, replace(wrong(wrong_status(HTTP, 403)), status=403)), "fail2ban would ban qlop"),
         ((HTTP, wrong(wrong_status(HTTP, 502))), "When the server works, run: qlop discover 100"),
         ((HTTP, replace(SILENT, has_connected=True)), "a longer `timeout`"),
         ((HTTPS, wrong("fails the TLS handshake")), "qlop discover 100 --host HOSTNAME"),

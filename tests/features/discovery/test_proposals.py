@@ -9,6 +9,7 @@ import pytest
 from qlop.features.discovery.run import probes
 from qlop.features.discovery.show import texts
 from qlop.model.features.discovery import Identity, Place, Probed, Target
+from qlop.model.guest.application_proof import ApplicationProof
 from qlop.model.guest.health import (
     GOOD,
     Answer,
@@ -16,7 +17,6 @@ from qlop.model.guest.health import (
     ProtocolCheck,
     Reply,
     TcpCheck,
-    proves_application,
 )
 from qlop.model.guest.protocols import Protocol
 from qlop.observer.health.network import NetworkProber
@@ -29,13 +29,16 @@ REFUSED = Answer(reply=Reply.SILENT, errno=errno.ECONNREFUSED)
 class Guest:
     """Port 80 leads to a small web server. The other ports have fixed answers."""
 
-    def __init__(self, answers: dict[int, Answer], status: int = 0, page: str = "") -> None:
+    def __init__(
+        self, answers: dict[int, Answer], status: int = 0, page: str = "", headers: str = ""
+    ) -> None:
+        self.headers = headers
         self.answers, self.status, self.page = answers, status, page
         self.requests: list[bytes] = []
 
     async def serve(self, reader, writer) -> None:
         self.requests.append(await reader.readuntil(b"\r\n\r\n"))
-        writer.write(f"HTTP/1.1 {self.status} \r\n\r\n{self.page}".encode())
+        writer.write(f"HTTP/1.1 {self.status} \r\n{self.headers}\r\n{self.page}".encode())
         writer.close()
         await writer.wait_closed()
 
@@ -61,22 +64,46 @@ def shown(probed: Probed) -> str:
     return str(texts.of_probed(probed))
 
 
+DATE, RANGES = "Last-Modified: Tue, 11 Apr 2023 01:45:34 GMT\r\n", "Accept-Ranges: bytes\r\n"
+
+
+@pytest.mark.parametrize("headers", ["", DATE, RANGES, f"{DATE}Accept-Ranges: none\r\n"])
+def test_dynamic_page_proves_its_application(headers):
+    probed = discover(Guest({22: GOOD}, 200, "<TITLE>Our wiki</TITLE>", headers))
+
+    assert proposed(probed) == ["http :80/"]
+    assert not probed.proposals[0].proves_only_system
+    assert [*probed.proposals[0].titles.values()] == ["Our wiki"]
+
+
+@pytest.mark.parametrize("page", ["", "<title> </title>", "<title>\x1b[2J</title>"])
+def test_page_without_a_usable_title_gets_no_offer(page):
+    assert discover(Guest({}, 200, page)).proposals[0].titles == {}
+
+
+def test_side_service_proves_nothing_beside_a_database_without_a_check():
+    declined = Answer(reply=Reply.DECLINED, text="protected mode")
+
+    assert not discover(Guest({25: GOOD})).proposals[0].proves_only_system
+    assert discover(Guest({25: GOOD, 3306: GOOD})).proposals[0].proves_only_system
+    assert discover(Guest({25: GOOD, 6379: declined})).proposals[0].proves_only_system
+    assert not discover(Guest({3306: GOOD}, 200)).proposals[0].proves_only_system
+
+
 @pytest.mark.parametrize(
-    ("status", "page"),
+    ("status", "headers", "accepted"),
     [
-        (301, ""),
-        (401, ""),
-        (404, ""),
-        (200, "<title>Welcome to nginx!</title>"),
-        (200, "<title>Apache2 Debian Default Page: It works</title>"),
-        (200, "<title>IIS Windows Server</title>"),
-        (200, "<title>Caddy works!</title>"),
+        (301, "", (301, 301)),
+        (401, "", (401, 401)),
+        (404, "", (404, 404)),
+        (200, DATE + RANGES, (200, 299)),
     ],
 )
-def test_answer_of_the_web_server_itself_proves_no_application(status, page):
-    probed = discover(Guest({22: GOOD}, status, page))
+def test_answer_of_the_web_server_itself_proves_no_application(status, headers, accepted):
+    probed = discover(Guest({22: GOOD}, status, "<title>Start</title>", headers))
 
-    assert proposed(probed) == ["ssh :22", "http :80/ (status 200-499)"]
+    login, page = probed.proposals[0].checks
+    assert (login.port, (page.lowest, page.highest)) == (22, accepted)
     assert probed.proposals[0].proves_only_system
     assert "only the web server is checked" in shown(probed)
     assert "fail2ban and sshguard" in shown(probed)
@@ -84,7 +111,11 @@ def test_answer_of_the_web_server_itself_proves_no_application(status, page):
 
 def test_application_is_asked_by_its_name_and_needs_no_check_of_a_login():
     guest = Guest({22: GOOD, 3389: GOOD, 993: GOOD}, 200, "Our wiki")
-    probed = discover(guest, host="wiki.example.org", existing=(HttpCheck(port=80, highest=499),))
+    probed = discover(
+        guest,
+        host="wiki.example.org",
+        proof=ApplicationProof(reporting=(HttpCheck(port=80, highest=499),)),
+    )
 
     assert proposed(probed) == ["http :80/ (wiki.example.org)", "tls :993 (wiki.example.org)"]
     assert all(b"Host: wiki.example.org\r\n" in request for request in guest.requests)
@@ -123,5 +154,5 @@ def test_remedy_fits_the_answer(port, answer, advice):
     "check", [ProtocolCheck(protocol=Protocol.SMB, port=445), TcpCheck(port=445)]
 )
 def test_smb_is_a_part_of_windows(check):
-    assert proves_application(check, "l26")
-    assert not proves_application(check, "win10")
+    assert ApplicationProof(deciding=(check,), os_type="l26").proofs
+    assert not ApplicationProof(deciding=(check,), os_type="win10").proofs

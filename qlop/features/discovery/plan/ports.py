@@ -1,5 +1,6 @@
 """List the ports that ``qlop discover`` tries, each with its own protocol."""
 
+from collections.abc import Collection
 from dataclasses import replace
 from datetime import timedelta
 from typing import Final, TypeGuard
@@ -11,6 +12,12 @@ NEVER_TRIED: Final = frozenset({515, 631, *range(9100, 9108), 104, 2761, 2762, 4
 """A printer prints what it receives. A server for DICOM or HL7 can block, or process it."""
 MYSQL_CONNECT: Final = TcpCheck(port=MYSQL_PORT)
 """Shows only that the port is open. It is never proposed, because MariaDB blocks its repetition."""
+
+DATABASE_PORTS: Final = frozenset(
+    {MYSQL_PORT, PROTOCOLS[Protocol.POSTGRES].port, PROTOCOLS[Protocol.REDIS].port}
+)
+SHARED_PORTS: Final = (3000, 5000, 8000, 8081)
+"""Many web applications use them, but so do other programs. A failed probe there is no fault."""
 
 _INTERVAL = timedelta(seconds=30)
 _START_PERIOD = timedelta(minutes=5)
@@ -54,8 +61,19 @@ _FORMS: Final = (
     (_protocol(Protocol.RDP),),
     (_protocol(Protocol.POSTGRES),),
     (_protocol(Protocol.REDIS),),
+    *map(_http, SHARED_PORTS),
     _http(8080),
     _http(8443, "https"),
 )
 WELL_KNOWN: Final = {forms[0].port: forms for forms in _FORMS}
 """The checks for each port, from the strictest to the most tolerant one."""
+
+
+def with_more(ports: Collection[int]) -> list[tuple[NetworkCheck, ...]]:
+    """Return the checks of the well-known ports, and those of a web server for the other ``ports``.
+
+    Such a port is asked with TLS first. A server with TLS answers plain HTTP with the status 400.
+    """
+    web = [port for port in ports if port not in WELL_KNOWN or port in SHARED_PORTS]
+    known = [forms for port, forms in WELL_KNOWN.items() if port not in web]
+    return [*known, *((*_http(port), *_http(port, "https")) for port in web)]

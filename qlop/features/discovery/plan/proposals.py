@@ -4,9 +4,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from qlop.features.discovery.plan import web_servers
-from qlop.features.discovery.plan.ports import takes_host
+from qlop.features.discovery.plan.ports import DATABASE_PORTS, SHARED_PORTS, takes_host
 from qlop.model.features.discovery import Proposal, Remark, Target
-from qlop.model.guest.health import Answer, HttpCheck, NetworkCheck, Reply, TcpCheck, check_text
+from qlop.model.guest.health import (
+    Answer,
+    HttpCheck,
+    NetworkCheck,
+    Reply,
+    TcpCheck,
+    check_label,
+    check_text,
+)
 from qlop.model.guest.protocols import LOGIN_PORTS, MYSQL_PORT
 from qlop.model.messages.text import sentence, short
 
@@ -19,39 +27,87 @@ class Tried:
 
     check: NetworkCheck
     answers: tuple[Answer, ...]
+    title: str = ""
+    """The title of its page. The check also passes with it as ``contains``."""
+    revises: HttpCheck | None = None
+    """The existing check of which this is another form."""
 
     @property
     def passes(self) -> bool:
         """Return whether all replicas pass the check."""
         return all(answer.reply is Reply.GOOD for answer in self.answers)
 
+    @property
+    def is_open(self) -> bool:
+        """Return whether a replica has accepted the connection."""
+        return any(
+            answer.reply in {Reply.GOOD, Reply.WRONG, Reply.DECLINED} or answer.has_connected
+            for answer in self.answers
+        )
+
+    @property
+    def is_of_web_server(self) -> bool:
+        """Return whether the web server of a replica has answered by itself."""
+        return any(answer.is_of_web_server for answer in self.answers)
+
 
 def judged(target: Target, results: Sequence[Tried]) -> tuple[Proposal, list[Remark]]:
     """Return one check for each port that passes. ``results`` begin with the default address."""
-    passing = [one.check for one in results if one.passes and not isinstance(one.check, TcpCheck)]
-    if target.has_proof(passing):  # SSH and RDP would add nothing, and can cause a ban.
+    again = [tried for tried in results if tried.revises and tried.passes]
+    results = [tried for tried in results if not tried.revises]
+    proposal = _proposal(target, results, again)
+    if proposal.proof.proofs:  # SSH and RDP would add nothing, and can cause a ban.
         results = [
             one
             for one in results
             if one.check.port not in LOGIN_PORTS or one.check in target.carried
         ]
-    passed: dict[object, NetworkCheck] = {}
+        proposal = _proposal(target, results, again)
+    ports = {check.port for check in proposal.checks}
+    remarks = [
+        replace(remark, is_expected=True) if _is_guess(target, tried.check.port) else remark
+        for tried in results
+        if tried.check.port not in ports and (remark := _of_port(target, tried))
+    ]
+
+    if proposal.checks or any(isinstance(check, NetworkCheck) for check in target.existing):
+        return proposal, remarks
+    if results and all(remark.is_expected for remark in remarks):
+        remarks.append(_of_silent_guest(target, [a for one in results for a in one.answers]))
+    return replace(proposal, target=replace(target, stated=None)), remarks  # No check needs it.
+
+
+def _proposal(target: Target, results: Sequence[Tried], again: Sequence[Tried]) -> Proposal:
+    passed: dict[object, Tried] = {}
     for one in results:
         if one.passes and not isinstance(one.check, TcpCheck):
-            passed.setdefault(
-                one.check if one.check in target.carried else one.check.port, one.check
-            )
-    checks = tuple(sorted(passed.values(), key=lambda check: check.port))
-    ports = {check.port for check in checks}
-    failed = (one for one in results if one.check.port not in ports)
-    remarks = [remark for one in failed if (remark := _of_port(target, one))]
+            passed.setdefault(one.check if one.check in target.carried else one.check.port, one)
+    checks = tuple(
+        sorted((tried.check for tried in passed.values()), key=lambda check: check.port)
+    )
+    pages = {
+        tried.check: tried
+        for tried in (*passed.values(), *again)
+        if isinstance(tried.check, HttpCheck)
+    }
+    known = {*(check.port for check in checks), *target.proof.databases}
+    databases = {tried.check.port for tried in results if tried.is_open} & DATABASE_PORTS - known
+    return Proposal(
+        target=target,
+        checks=checks,
+        revised={
+            tried.revises: tried.check
+            for tried in again
+            if tried.revises and isinstance(tried.check, HttpCheck)
+        },
+        titles={check: tried.title for check, tried in pages.items() if tried.title},
+        pages={check_label(check): tried.is_of_web_server for check, tried in pages.items()},
+        databases=tuple(sorted(databases)),
+    )
 
-    has_network_checks = any(isinstance(check, NetworkCheck) for check in target.existing)
-    if results and not (checks or remarks or has_network_checks):
-        remarks.append(_of_silent_guest(target, [a for one in results for a in one.answers]))
-    if not (checks or has_network_checks):  # No check would use the address.
-        target = replace(target, stated=None)
-    return Proposal(target=target, checks=checks), remarks
+
+def _is_guess(target: Target, port: int) -> bool:
+    return port in SHARED_PORTS and port not in target.more_ports
 
 
 def _of_port(target: Target, tried: Tried) -> Remark | None:
@@ -61,7 +117,7 @@ def _of_port(target: Target, tried: Tried) -> Remark | None:
     name = check_text(tried.check)
     for answer in tried.answers:
         if isinstance(tried.check, HttpCheck):
-            status = web_servers.status_of_server(tried.check, answer)
+            status = answer.status
             if status in web_servers.BANNED_STATUSES:
                 reason = (
                     f"The check {name} gets the status {status}. fail2ban would ban qlop for it."
@@ -74,11 +130,21 @@ def _of_port(target: Target, tried: Tried) -> Remark | None:
             return Remark(label=target.label, reason=reason, remedy=remedy)
     if any(answer.reply is Reply.GOOD for answer in tried.answers):
         return Remark(label=target.label, reason=f"The check {name} passes on some replicas only.")
+    if tried.check.port in target.more_ports:
+        reason = f"Port {tried.check.port} is not open."
+        remedy = "Check the number, and let qlop's machine through the firewalls."
+        return Remark(
+            label=target.label, reason=reason, remedy=remedy, is_expected=not target.is_named
+        )
     return None
 
 
 def _remedy(target: Target, check: NetworkCheck, answer: Answer) -> str:
     again = f"qlop discover {target.word}" + (f" --host {target.host}" if target.host else "")
+    if check.port in target.more_ports:
+        again += f" --port {check.port}"
+        if not answer.status and isinstance(check, HttpCheck):
+            return f"If it is no web server, write a `tcp` or `protocol` check. Otherwise mend it and run: {again}"
     if answer.has_connected:
         return f"If the server delays its answer, write a check with a longer `timeout`. If it hangs, mend it and run: {again}"
     if takes_host(check) and "TLS handshake" in answer.text:
@@ -107,7 +173,7 @@ def _of_silent_guest(target: Target, answers: Sequence[Answer]) -> Remark:
         reason = f"None of the ports is open at {addresses}."
         remedy = (
             "If a firewall rejects qlop's machine, let it through."
-            " Otherwise write a check for the port of the application: see docs/discover.md."
+            f" For a web application on another port, run: qlop discover {target.word} --port PORT"
         )
     elif all(answer.reply is Reply.NOT_SENT for answer in answers):
         reason = sentence(f"qlop can't send to {addresses}: {short(answers[0].text, _TEXT_MAX)}")

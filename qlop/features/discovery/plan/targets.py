@@ -5,12 +5,14 @@ from dataclasses import replace
 
 from qlop.features.discovery.plan.addresses import SiteAddresses
 from qlop.features.discovery.plan.candidates import Candidate
-from qlop.features.discovery.plan.ports import NEVER_TRIED, WELL_KNOWN, takes_host
+from qlop.features.discovery.plan.ports import NEVER_TRIED, takes_host, with_more
+from qlop.features.discovery.plan.web_servers import is_loose
 from qlop.model.desired.state import Desired, ExistingSource
 from qlop.model.features.discovery import Remark, Request, Scope, Target
 from qlop.model.guest.added_checks import is_covered
+from qlop.model.guest.application_proof import ApplicationProof, pages_of
 from qlop.model.guest.checks_file import ChecksEntry
-from qlop.model.guest.health import NetworkCheck, QueryCheck, TcpCheck, check_text
+from qlop.model.guest.health import HttpCheck, NetworkCheck, QueryCheck, TcpCheck, check_text
 from qlop.model.guest.protocols import LOGIN_PORTS, MYSQL_PORT
 from qlop.model.ids import VmId
 from qlop.model.messages.command_error import CommandError
@@ -42,16 +44,26 @@ def scope_of(
         raise CommandError(
             "--host needs exactly one guest or service.", "qlop discover NAME --host HOSTNAME"
         )
+    for port in request.ports:
+        if not 0 < port < 65536:
+            raise CommandError(f"{port} is not a valid port.", "Write a number from 1 to 65535.")
+        if port in NEVER_TRIED:
+            raise CommandError(
+                f"Port {port} is not probed, because a printer, DICOM or HL7 may get the request.",
+                "If it has a web application, write the check yourself: see docs/discover.md.",
+            )
     in_use = {one.entry for one in site.guests.values()}
     stale = {one.vmid: one for one in entries if one not in in_use and one.vmid in named}
     targets, skipped = [], list[Remark]()
     for group in groups:
         target, remarks = _target(group, site, desired, address)
         first = group[0]
-        target = replace(target, os_type=os_type_of(first.guest), host=request.host)
+        target = _as_requested(target, group, inputs, request)
         if (old := stale.get(first.guest.vmid)) and not first.guest.template:
             target = replace(target, replaces=old.name or "another guest")
-        if (target.places and (target.stated or trials(target))) or target.replaces:
+        if (
+            target.places and (target.stated or target.revisable or trials(target))
+        ) or target.replaces:
             targets.append(target)
         if first.guest.vmid in named:
             remarks = [replace(remark, is_expected=False) for remark in remarks]
@@ -62,6 +74,7 @@ def scope_of(
             continue
         skipped += remarks
     ports = {forms[0].port for one in targets if one.places for forms in trials(one)}
+    ports.update(check.port for target in targets if target.places for check in target.revisable)
     return Scope(
         cluster=desired.cluster.name,
         targets=tuple(targets),
@@ -70,15 +83,52 @@ def scope_of(
     )
 
 
+def _as_requested(
+    target: Target, group: Sequence[Candidate], inputs: PlanInput, request: Request
+) -> Target:
+    """Return the target with the wishes of the request, and with the last answers to its checks."""
+    pages: dict[str, bool] = {}
+    for replica in group:
+        for label, is_of_server in pages_of(
+            inputs.observed.whole_health(replica.guest.vmid)
+        ).items():
+            pages[label] = is_of_server or pages.get(label, False)
+    noted = [{*replica.entry.databases} if replica.entry else set[int]() for replica in group]
+    proof = replace(
+        target.proof,
+        os_type=os_type_of(group[0].guest),
+        databases=tuple(set.intersection(*noted)),
+        pages=pages,
+    )
+    is_named = bool(request.names)
+    revisable = (
+        check
+        for check in proof.reporting
+        if isinstance(check, HttpCheck) and request.revises
+        if check.port not in NEVER_TRIED and not check.headers
+        if is_loose(check) or (is_named and check.highest < 300 and not check.contains)
+    )
+    more_ports = tuple(dict.fromkeys(request.ports))
+    return replace(
+        target,
+        proof=proof,
+        host=request.host,
+        more_ports=more_ports,
+        is_named=is_named,
+        revisable=(*revisable,),
+    )
+
+
 def trials(target: Target) -> list[tuple[NetworkCheck, ...]]:
     """Return the checks to try for each port that has none yet, the strictest first."""
-    needless = set(LOGIN_PORTS if target.has_proof() else ())
+    # A start page or a side service shows the system as well as a login does.
+    needless = set(LOGIN_PORTS if replace(target.proof, pages={}, databases=()).proofs else ())
     if any(isinstance(check, QueryCheck) for check in target.existing):
         needless.add(MYSQL_PORT)
     known = (
         tuple(replace(check, host=target.host) if takes_host(check) else check for check in forms)
-        for port, forms in WELL_KNOWN.items()
-        if port not in needless
+        for forms in with_more(target.more_ports)
+        if forms[0].port not in needless
     )
     new = (one for one in known if not is_covered(one[0], (*target.existing, *target.carried)))
     return [*((check,) for check in target.carried), *new]
@@ -145,13 +195,14 @@ def _with_checks(group: Sequence[Candidate], desired: Desired) -> Target:
             if isinstance(one.source, ExistingSource)
         )
         awaited_by = next((one.name for one in services if len(one.guests) == 1), "")
-        return Target(guests=guests, existing=listed, awaited_by=awaited_by)
-    existing = desired.services[first.want.service].all_checks
+        return Target(
+            guests=guests, proof=ApplicationProof(reporting=listed), awaited_by=awaited_by
+        )
+    service = desired.services[first.want.service]
+    proof = ApplicationProof(deciding=service.checks, reporting=service.reported_checks)
     safe = (one for one in listed if one.port not in NEVER_TRIED and not isinstance(one, TcpCheck))
-    carried = (one for one in safe if not is_covered(one, existing))
-    return Target(
-        guests=guests, service=first.want.service, existing=existing, carried=(*carried,)
-    )
+    carried = (check for check in safe if not is_covered(check, service.all_checks))
+    return Target(guests=guests, service=first.want.service, proof=proof, carried=(*carried,))
 
 
 def _carried_address(group: Sequence[Candidate]) -> str:

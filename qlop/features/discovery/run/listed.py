@@ -1,9 +1,10 @@
 """Read and edit the file with the checks of unmanaged guests."""
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
+from qlop.manifest import database_notes
 from qlop.manifest.checks_file import LoadedChecks, load_checks
 from qlop.manifest.export import checks_text
 from qlop.manifest.export.edit import EditError
@@ -11,6 +12,7 @@ from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_edit import ManifestEdit, WriteError
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile
 from qlop.model.features.discovery import Identity
+from qlop.model.guest.added_checks import Revision
 from qlop.model.guest.checks_file import ChecksEntry
 from qlop.model.ids import VmId
 from qlop.model.messages.command_error import CommandError
@@ -41,6 +43,16 @@ def _loaded(path: Path, content: bytes) -> LoadedChecks:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class EntryChange:
+    """What the entry of a guest gets."""
+
+    values: Mapping[str, Yaml] = field(default_factory=dict)
+    revised: tuple[Revision, ...] = ()
+    databases: tuple[int, ...] = ()
+    """The ports of databases that have no check."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ListedChecks:
     """The file with the health checks of unmanaged guests.
 
@@ -57,7 +69,7 @@ class ListedChecks:
 
     def write(
         self,
-        changes: Mapping[Identity, Mapping[str, Yaml]],
+        changes: Mapping[Identity, EntryChange],
         guests: Mapping[VmId, ObservedGuest],
         replaced: Collection[VmId] = (),
     ) -> None:
@@ -78,26 +90,36 @@ class ListedChecks:
     def _edited(
         self,
         content: bytes,
-        changes: Mapping[Identity, Mapping[str, Yaml]],
+        changes: Mapping[Identity, EntryChange],
         guests: Mapping[VmId, ObservedGuest],
         replaced: Collection[VmId],
     ) -> bytes:
         entries = self._parsed(content)
         own = guests_of(entries, guests)
         stale = [one for one in entries if one.vmid in replaced and one not in own.values()]
-        changed, added = {}, []
-        for guest, values in changes.items():
+        changed = {}
+        revised = {}
+        added = []
+        databases = {int(guest.vmid): change.databases for guest, change in changes.items()}
+        for guest, change in changes.items():
             names: dict[str, Yaml] = {"vmid": guest.vmid, "name": guest.name}
             if guest.hardware_id:
                 names["id"] = guest.hardware_id
             if (entry := own.get(guest.vmid)) is not None:
-                changed[entry.position] = {**names, **values}
+                changed[entry.position] = {**names, **change.values}
+                revised[entry.position] = change.revised
+                databases[guest.vmid] += entry.databases  # It may have had another VMID.
             else:
-                added.append({**names, **values})
+                added.append({**names, **change.values})
         try:
             after = checks_text.edited(
-                content, changed=changed, added=added, removed=[one.position for one in stale]
+                content,
+                changed=changed,
+                added=added,
+                removed=[old.position for old in stale],
+                revised=revised,
             )
+            after = database_notes.edited(after, databases, [old.vmid for old in stale])
             self._parsed(after)
         except (EditError, CommandError) as error:
             message = f"qlop can't edit {self.path}: {error}"

@@ -10,11 +10,12 @@ from qlop.features.discovery.plan.ports import takes_host
 from qlop.features.discovery.plan.proposals import Tried
 from qlop.model.features.discovery import Probed, Proposal, Remark, Target
 from qlop.model.guest.health import Answer, HttpCheck, NetworkCheck, Reply
+from qlop.model.guest.http_answers import TITLE_END
 from qlop.ports import Prober
 from qlop.system import silence
 
 AT_ONE_ADDRESS = 6
-"""If an address drops all packets, its ports take three rounds of five seconds."""
+"""If an address drops all packets, its ports take four rounds of five seconds."""
 AT_ONCE = 256
 """A process may usually have 1024 open files."""
 
@@ -42,33 +43,59 @@ class _Probes:
             for forms in targets.trials(target)
             if forms[0] not in target.carried or forms[0].card == card
         )
-        return proposals.judged(target, await asyncio.gather(*work))
+        again = (
+            self._revised(cards[old.card], old) for old in target.revisable if old.card in cards
+        )
+        return proposals.judged(target, await asyncio.gather(*work, *again))
 
     async def _of_port(
         self, addresses: Sequence[str], forms: Sequence[NetworkCheck], target: Target
     ) -> Tried:
-        """Return the first form that passes. A port that fails the last form gets only that one."""
+        """Return the strictest form that passes. A port that fails the last form gets no stricter one."""
+        first = forms[0]
         last = forms[-1]
-        if isinstance(last, HttpCheck) and last not in target.carried:
-            tolerant = await self._of_web_server(addresses, last)
-        else:
-            tolerant = await self._try(addresses, last)
-        if tolerant.passes and forms[1:] and takes_host(tolerant.check):
-            verified = await self._try(addresses, replace(tolerant.check, verify=True))
-            return verified if verified.passes else tolerant
-        return tolerant
+        if not isinstance(last, HttpCheck) or last in target.carried:
+            return await self._verified(addresses, await self._try(addresses, last), forms)
+        tried = await self._of_web_server(addresses, last)
+        lacks_tls = tried.is_open and not any(answer.status for answer in tried.answers)
+        if lacks_tls and isinstance(first, HttpCheck) and first.scheme != last.scheme:
+            tried = await self._of_web_server(addresses, first)
+        return await self._with_title(addresses, await self._verified(addresses, tried, forms))
+
+    async def _verified(
+        self, addresses: Sequence[str], tried: Tried, forms: Sequence[NetworkCheck]
+    ) -> Tried:
+        """Return the form that verifies the certificate, if it passes too."""
+        check = tried.check
+        if not (tried.passes and forms[1:] and takes_host(check)) or check.verify:
+            return tried
+        verified = await self._try(addresses, replace(check, verify=True))
+        return verified if verified.passes else tried
+
+    async def _revised(self, addresses: Sequence[str], old: HttpCheck) -> Tried:
+        """Return the tighter form of an existing check. It accepts no status that the old one refuses."""
+        tried = await self._try(addresses, old)
+        if tried.passes and web_servers.is_loose(old):
+            tight = web_servers.for_server(old, tried.answers)
+            page = replace(web_servers.for_page(old), lowest=old.lowest)
+            tried = await self._try(addresses, tight or page)
+        return replace(await self._with_title(addresses, tried), revises=old)
 
     async def _of_web_server(self, addresses: Sequence[str], check: HttpCheck) -> Tried:
         """Return the check with the statuses that fit. A status that gets banned is caused once."""
-        strict = web_servers.for_page(check)
-        tried = await self._try(addresses, strict)
-        if tried.passes:
-            for text in web_servers.DEFAULT_PAGES:
-                if (await self._try(addresses, replace(strict, contains=text))).passes:
-                    return replace(tried, check=web_servers.for_server(check))
-            return replace(tried, check=check)
-        if all(web_servers.is_harmless(strict, answer) for answer in tried.answers):
-            return await self._try(addresses, web_servers.for_server(check))
+        tried = await self._try(addresses, web_servers.for_page(check))
+        other = web_servers.for_server(check, tried.answers)
+        return await self._try(addresses, other) if other else tried
+
+    async def _with_title(self, addresses: Sequence[str], tried: Tried) -> Tried:
+        """Add the title of an application's page, if a second request finds it on all replicas."""
+        check = tried.check
+        is_of_application = tried.passes and not tried.is_of_web_server
+        if not (is_of_application and isinstance(check, HttpCheck)) or check.contains:
+            return tried
+        title = (await self._ask(addresses[0], replace(check, contains=TITLE_END))).title
+        if title and (await self._try(addresses, replace(check, contains=title))).passes:
+            return replace(tried, title=title)
         return tried
 
     async def _try(self, addresses: Sequence[str], check: NetworkCheck) -> Tried:

@@ -15,12 +15,15 @@ async def answer(discovery: Discovery, sent: object, by: str) -> Answer:
     match sent:
         case {"step": "list", "names": list(names), **more}:
             left_out = more.get("leave_out")
+            ports = more.get("ports")
             request = Request(
                 names=tuple(map(str, names)),
                 address=str(more.get("address") or ""),
                 host=str(more.get("host") or ""),
                 leave_out=tuple(map(str, left_out)) if isinstance(left_out, list) else (),
                 dry_run=more.get("dry_run") is True,
+                ports=tuple(int(str(port)) for port in ports) if isinstance(ports, list) else (),
+                revises=more.get("revises") is True,
             )
             scope = await discovery.scope(request, by)
             return documents.of_scope(scope), texts.of_scope(scope, dry_run=request.dry_run)
@@ -29,7 +32,9 @@ async def answer(discovery: Discovery, sent: object, by: str) -> Answer:
             return documents.of_probed(probed), texts.of_probed(probed)
         case {"step": "write", "run": str(run), "names": list(names), **more}:
             manifests = more.get("manifests") is not False
-            written = await discovery.write(run, [*map(str, names)], by, manifests=manifests)
+            written = await discovery.write(
+                run, [*map(str, names)], by, manifests=manifests, titles=more.get("titles") is True
+            )
             return documents.of_written(written), texts.of_written(written)
         case _:
             raise ValueError("it names no step")

@@ -12,13 +12,13 @@ from qlop.features.discovery.plan import candidates, targets
 from qlop.features.discovery.plan.addresses import Reported, SiteAddresses
 from qlop.features.discovery.plan.candidates import Candidate
 from qlop.features.discovery.run import probes
-from qlop.features.discovery.run.listed import ListedChecks
+from qlop.features.discovery.run.listed import EntryChange, ListedChecks
 from qlop.manifest.export.health_items import item_of
 from qlop.manifest.schema.values.pve_limits import DNS_NAME_PATTERN
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_edit import WriteError
 from qlop.model.features.discovery import Identity, Probed, Proposal, Request, Scope, Written
-from qlop.model.guest.added_checks import AddedChecks, EditedManifest, is_covered
+from qlop.model.guest.added_checks import AddedChecks, EditedManifest, Revision, is_covered
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
 from qlop.model.messages.command_error import CommandError
@@ -112,7 +112,9 @@ class Steps:
             )
         left_out = tuple(guests[vmid].identity for vmid in sorted(left))
         if left_out and not request.dry_run:
-            await self._write_file({one: {"discover": False} for one in left_out}, site, (), by)
+            await self._write_file(
+                dict.fromkeys(left_out, EntryChange(values={"discover": False})), site, (), by
+            )
         scope = replace(scope, run=secrets.token_hex(16), left_out=left_out)
         self._runs[scope.run] = _Run(scope=scope, at=site.clock.now())
         for old in [*self._runs][:-RUNS_KEPT]:
@@ -141,24 +143,42 @@ class Steps:
             known.probed = await probes.probe(site.prober, scope.targets)
             return known.probed
 
-    async def write(self, run: str, names: Sequence[str], by: str, *, manifests: bool) -> Written:
+    async def write(
+        self, run: str, names: Sequence[str], by: str, *, manifests: bool, titles: bool = False
+    ) -> Written:
         """Write the proposals for these guests. Without ``manifests``, the caller edits those."""
         taken = _taken(self._run(run).probed, names)
+        taken = [proposal.with_titles() for proposal in taken] if titles else taken
         async with self._writing, self.site() as site:
             guests = candidates.all_of(site.inputs, await asyncio.to_thread(self.file.entries))
             for proposal in taken:
                 _refuse_changed(proposal, guests)
-            unmanaged = [one for one in taken if not one.target.service]
-            changes = {one.target.guests[0]: _entry_values(one, guests) for one in unmanaged}
-            changes = {guest: values for guest, values in changes.items() if values}
+            changes = {
+                guest: change
+                for proposal in taken
+                for guest in proposal.target.guests
+                if (change := _entry_change(proposal, guests[guest.vmid])) != EntryChange()
+            }
             replaced = [one.target.guests[0] for one in taken if one.target.replaces]
-            if changes or replaced:
-                await self._write_file(changes, site, [one.vmid for one in replaced], by)
-        listed = tuple(one.label for one in dict.fromkeys((*changes, *replaced)))
-        written = Written(file=str(self.file.path), listed=listed)
+            with_checks = [
+                guest for guest, change in changes.items() if change.values or change.revised
+            ]
+            listed = tuple(guest.label for guest in dict.fromkeys((*with_checks, *replaced)))
+            written = Written(file=str(self.file.path), listed=listed)
+            try:
+                if changes or replaced:
+                    await self._write_file(changes, site, [one.vmid for one in replaced], by)
+            except CommandError as error:
+                if listed:
+                    raise
+                # The checks of managed guests need no access to this file.
+                warning = f"The unchecked databases were not noted: {sentence(str(error))} {error.remedy}"
+                written = replace(written, warning=warning)
 
         added = tuple(_added(one) for one in taken if one.target.service or one.target.awaited_by)
-        added = tuple(one for one in added if one.items or one.stated)
+        added = tuple(
+            checks for checks in added if checks.items or checks.stated or checks.revised
+        )
         if not (added and manifests and self.add_to_manifests):
             return replace(written, unwritten=added)
         try:
@@ -183,7 +203,7 @@ class Steps:
 
     async def _write_file(
         self,
-        changes: Mapping[Identity, Mapping[str, Yaml]],
+        changes: Mapping[Identity, EntryChange],
         site: Site,
         replaced: Sequence[VmId],
         by: str,
@@ -237,19 +257,28 @@ def _refuse_changed(proposal: Proposal, guests: Mapping[VmId, Candidate]) -> Non
             raise CommandError(f"Guest {guest.label} has changed. Nothing was written.", _AGAIN)
 
 
-def _entry_values(proposal: Proposal, guests: Mapping[VmId, Candidate]) -> dict[str, Yaml]:
+def _entry_change(proposal: Proposal, guest: Candidate) -> EntryChange:
     """Return what an entry lacks. Another person may have taken the same proposal."""
-    entry, stated = guests[proposal.target.guests[0].vmid].entry, proposal.target.stated
-    existing = entry.checks if entry else ()
+    if proposal.target.service:
+        return EntryChange(databases=proposal.databases)
+    existing = guest.entry.checks if guest.entry else ()
+    stated = proposal.target.stated
     values: dict[str, Yaml] = {"address": stated.address} if stated else {}
     if checks := [check for check in proposal.checks if not is_covered(check, existing)]:
         values["health"] = [item_of(check) for check in checks]
-    return values
+    return EntryChange(values=values, revised=_revisions(proposal), databases=proposal.databases)
+
+
+def _revisions(proposal: Proposal) -> tuple[Revision, ...]:
+    changed = proposal.tightened.items()
+    return tuple(Revision(old=item_of(old), new=item_of(new)) for old, new in changed)
 
 
 def _added(proposal: Proposal) -> AddedChecks:
-    items = tuple(item_of(check, report_only=True) for check in proposal.checks)
     target = proposal.target
     return AddedChecks(
-        service=target.service or target.awaited_by, items=items, stated=target.stated
+        service=target.service or target.awaited_by,
+        items=tuple(item_of(check, report_only=True) for check in proposal.checks),
+        stated=target.stated,
+        revised=_revisions(proposal),
     )

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 
 from qlop.features.discovery.show.texts import proposed_text
 from qlop.model.features.discovery import Probed, Remark, Scope, Written
-from qlop.model.guest.added_checks import AddedChecks, EditedManifest, StatedAddress
+from qlop.model.guest.added_checks import AddedChecks, EditedManifest, Revision, StatedAddress
 from qlop.text.json_value import Document, Plain, documents_in, json_value
 
 
@@ -40,6 +40,9 @@ def of_probed(probed: Probed) -> Document:
                 "guests": [{"name": own.name, "vmid": own.vmid} for own in one.target.guests],
                 "managed": bool(one.target.service),
                 "checks": [*map(proposed_text, one.checks)],
+                "tightened": [*map(proposed_text, one.tightened.values())],
+                "titles": [*one.titles.values()],
+                "unchecked_databases": [*one.databases],
                 "address": one.target.stated.address if one.target.stated else None,
             }
             for one in probed.proposals
@@ -61,10 +64,14 @@ def of_written(written: Written) -> Document:
                 "service": one.service,
                 "items": json_value(one.items),
                 "stated": json_value(one.stated),
+                "revised": [
+                    {"old": json_value(own.old), "new": json_value(own.new)} for own in one.revised
+                ],
             }
             for one in written.unwritten
         ],
         "refusal": written.refusal,
+        "warning": written.warning,
     }
 
 
@@ -90,7 +97,13 @@ def parse_unwritten(document: Mapping[str, Plain]) -> list[AddedChecks]:
             case _:
                 pass
         items = tuple(documents_in(one["items"]))
-        found.append(AddedChecks(service=str(one["service"]), items=items, stated=stated))
+        pairs = (
+            documents_in([own["old"], own["new"]]) for own in documents_in(one.get("revised"))
+        )
+        revised = tuple(Revision(old=old, new=new) for old, new in pairs)
+        found.append(
+            AddedChecks(service=str(one["service"]), items=items, stated=stated, revised=revised)
+        )
     return found
 
 

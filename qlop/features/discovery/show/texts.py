@@ -9,8 +9,8 @@ from qlop.model.guest.health import (
     HttpCheck,
     NetworkCheck,
     TcpCheck,
+    check_label,
     check_text,
-    shows_only_web_server,
 )
 from qlop.model.messages.text import first_names
 from qlop.model.units import counted
@@ -19,11 +19,15 @@ from qlop.text.line import Line, Span, Tone, line, table
 _INDENT = "  "
 _GUARDED_PORTS = frozenset({22, 25, 143, 993})
 """fail2ban and sshguard can ban an address that connects to them and does not log in."""
-_ONLY_WEB_SERVER = "With status 200-499, only the web server is checked: / is a redirect, an error or a default page."
-_BETTER = (
-    "To check its application, run `qlop discover NAME --host HOSTNAME`."
-    " Or give the check the `path` of a page, and remove its `status`."
+_ONLY_WEB_SERVER = (
+    "These answers are a static page, a redirect or an error, so only the web server is checked:"
 )
+_BETTER = (
+    "To check an application, give its check the path of a page: `http: {port: 80, path: /app/login, status: 200-299}`",
+    f"The check is in the manifest of the guest, or else in {CHECKS_FILE}.",
+    "If the application has a name of its own, run `qlop discover NAME --host HOSTNAME`.",
+)
+_TITLES = "An error page can have the status 200. To notice it, a check can require the title as `contains`:"
 _BANS = "Allow qlop's address in fail2ban and sshguard. They can ban it for checks of SSH, SMTP and IMAP."
 
 
@@ -59,7 +63,7 @@ def of_probed(probed: Probed) -> list[Line]:
     rows = [
         (Span(one.target.label), Span(", ".join(_changes(one)), Tone.ADD))
         for one in probed.proposals
-        if one.is_new
+        if one.is_new and any(_changes(one))
     ]
     if rows:
         lines += [line(Span("These checks pass now:", Tone.STRONG)), *table(rows, indent=_INDENT)]
@@ -69,16 +73,34 @@ def of_probed(probed: Probed) -> list[Line]:
         text = f"Only the system answers, so no application is checked: {', '.join(names)}."
         lines.append(line(Span(text, Tone.WARN)))
     checks = [check for one in probed.proposals for check in one.checks]
-    if any(map(shows_only_web_server, checks)):
-        lines += [line(Span(_ONLY_WEB_SERVER, Tone.WARN)), line(_INDENT, _BETTER)]
+    lines += _web_server_lines(probed.proposals)
     if any(check.port in _GUARDED_PORTS for check in checks):
         lines.append(line(Span(_BANS, Tone.WARN)))
-    return lines
+    titles = [
+        (Span(proposal.target.label), Span(check_label(check)), Span(title))
+        for proposal in probed.proposals
+        for check, title in proposal.titles.items()
+    ]
+    return lines + ([line(_TITLES), *table(titles, indent=_INDENT)] if titles else [])
+
+
+def _web_server_lines(proposals: Sequence[Proposal]) -> list[Line]:
+    """Return the checks of this run that show no application, and how to name one."""
+    rows = [
+        (Span(proposal.target.label), Span(label))
+        for proposal in proposals
+        for label, is_of_web_server in proposal.pages.items()
+        if is_of_web_server
+    ]
+    if not rows:
+        return []
+    better = (line(_INDENT, text) for text in _BETTER)
+    return [line(Span(_ONLY_WEB_SERVER, Tone.WARN)), *table(rows, indent=_INDENT), *better]
 
 
 def of_written(written: Written) -> list[Line]:
     """Return where the checks are now."""
-    lines = []
+    lines = [line(Span(written.warning, Tone.WARN))] if written.warning else []
     if written.listed:
         text = f"qlop has written the checks of {counted(len(written.listed), 'guest')}"
         lines.append(line(Span(f"{text} to {written.file}.", Tone.GOOD)))
@@ -105,15 +127,26 @@ def of_patches(patches: Sequence[EditedManifest]) -> list[Line]:
 def proposed_text(check: NetworkCheck) -> str:
     """Return a check, with its host, and all that makes it more tolerant than usual."""
     notes = [check.host] if not isinstance(check, TcpCheck) and check.host else []
-    if isinstance(check, HttpCheck) and check.highest != HttpCheck(port=check.port).highest:
-        notes.append(f"status {check.lowest}-{check.highest}")
+    if isinstance(check, HttpCheck) and check.highest not in {
+        299,
+        HttpCheck(port=check.port).highest,
+    }:
+        notes.append(_statuses(check))
     if not isinstance(check, TcpCheck) and not check.verify:
         notes.append("unverified")
     return f"{check_text(check)} ({'; '.join(notes)})" if notes else check_text(check)
 
 
+def _statuses(check: HttpCheck) -> str:
+    return f"status {check.lowest}" + (f"-{check.highest}" if check.highest > check.lowest else "")
+
+
 def _changes(proposal: Proposal) -> Iterator[str]:
     yield from map(proposed_text, proposal.checks)
+    for old, new in proposal.tightened.items():
+        yield f"{check_label(new)} ({_statuses(new)}, instead of {old.lowest}-{old.highest})"
+    for port in proposal.databases:
+        yield f"a note that the database on port {port} has no check"
     if proposal.target.stated:
         yield f"the address {proposal.target.stated.address}"
     if proposal.target.replaces:

@@ -77,15 +77,20 @@ class Connection:
                 raise EOFError
         return self._take(size) if size else b""
 
-    async def start_tls(self, context: ssl.SSLContext, host: str) -> bytes | None:
-        """Encrypt the connection, and return the certificate of the server."""
+    async def start_tls(self, context: ssl.SSLContext, host: str) -> list[str]:
+        """Encrypt the connection. Return the server's certificate and those of its CAs, as PEM.
+
+        OpenSSL builds this chain also without verification, and leaves out unrelated certificates.
+        """
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=host)
         try:
             await self._with_records(self._tls.do_handshake)
         except ssl.SSLError:
             self._flush()  # The alert tells the server what is wrong.
             raise
-        return self._tls.getpeercert(binary_form=True)
+        # Only Python 3.13 has a public method for it.
+        chain = vars(self._tls)["_sslobj"].get_verified_chain()
+        return [certificate.public_bytes() for certificate in chain or ()]
 
     async def leave(self) -> None:
         """Say goodbye, and let the server close. Otherwise it would log a reset."""

@@ -7,10 +7,18 @@ guests. httptools would refuse sloppy headers, and qlop would then restart a gue
 import contextlib
 import re
 from collections.abc import AsyncGenerator, Mapping
+from dataclasses import replace
 from urllib.parse import quote
 
-from qlop.model.guest.health import GOOD, Answer, HttpCheck, Reply
-from qlop.model.guest.http_answers import PAGE_MAX, missing_text, wrong_status
+from qlop.model.guest.health import Answer, HttpCheck, Reply
+from qlop.model.guest.http_answers import (
+    PAGE_MAX,
+    TITLE_END,
+    is_file,
+    missing_text,
+    title_in,
+    wrong_status,
+)
 from qlop.observer.health.protocols.connection import Connection
 from qlop.observer.health.protocols.page import Page
 from qlop.observer.health.protocols.verdicts import ForeignError
@@ -43,10 +51,11 @@ async def ask(connection: Connection, check: HttpCheck, request: bytes) -> Answe
     connection.bytes_left = _HEADERS_MAX
     connection.send(request)
     status, headers = await _read_head(connection)
+    answer = Answer(reply=Reply.GOOD, status=status, is_file=is_file(headers))
     if text := wrong_status(check, status):
-        return Answer(reply=Reply.WRONG, text=text)
+        return replace(answer, reply=Reply.WRONG, text=text)
     if not check.contains:
-        return GOOD
+        return answer
     page = Page(check.contains, headers)
     if status not in _WITHOUT_BODY:
         connection.bytes_left = 4 * PAGE_MAX  # Chunks need room for their sizes.
@@ -55,9 +64,11 @@ async def ask(connection: Connection, check: HttpCheck, request: bytes) -> Answe
                 page.add(piece)
                 if page.is_decided:
                     break
+    if check.contains == TITLE_END:
+        answer = replace(answer, title=title_in(page.source()))
     if page.has_text():
-        return GOOD
-    return Answer(reply=Reply.WRONG, text=missing_text(check, is_cut=page.is_full))
+        return answer
+    return replace(answer, reply=Reply.WRONG, text=missing_text(check, is_cut=page.is_full))
 
 
 async def _read_head(connection: Connection) -> tuple[int, dict[bytes, bytes]]:

@@ -55,11 +55,19 @@ class Page:
 
     def has_text(self) -> bool:
         """Return whether the page has the text, in UTF-8 or in its own character set."""
-        if self._is_found:
-            return True
+        return self._is_found or self._text in self._decoded()
+
+    def source(self) -> str:
+        """Return the page as text. Many pages in UTF-8 do not name their character set."""
+        try:
+            return codecs.getincrementaldecoder("utf_8")().decode(self._content)
+        except UnicodeDecodeError:
+            return self._decoded()
+
+    def _decoded(self) -> str:
         with contextlib.suppress(LookupError, ValueError):
-            return self._text in self._content.decode(self._codec(), errors="replace")
-        return False
+            return self._content.decode(self._codec(), errors="replace")
+        return ""
 
     def _codec(self) -> str:
         if self._content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):

@@ -2,6 +2,7 @@
 
 import ssl
 import warnings
+from dataclasses import replace
 from hashlib import sha256
 
 from qlop.model.guest.health import Certificate, HttpCheck, ProtocolCheck
@@ -38,12 +39,14 @@ class Tls:
 
     async def start(self, connection: Connection, check: HttpCheck | ProtocolCheck) -> None:
         """Encrypt a connection as the check says, and note the certificate in it."""
-        host = check.host or connection.address
-        content = await self.handshake(connection, host, verify=check.verify)
-        connection.certificate = self._certificate(content) if content else None
+        await self.handshake(connection, check.host or connection.address, verify=check.verify)
 
-    async def handshake(self, connection: Connection, host: str, *, verify: bool) -> bytes | None:
-        """Encrypt a connection, and return the certificate as it was sent."""
+    async def handshake(self, connection: Connection, host: str, *, verify: bool) -> None:
+        """Encrypt a connection, and note the certificate of its chain that ends first."""
+        chain = await self._encrypt(connection, host, verify=verify)
+        connection.certificate = self._certificate(chain) if chain else None
+
+    async def _encrypt(self, connection: Connection, host: str, *, verify: bool) -> list[str]:
         if verify not in self._contexts:
             self._contexts[verify] = client_context(None) if verify else _lenient_context()
         try:
@@ -66,12 +69,12 @@ class Tls:
         except (ConnectionError, EOFError):
             raise FailedError("closes the connection in the TLS handshake") from None
 
-    def _certificate(self, content: bytes) -> Certificate | None:
-        key = sha256(content).digest()
+    def _certificate(self, chain: list[str]) -> Certificate | None:
+        key = sha256("".join(chain).encode()).digest()
         if key not in self._certificates:
             if len(self._certificates) >= _REMEMBERED_MAX:
                 self._certificates.clear()
-            self._certificates[key] = _parsed(content)
+            self._certificates[key] = _first_to_end(chain)
         return self._certificates[key]
 
 
@@ -89,13 +92,20 @@ def reason_of(error: ssl.SSLError) -> str:
 def _lenient_context() -> ssl.SSLContext:
     """Return a context that also accepts the versions and keys of old appliances."""
     context = unverified_context()
+    context.load_default_certs()  # A chain then ends at a trusted CA, before an old cross-signature.
     context.minimum_version = ssl.TLSVersion.MINIMUM_SUPPORTED
     context.set_ciphers("DEFAULT:@SECLEVEL=0")
     context.options |= _OP_LEGACY_SERVER_CONNECT
     return context
 
 
-def _parsed(content: bytes) -> Certificate | None:
+def _first_to_end(chain: list[str]) -> Certificate | None:
+    own, *issuers = map(_parsed, chain)
+    dates = [own, *(replace(issuer, is_of_issuer=True) for issuer in issuers if issuer)]
+    return min(filter(None, dates), key=lambda found: found.ends_at, default=None)
+
+
+def _parsed(content: str) -> Certificate | None:
     """Return the dates of a certificate, None if it is too malformed to read them."""
     from cryptography import x509  # noqa: PLC0415 - slow to import, and many sites never need it
 
@@ -103,7 +113,7 @@ def _parsed(content: bytes) -> Certificate | None:
         with warnings.catch_warnings(
             action="ignore"
         ):  # Appliances often have the serial number 0.
-            found = x509.load_der_x509_certificate(content)
+            found = x509.load_pem_x509_certificate(content.encode())
         return Certificate(begins_at=found.not_valid_before_utc, ends_at=found.not_valid_after_utc)
     except (ValueError, x509.InvalidVersion):
         return None

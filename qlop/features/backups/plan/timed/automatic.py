@@ -15,7 +15,7 @@ from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes.snapshot_support import pausing_disk
 from qlop.rules.ownership.marks import config_of
-from qlop.rules.preconditions.signs_of_life import checks_application
+from qlop.rules.preconditions.signs_of_life import application_proof
 from qlop.rules.rollback import rollback_snapshot
 from qlop.rules.stops import power_tasks
 
@@ -41,7 +41,9 @@ def orders(builder: PlanBuilder) -> Iterator[KeepSnapshot]:
                 continue
             assert snapshot.taken_at is not None, "it has an id"
             at = snapshot.taken_at - builder.inputs.cluster_ahead
-            is_unchecked = kind == BEFORE_UPDATE and not checks_application(builder, want)
+            is_unchecked = (
+                kind == BEFORE_UPDATE and not application_proof(builder, want).has_answered
+            )
             yield KeepSnapshot(
                 id=order_id,
                 at=at,

@@ -6,7 +6,6 @@ from datetime import datetime, timedelta
 from qlop.features.backups.plan.timed import automatic
 from qlop.model.action import expect
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.health import RunningCheck
 from qlop.model.guest.impact import Impact
 from qlop.model.hold_table import STOPS_CARE
 from qlop.model.observed.state import ObservedSnapshot
@@ -122,8 +121,7 @@ def _needed_life(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) 
         return Life.APPLICATION
     if order.is_automatic and not automatic.has_failed(builder, order):
         return Life.SYSTEM
-    deciding = builder.inputs.desired.services[want.service].checks
-    if order.is_unattended and any(not isinstance(check, RunningCheck) for check in deciding):
+    if order.is_unattended and signs_of_life.application_proof(builder, want).satisfies_script:
         return Life.SYSTEM
     return None
 
