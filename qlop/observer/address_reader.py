@@ -7,12 +7,12 @@ from datetime import datetime, timedelta
 from typing import NoReturn
 
 from qlop.model.action.traits import RESTARTING_TASKS
-from qlop.model.addresses.cards import cards_of
-from qlop.model.addresses.reports import can_report
+from qlop.model.addresses.reports import can_report, signatures
 from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, Upid, VmId
 from qlop.model.observed.address_report import AddressReport
+from qlop.model.observed.last_known import AddressClaim
 from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known
@@ -211,30 +211,28 @@ class AddressReader:
             self._reports[vmid], turn.misses = report, 0
         else:
             turn.misses += 1
-            if report is not None and vmid in self._reports:
-                self._reports[vmid] = replace(self._reports[vmid], is_outdated=True)
+            if report is not None and (report.possible or vmid in self._reports):
+                last = report if report.possible else self._reports[vmid]
+                self._reports[vmid] = replace(last, is_outdated=True)
         turn.due = self._clock.now() + _pause(turn, report, self._clock.now())
         self._recheck_twins(turn)
 
     def _recheck_twins(self, turn: _Turn) -> None:
         """Ask guests with the same addresses again soon. One of the reports may be outdated."""
-        own = self._in_networks(turn)
-        addresses = {address for address, _ in own}
+        own = self._signatures(turn)
+        addresses = {address for claims in own for address, _, _ in claims}
         for vmid, report in self._reports.items():
             other = self._turns[vmid]
             is_alike = any(one.address in addresses for one in report.addresses)
-            if is_alike and other is not turn and self._in_networks(other) == own:
+            if is_alike and other is not turn and self._signatures(other) & own:
                 for one in (turn, other):
                     one.due = min(one.due, (one.asked_at or one.due) + FRESH)
 
-    def _in_networks(self, turn: _Turn) -> set[tuple[str, tuple[str, str]]]:
-        """Return the IPv4 addresses that a running guest has reported, each with its network."""
+    def _signatures(self, turn: _Turn) -> set[frozenset[AddressClaim]]:
         report = self._reports.get(turn.guest.vmid)
         if report is None or turn.guest.power is not Power.RUNNING:
             return set()
-        networks = {card.mac: card.network for card in cards_of(turn.guest)}
-        own = (one for one in report.addresses if one.mac in networks and ":" not in one.address)
-        return {(one.address, networks[one.mac]) for one in own}
+        return signatures(turn.guest, report)
 
 
 def _pause(turn: _Turn, report: AddressReport | None, now: datetime) -> timedelta:

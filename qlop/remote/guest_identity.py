@@ -4,7 +4,8 @@ from collections.abc import Collection
 
 from qlop.ports import ErrorKind, GuestShell, PortError
 
-_COMMAND = ("sh", "-c", "cat /sys/class/net/*/address")
+_COMMAND = ("sh", "-c", "cat /sys/class/net/*/address /sys/class/net/*/bonding_slave/perm_hwaddr")
+"""A bond replaces the MACs of its cards. Without a bond, ``cat`` fails after the first files."""
 _TIMEOUT_S = 30.0
 
 

@@ -108,11 +108,11 @@ PARSERS: Mapping[str, tuple[Callable[[Json], object], Json]] = {
         [{"type": "storage", "storage": "nas", "node": "a", "shared": 1, "content": "images"}],
     ),
     "addresses of a VM": (
-        lambda payload: parse_agent.parse_addresses(VM, payload),
+        lambda payload: parse_agent.parse_reported_addresses(VM, payload),
         {"result": [{"name": "eth0", "ip-addresses": [{"ip-address": "10.0.0.1"}]}]},
     ),
     "addresses of a container": (
-        lambda payload: parse_agent.parse_addresses(CT, payload),
+        lambda payload: parse_agent.parse_reported_addresses(CT, payload),
         [{"name": "eth0", "inet": "10.0.0.1/24", "inet6": ""}],
     ),
     "file versions": (

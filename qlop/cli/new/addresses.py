@@ -91,7 +91,8 @@ def find(offer: Offer, tree: SourceTree, desired: Desired | None) -> Addresses:
         config = guest.config.value
         texts.append((f"the configuration of {name}", str(json_value(config))))
         if report := offer.observed.usage.addresses.get(vmid):
-            texts.append((f"the addresses that {name} reports", repr(report.addresses)))
+            reported = [entry.address for entry in (*report.addresses, *report.possible)]
+            texts.append((f"the addresses that {name} reports", repr(reported)))
         if guest.template:
             continue
         for slot, nic in config.nics.items():

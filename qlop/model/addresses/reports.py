@@ -1,12 +1,14 @@
 """Say which guests can report addresses, and which addresses their reports take."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
-from qlop.model.addresses.cards import Card, cards_of
+from qlop.model.addresses.cards import Card, cards_of, has_devices
 from qlop.model.addresses.guest_addresses import disconnected_addresses
+from qlop.model.addresses.interfaces import ANY
 from qlop.model.addresses.own_addresses import REPORT_AGE_MAX
 from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.guest import GuestKind, Power, Properties
+from qlop.model.observed.address_report import AddressReport, CardAddress
 from qlop.model.observed.last_known import AddressClaim
 from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.state import Observed, ObservedGuest
@@ -19,7 +21,8 @@ def can_report(guest: ObservedGuest, observed: Observed) -> bool:
         return False
     config = guest.config.value
     if guest.kind is GuestKind.VM:
-        return bool(config.nics) and config.runs_with_agent and observed.may_ask_agent(guest.vmid)
+        has_card = bool(config.nics) or has_devices(guest)
+        return has_card and config.runs_with_agent and observed.may_ask_agent(guest.vmid)
     nics = config.nics.values()
     return not all(_is_fixed(nic.properties) for nic in nics)
 
@@ -39,13 +42,70 @@ def open_cards(guest: ObservedGuest, observed: Observed) -> tuple[Card, ...]:
     return tuple(card for card in cards_of(guest) if not (card.fixed and is_applied))
 
 
-def claims(guest: ObservedGuest, observed: Observed) -> Iterator[AddressClaim]:
-    """Yield the addresses that a guest has lately reported on its connected cards."""
+def current(guest: ObservedGuest, observed: Observed) -> AddressReport | None:
+    """Return the last report of a guest, unless it is too old."""
     report = observed.usage.addresses.get(guest.vmid)
-    if report is None or observed.taken_at - report.at > REPORT_AGE_MAX:
-        return
+    return report if report and observed.taken_at - report.at <= REPORT_AGE_MAX else None
+
+
+def claims(guest: ObservedGuest, observed: Observed) -> Iterator[AddressClaim]:
+    """Yield the own addresses that a guest has lately reported on its connected cards."""
+    if report := current(guest, observed):
+        yield from (claim for _, claim in _in_networks(guest, report.addresses))
+
+
+def possible_claims(guest: ObservedGuest, observed: Observed) -> Iterator[AddressClaim]:
+    """Yield ``claims``, and the addresses that only may lead to a card. Both can have ``ANY``."""
+    if report := current(guest, observed):
+        found = _in_networks(guest, (*report.addresses, *report.possible))
+        yield from (claim for _, claim in found)
+
+
+def signatures(guest: ObservedGuest, report: AddressReport) -> set[frozenset[AddressClaim]]:
+    """Return groups of IPv4 addresses. Another guest that has exactly one such group is a twin.
+
+    Each card gives a group, because guests with a floating address also have their own there.
+    A card that may have only floating addresses counts together with all others.
+    """
+    found = _in_networks(guest, report.addresses)
+    own = {
+        entry: claim
+        for entry, claim in found
+        if entry.mac and claim[1] and ":" not in entry.address
+    }
+    groups = [
+        [*own],
+        *(group for group in _by_card(own) if not all(entry.may_float for entry in group)),
+    ]
+    return {frozenset(own[entry] for entry in group) for group in groups if group}
+
+
+def _by_card(addresses: Iterable[CardAddress]) -> Iterator[list[CardAddress]]:
+    """Yield the addresses of each card and tag. Several bridges are apart if each can have a card."""
+    interfaces: dict[str, list[CardAddress]] = {}
+    for entry in addresses:
+        interfaces.setdefault(entry.interface or entry.mac, []).append(entry)
+    by_ports: dict[frozenset[tuple[str, str]], list[list[CardAddress]]] = {}
+    for group in interfaces.values():
+        by_ports.setdefault(frozenset((entry.mac, entry.vlan) for entry in group), []).append(
+            group
+        )
+    for ports, groups in by_ports.items():
+        if len(groups) <= len(ports):
+            yield from groups
+        else:
+            yield [entry for group in groups for entry in group]
+
+
+def _in_networks(
+    guest: ObservedGuest, addresses: Iterable[CardAddress]
+) -> Iterator[tuple[CardAddress, AddressClaim]]:
+    """Yield the addresses on connected cards, each with the network in which it is now."""
     disconnected = {*disconnected_addresses(guest)}
-    for card in cards_of(guest):
-        if (card.mac, *card.network) not in disconnected:
-            own = (one.address for one in report.addresses if one.mac == card.mac)
-            yield from ((address, *card.network) for address in own)
+    cards = {card.mac: card for card in cards_of(guest)}
+    for entry in addresses:
+        card = cards.get(entry.mac)
+        if not entry.mac:
+            yield entry, (entry.address, ANY, ANY)
+        elif card is not None and (card.mac, *card.network) not in disconnected:
+            yield entry, (entry.address, *card.network_with(entry.vlan))

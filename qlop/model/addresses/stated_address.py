@@ -21,7 +21,8 @@ def stated_address(
         ValueError: if the text is no address, with or without a prefix.
     """
     given = ip_interface(text)
-    slot, prefix = cards[0].slot, _USUAL_PREFIX[given.version]
+    slot = cards[0].slot if cards else ""
+    prefix = _USUAL_PREFIX[given.version]
     slots = {card.network: card.slot for card in reversed(cards)}
     for network, other in _fixed(guests):
         if network in slots and given.ip in ip_interface(other).network:

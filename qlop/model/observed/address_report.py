@@ -6,10 +6,14 @@ from datetime import datetime
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CardAddress:
-    """An address on the network card with this MAC."""
+    """An address that uses the network card with this MAC. A PCI card has no known MAC."""
 
     address: str
     mac: str
+    vlan: str = ""
+    """The tag that the guest itself adds."""
+    interface: str = ""
+    may_float: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -18,5 +22,7 @@ class AddressReport:
 
     addresses: tuple[CardAddress, ...]
     at: datetime
+    possible: tuple[CardAddress, ...] = ()
+    """Addresses that may use a card too. They only keep a new guest from taking them."""
     is_outdated: bool = False
     """Since then, the guest was started, has got other cards, or has reported no address."""

@@ -198,25 +198,26 @@ class Twins:
             yield from self._beside_unknown(copy, {guest.vmid for guest in lost})
 
     def _same_reports(self) -> Iterator[Copies]:
-        """Yield the running guests that report only the same IPv4 addresses.
-
-        A floating address may be in two reports too. But each of its guests also has its own.
-        """
+        """Yield the running guests that report only the same IPv4 addresses on a card."""
         observed = self._inputs.observed
-        groups: dict[frozenset[tuple[str, _Network]], list[ObservedGuest]] = {}
-        for vmid, report in observed.usage.addresses.items():
-            guest = observed.guests.get(vmid)
-            if guest is not None and guest.power is Power.RUNNING and not report.is_outdated:
-                reported = frozenset(
-                    (address, self._network(guest, bridge, vlan))
-                    for address, bridge, vlan in reports.claims(guest, observed)
-                    if bridge and ":" not in address
-                )
-                groups.setdefault(reported, []).append(guest)
-        for reported, guests in groups.items():
-            if reported and len(guests) > 1:
-                shared, _ = min(reported)
-                yield Copies(guests=_by_vmid(guests), likeness=Likeness.ADDRESS, shared=shared)
+        groups: dict[frozenset[tuple[str, _Network]], dict[VmId, ObservedGuest]] = {}
+        for vmid in observed.usage.addresses.keys() & observed.guests.keys():
+            guest = observed.guests[vmid]
+            report = reports.current(guest, observed)
+            if report is None or report.is_outdated or guest.power is not Power.RUNNING:
+                continue
+            for claims in reports.signatures(guest, report):
+                reported = frozenset((ip, self._network(guest, *where)) for ip, *where in claims)
+                groups.setdefault(reported, {})[vmid] = guest
+        alike = [
+            (min(key)[0], _by_vmid(group.values()))
+            for key, group in groups.items()
+            if len(group) > 1
+        ]
+        for shared, guests in sorted(
+            alike, key=lambda found: (-len(found[1]), found[0], found[1][0].vmid)
+        ):
+            yield Copies(guests=guests, likeness=Likeness.ADDRESS, shared=shared)
 
     def _still_alike(self, suspected: Iterable[Sequence[VmId]]) -> Iterator[Copies]:
         everyone = self._inputs.observed.guests

@@ -1,11 +1,14 @@
 """Read the addresses that a running guest reports. This asks PVE, and sends no probe."""
 
 import asyncio
-from collections.abc import Collection
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
+from datetime import datetime
 from functools import partial
 
-from qlop.model.addresses.cards import cards_of, on_cards
+from qlop.model.addresses.cards import Placed, cards_of, has_devices, placed
+from qlop.model.addresses.interfaces import ReportedAddress
 from qlop.model.addresses.reports import can_report
 from qlop.model.ids import VmId
 from qlop.model.observed.address_report import AddressReport, CardAddress
@@ -18,7 +21,8 @@ from qlop.pve.reads import api_reads
 
 TIMEOUT_S = 5.0
 """PVE waits three seconds for an agent."""
-PER_CARD_MAX = 8
+PER_INTERFACE_MAX = 8
+PER_GUEST_MAX = 256
 """A guest can report any number of addresses."""
 AT_ONCE_MAX = 3
 """A command asks only so many guests, because a node has three workers."""
@@ -31,14 +35,42 @@ async def read_report(api: PveApi, clock: Clock, guest: ObservedGuest) -> Addres
     )
     parse = partial(parse_reported_addresses, guest.kind)
     found = await api_reads.ask(api, call, parse, TIMEOUT_S)
-    if not isinstance(found, Known):
-        return None
-    own = (
-        CardAddress(address=address, mac=card.mac)
-        for card in cards_of(guest)
-        for address in on_cards([card], found.value)[:PER_CARD_MAX]
+    return report_of(guest, found.value, clock.now()) if isinstance(found, Known) else None
+
+
+def report_of(
+    guest: ObservedGuest, found: Iterable[ReportedAddress], now: datetime
+) -> AddressReport:
+    """Return those of the reported addresses that may use a card of the guest."""
+    kept = [*_limited(placed(cards_of(guest), found))][:PER_GUEST_MAX]
+    possible = [_on_card(place) for place in kept if not place.is_own]
+    if has_devices(guest):
+        possible += [replace(entry, mac="") for entry in possible]
+    own = (_on_card(place) for place in kept if place.is_own)
+    return AddressReport(
+        addresses=tuple(dict.fromkeys(own)),
+        possible=tuple(dict.fromkeys(possible)),
+        at=now,
     )
-    return AddressReport(addresses=tuple(own), at=clock.now())
+
+
+def _limited(found: Iterable[Placed]) -> Iterator[Placed]:
+    counts = Counter[object]()
+    for place in found:
+        key = place.card, place.vlan, place.reported.name
+        counts[key] += 1
+        if counts[key] <= PER_INTERFACE_MAX:
+            yield place
+
+
+def _on_card(place: Placed) -> CardAddress:
+    return CardAddress(
+        address=place.reported.address,
+        mac=place.card.mac if place.card else "",
+        vlan=place.vlan,
+        interface=place.reported.name,
+        may_float=place.reported.may_float,
+    )
 
 
 async def read_some(

@@ -4,13 +4,14 @@ A report is weaker evidence than a configuration. So it never keeps a guest down
 """
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from qlop.model.action.action import Creation, RestoreGuest, StartGuest
 from qlop.model.action.verb import Verb
 from qlop.model.addresses import copies, guest_addresses, planned_cards, reports
 from qlop.model.addresses.cards import cards_of
+from qlop.model.addresses.interfaces import ANY
 from qlop.model.archives.storage_servers import address_in
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
@@ -164,7 +165,7 @@ def _present(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> 
     """Return the addresses that a guest has on its connected cards already."""
     fixed = {*guest_addresses.known_addresses(want, guest)}
     fixed.difference_update(guest_addresses.disconnected_addresses(guest))
-    return {*_addresses(fixed), *reports.claims(guest, builder.inputs.observed)}
+    return {*_addresses(fixed), *reports.possible_claims(guest, builder.inputs.observed)}
 
 
 def _taken_along(
@@ -172,9 +173,14 @@ def _taken_along(
 ) -> set[AddressClaim]:
     """Return the addresses that are set inside a guest, in the next network of their card."""
     report = builder.inputs.observed.usage.addresses.get(guest.vmid)
-    macs = {card.mac for card in cards_of(guest) if card.slot == slot}
-    own = report.addresses if report is not None else ()
-    return {(one.address, *network) for one in own if one.mac in macs}
+    own = (*report.addresses, *report.possible) if report is not None else ()
+    moved = (replace(card, network=network) for card in cards_of(guest) if card.slot == slot)
+    return {
+        (entry.address, *card.network_with(entry.vlan))
+        for card in moved
+        for entry in own
+        if entry.mac == card.mac
+    }
 
 
 @once_per_plan
@@ -183,7 +189,7 @@ def _reporters(facts: PlanFacts) -> dict[AddressClaim, list[ObservedGuest]]:
     for vmid in sorted(observed.usage.addresses.keys() & observed.guests.keys()):
         guest = observed.guests[vmid]
         if guest.power in {Power.RUNNING, Power.PAUSED}:
-            for claim in reports.claims(guest, observed):
+            for claim in reports.possible_claims(guest, observed):
                 found.setdefault(claim, []).append(guest)
     return found
 
@@ -194,13 +200,20 @@ def _only_known_inside(facts: PlanFacts) -> dict[tuple[str, str], set[VmId]]:
     observed, found = facts.inputs.observed, dict[tuple[str, str], set[VmId]]()
     for guest in observed.guests.values():
         for card in reports.open_cards(guest, observed):
-            found.setdefault(card.network, set()).add(guest.vmid)
+            for network in (card.network, card.network_with(ANY)):
+                found.setdefault(network, set()).add(guest.vmid)
     return found
+
+
+def _including(bridge: str, vlan: str) -> tuple[tuple[str, str], ...]:
+    """Return a network, and the unknown networks that may be the same."""
+    return (bridge, vlan), (bridge, ANY), (ANY, ANY)
 
 
 def _conflict_hold(builder: PlanBuilder, want: DesiredGuest, use: _Use) -> Held | None:
     for claim in sorted(use.claims):
-        for other in _reporters(builder).get(claim, ()):
+        same = ((claim[0], *network) for network in _including(*claim[1:]))
+        for other in (guest for key in same for guest in _reporters(builder).get(key, ())):
             if builder.replicas.get(other.vmid) != want.replica:
                 own = builder.ownership.owned.get(want.replica)
                 asked = {other.vmid, own.vmid} if own is not None else {other.vmid}
@@ -217,7 +230,7 @@ def _conflict_hold(builder: PlanBuilder, want: DesiredGuest, use: _Use) -> Held 
 def _ask(builder: PlanBuilder, want: DesiredGuest, use: _Use) -> list[ObservedGuest]:
     """Ask for the addresses of the neighbours. Return those that were never asked."""
     observed, inside = builder.inputs.observed, _only_known_inside(builder)
-    networks = {(bridge, vlan) for _, bridge, vlan in use.claims}
+    networks = {same for _, bridge, vlan in use.claims for same in _including(bridge, vlan)}
     neighbours = frozenset(vmid for network in networks for vmid in inside.get(network, ()))
     builder.ask(Questions(addresses=neighbours))
     unasked = sorted(neighbours & observed.usage.unasked)

@@ -5,7 +5,7 @@ import pytest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
-from qlop.pve.parsers.parse_agent import parse_addresses, parse_program_result
+from qlop.pve.parsers.parse_agent import parse_program_result, parse_reported_addresses
 
 VM, CT = GuestKind.VM, GuestKind.CONTAINER
 
@@ -70,7 +70,10 @@ def interface(name: str, *addresses: str) -> Json:
 def test_addresses_of_a_guest_are_read(
     kind: GuestKind, payload: Json, addresses: tuple[str, ...]
 ) -> None:
-    assert parse_addresses(kind, payload) == Known(addresses)
+    found = parse_reported_addresses(kind, payload)
+
+    assert isinstance(found, Known)
+    assert tuple(one.address for one in found.value) == addresses
 
 
 @pytest.mark.parametrize(
@@ -83,7 +86,7 @@ def test_addresses_of_a_guest_are_read(
     ],
 )
 def test_invalid_interfaces_are_unknown(kind: GuestKind, payload: Json) -> None:
-    assert isinstance(parse_addresses(kind, payload), Unknown)
+    assert isinstance(parse_reported_addresses(kind, payload), Unknown)
 
 
 def test_output_of_a_program_is_utf_8_and_says_if_it_was_cut() -> None:

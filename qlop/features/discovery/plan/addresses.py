@@ -6,7 +6,9 @@ from functools import cached_property
 from ipaddress import ip_address, ip_interface
 
 from qlop.features.discovery.plan.candidates import Candidate
-from qlop.model.addresses.cards import ReportedAddress, may_be_probed, on_cards
+from qlop.features.discovery.plan.holders import Holders
+from qlop.model.addresses.cards import has_devices, may_be_probed, on_cards, placed
+from qlop.model.addresses.interfaces import ReportedAddress
 from qlop.model.addresses.stated_address import stated_address
 from qlop.model.features.discovery import Place, Remark
 from qlop.model.guest.added_checks import StatedAddress
@@ -18,6 +20,7 @@ from qlop.model.reading import Known, Unknown
 
 Reported = Known[tuple[ReportedAddress, ...]] | Unknown
 _REASON_MAX = 200
+_START_AGENT = "Start its guest agent, and run qlop discover without --address."
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -42,80 +45,92 @@ class SiteAddresses:
 
         places, remarks = [], []
         for address, slot in wanted.items():
-            if remark := self._obstacle(one, address):
+            if remark := self._obstacle(one, address, is_given=address == stated):
                 remarks.append(remark)
             else:
                 places.append(Place(guest=one.identity, card=slot, address=address))
         return places, remarks if wanted else [self._without_address(one)]
 
-    def stated(self, one: Candidate, text: str) -> StatedAddress:
-        """Return the address that a person states. Other guests show its card and its prefix.
+    def stated(self, candidate: Candidate, text: str) -> StatedAddress | None:
+        """Return the address that a person states, None if the checks go there without it.
+
+        The report of the guest shows its card and its prefix, or else other guests do.
 
         Raises:
             CommandError: if the text is no address, or PVE gives the guest its address.
         """
         try:
-            ip_interface(text)
+            address = str(ip_interface(text).ip)
         except ValueError:
             raise CommandError(f"{text!r} is not a valid address.", "Write 192.0.2.10") from None
         if "%" in text:
             raise CommandError(f"{text!r} is not a valid address.", "Write it without its zone.")
-        if not one.takes_address:
-            message = (
-                f"PVE sets the address of {one.identity.label}, so --address is not possible."
+        reported = self._reported(candidate)
+        if (
+            candidate.want is not None
+            and not candidate.cards
+            and candidate.guest.kind is GuestKind.VM
+        ):
+            if on_cards((), reported, self.of_nodes)[:1] == (address,):
+                return None
+            raise CommandError(
+                f"The manifest of {candidate.identity.label} has no card for the address {address}.",
+                f"Its checks use the first address that the VM reports. {_START_AGENT}",
             )
-            raise CommandError(message, f"Run: qlop discover {one.guest.vmid}")
+        if not candidate.takes_address:
+            message = f"PVE sets the address of {candidate.identity.label}, so --address is not possible."
+            raise CommandError(message, f"Run: qlop discover {candidate.guest.vmid}")
 
-        return stated_address(text, one.connected, (each.guest for each in self.guests.values()))
+        same = [
+            other
+            for other in placed(candidate.connected, reported)
+            if other.reported.address == address
+        ]
+        if same and same[0].reported.prefix and "/" not in text:
+            text += f"/{same[0].reported.prefix}"
+        cards = (
+            [other.card for other in same if other.card] or candidate.connected or candidate.cards
+        )
+        return stated_address(text, cards, (other.guest for other in self.guests.values()))
 
     def _reported(self, one: Candidate) -> tuple[ReportedAddress, ...]:
         reading = self.reported.get(one.guest.vmid)
         return reading.value if isinstance(reading, Known) else ()
 
     @cached_property
-    def _users(self) -> dict[str, dict[VmId, str]]:
-        """Return the guests that may have each address, with their names."""
-        users: dict[str, dict[VmId, str]] = {}
-        for vmid, one in self.guests.items():
-            if not one.is_on_network:
-                continue
-            has = on_cards(one.connected, self._reported(one))
-            if not has or one.guest.kind is GuestKind.CONTAINER:
-                cut = {card.fixed for card in one.cards if card not in one.connected}
-                has += tuple({one.fixed, *(card.fixed for card in one.connected)} - cut - {""})
-            for address in has:
-                users.setdefault(str(ip_address(address)), {})[vmid] = one.identity.label
-        return users
+    def _holders(self) -> Holders:
+        return Holders(
+            (candidate, self._reported(candidate)) for candidate in self.guests.values()
+        )
 
-    def _obstacle(self, one: Candidate, written: str) -> Remark | None:
+    def _obstacle(self, candidate: Candidate, written: str, *, is_given: bool) -> Remark | None:
         label, reported, address = (
-            one.identity.label,
-            self._reported(one),
+            candidate.identity.label,
+            self._reported(candidate),
             str(ip_address(written)),
         )
         if not may_be_probed(address, self.of_nodes):
             reason = f"qlop never probes {address}. It belongs to a node, or to no single machine."
             return Remark(label=label, reason=reason)
-        cut = [card for card in one.cards if card not in one.connected]
-        if address in {*on_cards(cut, reported), *(card.fixed for card in cut)}:
+        is_stated = is_given or written in candidate.stated
+        if _is_disconnected(candidate, address, reported):
             reason = f"The network card with the address {address} is disconnected."
             return Remark(label=label, reason=reason, is_expected=True)
-        has = on_cards(one.cards, reported)
+        has = on_cards(candidate.cards, reported)
         is_reported = any(own.address == address for own in reported)
-        if one.guest.kind is GuestKind.VM and reported and not is_reported:
+        if candidate.guest.kind is GuestKind.VM and reported and not is_reported:
             reason = f"The VM should have {address}, but reports {(*has, reported[0].address)[0]}."
             remedy = "Correct the address inside the VM."
-            if one.takes_address:
-                remedy = f"Correct the address inside the VM, or run: {_with_address(one)}"
+            if candidate.takes_address:
+                remedy = f"Correct the address inside the VM, or run: {_with_address(candidate)}"
             return Remark(label=label, reason=reason, remedy=remedy)
-        if is_reported and has and address not in has:
+        if is_reported and has and address not in has and not is_stated:
             reason = f"The address {address} is on no network card that PVE gives the guest."
-            return Remark(label=label, reason=reason)
-        users = self._users.get(address, {})
-        if others := [name for vmid, name in users.items() if vmid != one.guest.vmid]:
-            reason = f"Guest {others[0]} has the address {address} too."
-            return Remark(label=label, reason=reason, remedy="Give each guest its own address.")
-        return None
+            remedy = f"If users reach it there, run: {_with_address(candidate)}"
+            return Remark(
+                label=label, reason=reason, remedy=remedy if candidate.takes_address else ""
+            )
+        return self._holders.conflict(candidate, address, is_stated=is_stated)
 
     def _without_address(self, one: Candidate) -> Remark:
         reading = self.reported.get(one.guest.vmid)
@@ -128,6 +143,8 @@ class SiteAddresses:
         remedy = "Check the network inside the guest."
         if one.takes_address:
             remedy = f"State it: {_with_address(one)}"
+        elif one.guest.kind is GuestKind.VM and not one.cards:
+            remedy = _START_AGENT
         elif one.guest.kind is GuestKind.VM:
             remedy = "Start the guest agent, or write a fixed `address` in `networks`."
         return Remark(
@@ -136,6 +153,23 @@ class SiteAddresses:
             remedy=remedy,
             takes_address=one.takes_address,
         )
+
+
+def _is_disconnected(
+    candidate: Candidate, address: str, reported: Collection[ReportedAddress]
+) -> bool:
+    """Return whether an address uses only cards with *Disconnect*."""
+    cut = [card for card in candidate.cards if card not in candidate.connected]
+    if has_devices(candidate.guest):  # Any other interface may be this device.
+        macs = {card.mac for card in cut}
+        return any(entry.address == address and entry.mac in macs for entry in reported)
+    cards = {
+        entry.card
+        for entry in placed(candidate.cards, reported)
+        if entry.reported.address == address
+    }
+    cards = cards or {card for card in candidate.cards if card.fixed == address}
+    return bool(cards) and cards <= {*cut}
 
 
 def _with_address(one: Candidate) -> str:

@@ -3,7 +3,8 @@
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
-from qlop.model.addresses.cards import Card, cards_of, first_fixed
+from qlop.model.addresses import copies
+from qlop.model.addresses.cards import Card, cards_of, first_fixed, has_devices
 from qlop.model.addresses.guest_addresses import present_address
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.discovery import Identity
@@ -66,8 +67,27 @@ class Candidate:
         return (self.entry.address if self.entry else "") or first_fixed(self.cards)
 
     @property
+    def stated(self) -> set[str]:
+        """Return the addresses that a person has stated, in a manifest or in the file of checks."""
+        slots = {nic.slot for nic in self.want.nics if nic.stated} if self.want else ()
+        written = {card.fixed for card in self.cards if card.slot in slots}
+        return {*written, self.entry.address if self.entry else ""} - {""}
+
+    @property
+    def original(self) -> VmId | None:
+        """Return the guest that its manifest copies."""
+        return copies.vmid_in(copies.backup_of(self.want))
+
+    @property
+    def has_link(self) -> bool:
+        """Return whether the guest has a connected card, or a device that may be one."""
+        return bool(self.connected) or has_devices(self.guest)
+
+    @property
     def takes_address(self) -> bool:
-        """Return whether an address can be stated. With cloud-init, a manifest would set it."""
+        """Return whether an address can be stated. A manifest needs a card without cloud-init."""
+        if self.want is not None and not self.cards:
+            return False
         options = self.want.options if self.want is not None else ()
         is_set = any(key.startswith("ipconfig") for key in options)
         return self.guest.kind is GuestKind.VM and not is_set
@@ -76,7 +96,7 @@ class Candidate:
     def is_on_network(self) -> bool:
         """Return whether the guest may use an address in the networks of the site now."""
         is_off = self.guest.power is Power.STOPPED or self.guest.template
-        return not (is_off or self.is_temporary) and bool(self.connected)
+        return not (is_off or self.is_temporary) and self.has_link
 
     @property
     def can_report(self) -> bool:
@@ -100,7 +120,7 @@ class Candidate:
             (self.guest.power is not Power.RUNNING, f"is {self.guest.power.value}"),
             (self.want and self.want.power is not Power.RUNNING, "is stopped in its manifest"),
             (not isinstance(self.guest.config, Known), "has an unreadable configuration"),
-            (not self.connected, "has no connected network card"),
+            (not self.has_link, "has no connected network card"),
         )
         return next((f"The guest {text}." for applies, text in reasons if applies), "")
 
@@ -162,11 +182,36 @@ def groups(chosen: Collection[VmId], guests: Mapping[VmId, Candidate]) -> list[l
 
 
 def to_ask(tried: Collection[Candidate], guests: Mapping[VmId, Candidate]) -> list[ObservedGuest]:
-    """Return the guests whose addresses are read: the tried ones, and others in their networks."""
-    vmids = {one.guest.vmid for one in tried}
-    networks = {card.network for one in tried for card in one.connected}
-    able = [one for one in guests.values() if one.is_on_network and one.can_report]
-    others = [one for one in able if one.guest.vmid not in vmids]
-    near = [one for one in others if any(card.network in networks for card in one.connected)]
-    own = [one for one in able if one.guest.vmid in vmids]
-    return [one.guest for one in (*own, *near[:NEIGHBOURS_MAX])]
+    """Return the guests whose addresses are read: the tried ones, and others in their networks.
+
+    A copy in another network has the address of its original, so that guest is asked too.
+    """
+    vmids = {candidate.guest.vmid for candidate in tried}
+    originals = {candidate.original for candidate in tried}
+    networks = {card.network for candidate in tried for card in candidate.connected}
+    able = [
+        candidate
+        for candidate in guests.values()
+        if candidate.is_on_network and candidate.can_report
+    ]
+    own = [
+        candidate
+        for candidate in able
+        if candidate.guest.vmid in vmids or candidate.guest.vmid in originals
+    ]
+    others = [
+        candidate
+        for candidate in able
+        if candidate.guest.vmid not in vmids and candidate.guest.vmid not in originals
+    ]
+    near = [candidate for candidate in others if _reaches(candidate, networks)]
+    return [candidate.guest for candidate in (*own, *near[:NEIGHBOURS_MAX])]
+
+
+def _reaches(candidate: Candidate, networks: Collection[tuple[str, str]]) -> bool:
+    """Return whether a guest may have an address in one of these networks."""
+    return any(
+        (bridge, vlan) in {card.network, card.network_with(vlan)}
+        for card in candidate.connected
+        for bridge, vlan in networks
+    )

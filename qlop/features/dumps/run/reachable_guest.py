@@ -1,6 +1,7 @@
 """Find a managed guest for SSH commands, and its address."""
 
 from qlop.features.dumps.run.job import ReachableGuest
+from qlop.model.addresses.cards import cards_of, on_cards
 from qlop.model.addresses.guest_addresses import present_address
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
@@ -10,7 +11,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.ports import PortError, PveApi
 from qlop.pve.calls import read_calls
-from qlop.pve.parsers.parse_agent import parse_addresses
+from qlop.pve.parsers.parse_agent import parse_reported_addresses
 from qlop.remote.login import login_to
 from qlop.rules.ownership import ownership
 from qlop.settings.connections import GuestSshSettings
@@ -66,5 +67,9 @@ async def _own_address(api: PveApi, guest: ObservedGuest) -> str:
         said = await api.call(read_calls.guest_interfaces(guest.kind, guest.node, guest.vmid))
     except PortError:
         return ""
-    found = parse_addresses(guest.kind, said)
-    return found.value[0] if isinstance(found, Known) and found.value else ""
+    found = parse_reported_addresses(guest.kind, said)
+    reported = found.value if isinstance(found, Known) else ()
+    # The login checks the MAC, so any other address can be tried without harm.
+    return next(
+        iter((*on_cards(cards_of(guest), reported), *(entry.address for entry in reported))), ""
+    )

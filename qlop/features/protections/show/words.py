@@ -5,7 +5,7 @@ from typing import Final
 from qlop.model.features.protections.report import Protection
 
 NAMES: Final = {
-    Protection.NO_TWINS: "unique MAC addresses",
+    Protection.NO_TWINS: "unique addresses",
     Protection.REPLICATION: "replication",
     Protection.BACKUP_RUNS: "backup runs",
     Protection.BACKUP_PROGRESS: "running backups",
