@@ -78,7 +78,8 @@ def test_checked_vm_stays_healthy_when_its_address_moves(tmp_path, interface):
         site.wait(120)
         site.do("guest 104 reports docker0 172.17.0.1/16")
         site.do(f"guest 104 stack eth0 {interface}")
-        site.in_gui("erp-app", "POST", "/status/reboot")
+        site.do("guest 104 stop", wait_s=60)
+        site.do("guest 104 start")
         site.sleep_through(900)
         before = connections(site)[104, 8080]
         site.sleep_through(120)
