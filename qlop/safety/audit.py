@@ -33,6 +33,7 @@ from qlop.safety.data.followers import check_followers, with_followers_consent
 from qlop.safety.data.old_state import check_old_state
 from qlop.safety.data.replacements import check_replacements
 from qlop.safety.data.retentions import check_retentions
+from qlop.safety.data.ways_back import check_ways_back
 from qlop.safety.features.balancer import check_balancers
 from qlop.safety.features.drain import check_drains
 from qlop.safety.features.files import check_files
@@ -95,6 +96,7 @@ def audit(inputs: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_files(inputs, plan),
         *check_runs(inputs, plan),
         *check_deleted_copies(inputs, plan),
+        *check_ways_back(inputs, plan),
         *check_timed_snapshots(inputs, plan),
         *check_budgets(inputs, plan),
         *check_old_state(inputs, plan),

@@ -52,6 +52,11 @@ def prepare(
         return _no_snapshot(f"a snapshot {name} exists that qlop did not create")
     if earlier is not None and _is_usable(builder, want, earlier):
         return ()
+    if earlier is not None and _fails_check(builder, guest):
+        return _no_snapshot(
+            f"its name is in use: snapshot {name} is kept while a health check fails",
+            "Repair the guest. If you no longer need that snapshot, delete it in PVE.",
+        )
     if kept := needed_by_replication(builder, want, guest).get(name):
         return _no_snapshot(f"its name is in use: {kept}", "Repair the replication of the guest.")
     if kept := undeletable_with_tpm(builder, want, guest, have).get(name):
@@ -81,6 +86,11 @@ def prepare(
     if earlier is not None:
         steps.insert(0, _deletion(want, guest, have, earlier, "it belongs to an earlier attempt"))
     return tuple(replace(step, prepares=True) for step in steps)
+
+
+def _fails_check(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    health = builder.inputs.observed.whole_health(guest.vmid)
+    return guest.power is Power.RUNNING and health is not None and bool(health.failed)
 
 
 def name_for(revision: str) -> str:
@@ -152,6 +162,8 @@ def cleanup(
         return ()  # They end like timed snapshots: in a window, or on a person's order.
     if want.power is Power.RUNNING and sign_of(builder, guest, want).life is Life.DOWN:
         return ()
+    if want.power is not Power.RUNNING and _may_be_broken(builder, want, have):
+        return ()
     decided = {order.first for order in builder.orders.snapshots.values()}
     steps = (
         _deletion(want, guest, have, snapshot, "the change is complete")
@@ -159,6 +171,13 @@ def cleanup(
         if order_id(BEFORE_CHANGE, guest, snapshot) not in decided
     )
     return tuple(after_new_checks(builder, guest, want, step) for step in steps)
+
+
+def _may_be_broken(builder: PlanBuilder, want: DesiredGuest, have: GuestConfig) -> bool:
+    """Return whether a guest may be switched off because of a check that its trial has not asked."""
+    if "tpmstate0" in have.disks and have.disks["tpmstate0"].volume.endswith(".qcow2"):
+        return False  # PVE may delete its snapshot only while it is off.
+    return bool(builder.inputs.desired.services[want.service].reported_checks)
 
 
 def order_id(kind: str, guest: ObservedGuest, snapshot: ObservedSnapshot) -> OrderId | None:
