@@ -51,6 +51,7 @@ class _Attempt:
     outcome: Outcome | None = None
     was_sent: bool = False
     """PVE accepted the action, or may have accepted it."""
+    was_accepted: bool = False
 
 
 def forgettable(records: Sequence[JournalRecord], keep_after: datetime) -> frozenset[int]:
@@ -169,6 +170,7 @@ def _attempts(records: Sequence[JournalRecord]) -> list[_Attempt]:
                 continue
             known.indexes.append(index)
             known.newest = max(known.newest, record.at)
+            known.was_accepted |= isinstance(record, Dispatched)
             known.was_sent |= isinstance(record, Dispatched) or record.outcome is Outcome.UNKNOWN
             if isinstance(record, Finished) and known.outcome in {None, Outcome.UNKNOWN}:
                 known.outcome = record.outcome
@@ -209,7 +211,7 @@ def _entries(attempt: _Attempt) -> Iterator[tuple[object, ...]]:
         yield from _guest_entries(attempt, intended)
         if intended.verb in CHANGING_RUNS:
             run = (intended.replica, intended.vmid, fingerprint_of(intended), intended.role)
-            yield ("run", *run, attempt.was_sent, attempt.outcome)
+            yield ("run", *run, attempt.was_sent, attempt.was_accepted, attempt.outcome)
     elif service_of_access(intended.subject):
         yield ("security group", intended.subject)
     elif VOLUME in intended.options:

@@ -44,6 +44,19 @@ def with_result(of: Intended, outcome: Outcome = Outcome.SUCCEEDED) -> list[Jour
     return [of, dispatched(minute + 0.1, of), finished(minute + 0.2, of, outcome)]
 
 
+def test_last_update_that_has_begun_is_kept() -> None:
+    first, begun, lost = (intended(n, Verb.UPDATE_PACKAGES, attempt=n) for n in (1, 2, 3))
+    records = [*with_result(first), *with_result(begun, Outcome.FAILED), lost]
+    records += [finished(3.1, lost, Outcome.UNKNOWN), finished(3.2, lost, Outcome.FAILED)]
+    shutdowns = [intended(n, Verb.SHUTDOWN, attempt=n) for n in (4, 5)]
+    records += [record for shutdown in shutdowns for record in with_result(shutdown)]
+
+    rest = kept(records, 10)
+
+    assert len(rest) < len(records)
+    assert [one.at for one in fold(rest).installations.values()] == [begun.at]
+
+
 def test_old_action_without_lasting_effect_is_deleted() -> None:
     shutdown, again = intended(0, Verb.SHUTDOWN), intended(1, Verb.SHUTDOWN, attempt=2)
 

@@ -114,6 +114,8 @@ RUN_KIND = Key[RunKind]("run", RunKind, lambda kind: kind.value)
 BASIS, ADDRESS = Key("basis", str), Key("address", str)
 MACS = Key[Sequence[str]]("macs", str.split, " ".join)
 TIMEOUT = Key("timeout-s", int)
+PASSED_CHECKS = Key[Sequence[str]]("passed-checks", json.loads, json.dumps)
+"""The checks that only report, and must pass again after an update."""
 
 COPY_REASON = Key("run", str)
 """Why a temporary guest was made: an order, a schedule or a build. It has no ``RUN_KIND``."""

@@ -28,6 +28,7 @@ from qlop.model.history.boot_wait import BootWait
 from qlop.model.history.by_hand import Watched
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.deed import Deed
+from qlop.model.history.installation import Installation
 from qlop.model.history.moved_disk import MovedDisk
 from qlop.model.history.trial import Changed, Trial, TrialJudged, TrialRole
 from qlop.model.history.uptime import Heartbeat, Run
@@ -428,6 +429,8 @@ class History:
     """When guests were created with ``provision``, until a run succeeds."""
     provisioned: Mapping[ReplicaId, str] = field(default_factory=dict)
     """The digest of the playbooks or the script that last succeeded."""
+    installations: Mapping[ReplicaId, Installation] = field(default_factory=dict)
+    """The last update of each guest. It stays after a rollback, a restore or a swap."""
     tombstones: Mapping[VmId, Tombstone] = field(default_factory=dict)
     interrupted_creations: Mapping[VmId, InterruptedCreation] = field(default_factory=dict)
     """Interrupted creations, until a guest with the same VMID is created."""

@@ -14,6 +14,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.messages.finding import Finding
 from qlop.model.observed.config_versions import as_running
 from qlop.model.orders.active_orders import in_force
+from qlop.model.plan import undone_update
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.safety.consent.orders import is_approved
@@ -46,6 +47,18 @@ def check_runs(inputs: PlanInput, plan: Plan) -> Iterator[Finding]:
         if _repeats_failure(planned, action, last_run):
             if not is_approved(inputs, in_force(inputs.orders, inputs.now), planned):
                 yield refused(planned, "consent", "repeats a failed run without an approval")
+        elif _repeats_undone_update(inputs, action, last_run):
+            if not is_approved(inputs, in_force(inputs.orders, inputs.now), planned):
+                yield refused(planned, "consent", "repeats an undone update without an approval")
+
+
+def _repeats_undone_update(
+    inputs: PlanInput, action: RunAction, last_run: GuestRun | None
+) -> bool:
+    want = inputs.desired.guests.get(action.subject)
+    if want is None or not isinstance(action, UpdatePackages):
+        return False
+    return undone_update.in_last_window(inputs, want, last_run) is not None
 
 
 def _is_declared(

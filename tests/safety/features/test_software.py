@@ -1,6 +1,7 @@
 """Only declared software runs, and a check changes nothing."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 from qlop.model.action.action import (
     CheckSoftware,
@@ -13,11 +14,13 @@ from qlop.model.desired.state import DesiredDisk
 from qlop.model.features.software import DesiredProvision, OsUpdates
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.guest.impact import Impact
+from qlop.model.history.installation import Installation
 from qlop.model.history.trial import TrialRole
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Known, Unknown
 from qlop.safety.audit import audit
 from tests import builders as b
+from tests.safety.cases import OPEN
 from tests.safety.one_action import (
     WEB,
     approved,
@@ -77,7 +80,18 @@ def growth(slot="scsi0", kind=RunKind.GROW):
     return on_guest(GrowFileSystems, run=kind, timeout_s=1, basis="new", disks=disks, plan=plan)
 
 
+def installed(source, at=b.NOW):
+    """Return a guest with an open window, whose update "1" is in the journal."""
+    source = declared(source, os_updates=OsUpdates(windows=(OPEN,)))
+    return recorded(source, installations={(b.WEB, 1): Installation(at=at, run_id="1")})
+
+
 CASES = {
+    "update-after-its-rollback": (installed(site()), UPDATE, "consent"),
+    "update-that-the-guest-has": (installed(site(state=RunState.SUCCEEDED)), UPDATE, ""),
+    "approved-after-a-rollback": (approved(installed(site()), UPDATE), UPDATE, ""),
+    "rollback-in-an-earlier-window": (installed(site(), b.NOW - timedelta(days=1)), UPDATE, ""),
+    "update-by-a-wrong-clock": (installed(site(), b.NOW + timedelta(days=1)), UPDATE, ""),
     "growth": (growing(site()), growth(), ""),
     "growth-without-the-key": (growing(site(), has_key=False), growth(), "unwanted"),
     "growth-of-another-disk": (growing(site()), growth("scsi1"), "unwanted"),

@@ -5,11 +5,12 @@ The records in a guest are read again after each action, so known ones are newer
 
 from datetime import datetime, timedelta
 
+from qlop.features.software.plan import reporting_checks
 from qlop.features.software.plan.run_steps import RunGuest, snapshots_before_failure
 from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.guest_run import NO_LOGIN, RunKind, RunState
-from qlop.model.guest.health import Condition
+from qlop.model.guest.health import LASTING, Condition
 from qlop.model.history.trial import Trial, TrialResult
 from qlop.model.messages.text import sentence
 from qlop.model.reading import NOT_READ
@@ -64,11 +65,54 @@ def await_answer(builder: PlanBuilder, target: RunGuest, trial: Trial) -> Propos
     return trials.verifying("The guest has not answered since its update.")
 
 
+def await_reports(builder: PlanBuilder, target: RunGuest, trial: Trial) -> Proposal | None:
+    """Return the hold of a guest whose checks that only report have not passed again, else None.
+
+    The checks that decide come first, because only they can cause a rollback.
+    """
+    states = reporting_checks.not_back(builder, target)
+    if not states or condition_of(builder, target.want)[0] is not Condition.HEALTHY:
+        return None
+    is_cut_off = reporting_checks.is_cut_off(builder, target)
+    if is_cut_off or all(state.is_unasked for state in states):
+        limit = _answer_limit(builder, target, trial)
+        if builder.inputs.now >= limit:
+            return None  # Nothing shows a failure. The snapshot stays until the checks pass.
+        builder.replan_at(limit)
+    elif failed := [state for state in states if state.failing_since]:
+        verdict_at = _verdict_time(builder, target, trial)
+        if builder.inputs.now >= verdict_at:
+            why = "; ".join(f"{state.label}: {state.message}" for state in failed)
+            reason = f"a check that passed before the update fails now ({why})"
+            # With both results in one plan, no later plan sees a trial that it could undo.
+            trials.judge(builder, target.want, trial, TrialResult.BAD, reason)
+            trials.judge(builder, target.want, trial, TrialResult.LOST, f"not undone: {reason}")
+            return trials.verifying("The update has failed, and is not undone.")
+        builder.replan_at(verdict_at)
+    labels = ", ".join(state.label for state in states)
+    return trials.verifying(f"The guest was updated, and these checks must pass again: {labels}.")
+
+
+def _verdict_time(builder: PlanBuilder, target: RunGuest, trial: Trial) -> datetime:
+    """Return from when a check that only reports can make the update fail."""
+    assert trial.applied_at is not None
+    service = target.service
+    updates = service.os_updates
+    may_be_undone = updates is not None and updates.rolls_back and bool(service.checks)
+    began = interrupted_watch.resumed_at(builder, target.guest, trial.applied_at)
+    # Until the end of the watch, one of the other checks can still cause the rollback.
+    return (began or trial.applied_at) + (
+        service.rollback.watch if may_be_undone else trials.SETTLE
+    )
+
+
 def way_back(builder: PlanBuilder, target: RunGuest) -> str:
-    """Return the remedy for a guest that does not come up after its update."""
-    remedy = "Look at its console in PVE. Its boot menu may offer the previous kernel."
-    if target.guest.kind is GuestKind.CONTAINER:
-        remedy = "Look at its console in PVE."
+    """Return the remedy for a guest that does not work after its update."""
+    remedy = "Look at its console in PVE."
+    if target.guest.kind is GuestKind.VM and (
+        target.unread or target.guest.power is not Power.RUNNING
+    ):
+        remedy += " Its boot menu may offer the previous kernel."
     if names := snapshots_before_failure(builder, target):
         remedy += (
             f" To go back, roll back to snapshot {' or '.join(names)} in PVE."
@@ -84,7 +128,10 @@ def is_awaited(builder: PlanBuilder, target: RunGuest) -> bool:
         return False
     if is_shutting_down(builder, target):
         return True
-    limit = _answer_limit(builder, target, trial) + _VERDICT_WITHIN
+    assert trial.applied_at is not None, "a trial with a run was applied"
+    periods = (check.start_period + LASTING for check in target.service.all_checks)
+    checked_at = trial.applied_at + max(periods, default=timedelta())
+    limit = max(_answer_limit(builder, target, trial), checked_at) + _VERDICT_WITHIN
     if builder.inputs.now >= limit:
         return False  # A guest on a dead node gets no verdict, and would block the round.
     builder.replan_at(limit)
@@ -100,12 +147,13 @@ def is_awaited(builder: PlanBuilder, target: RunGuest) -> bool:
 def _passes_checks(builder: PlanBuilder, target: RunGuest, trial: Trial) -> bool:
     assert trial.applied_at is not None
     # A broken guest counts as healthy until its checks have failed often enough.
-    times_to_fail = [check.interval * check.failures for check in target.service.checks]
+    times_to_fail = [check.interval * check.failures for check in target.service.all_checks]
     settled_at = trial.applied_at + trials.SETTLE + max(times_to_fail, default=timedelta())
     if builder.inputs.now < settled_at:
         builder.replan_at(settled_at)
         return False
-    return condition_of(builder, target.want)[0] is Condition.HEALTHY
+    is_healthy = condition_of(builder, target.want)[0] is Condition.HEALTHY
+    return is_healthy and not reporting_checks.not_back(builder, target)
 
 
 def _answer_limit(builder: PlanBuilder, target: RunGuest, trial: Trial) -> datetime:

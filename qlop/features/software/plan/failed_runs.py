@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from qlop.features.software.plan.run_steps import RunGuest, snapshots_before_failure
+from qlop.model.action.action import UpdatePackages
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.guest_run import RunKind, RunState, run_fingerprint
 from qlop.model.ids import GuestName
@@ -40,10 +41,15 @@ def failures(builder: PlanBuilder, guests: Sequence[RunGuest], kind: RunKind) ->
     for judged in builder.inputs.history.bad.get(service.name, ()):
         if judged.fingerprint == fingerprint and judged.replica in builder.wanted:
             found[builder.wanted[judged.replica].name] = judged.at, judged.reason
-    return {
+    texts = {
         name: sentence(f"{what} failed on {name} at {utc_text(at)}: {reason}")
         for name, (at, reason) in sorted(found.items())
     }
+    for target in guests:
+        name = target.want.name
+        if kind is RunKind.UPDATE and name in texts and target.is_rolled_back(builder):
+            texts[name] += " The guest was rolled back or restored, and lacks the update."
+    return texts
 
 
 def second_attempt(
@@ -57,7 +63,10 @@ def second_attempt(
     name, history = one.want.name, builder.inputs.history
     if one.want.replica in {*history.lost, *history.kept_snapshots}:
         kept = ", ".join(snapshots_before_failure(builder, one))
-        failure += " The guest was not repaired." + (f" Snapshot {kept} is kept." if kept else "")
+        if not (isinstance(step.action, UpdatePackages) and one.is_rolled_back(builder)):
+            failure += " The guest was not repaired."
+        if kept:
+            failure += f" Snapshot {kept} is kept."
     remedy = (
         f"See `qlop output {name}`, and correct the cause. To try again: `qlop approve {key}`."
     )

@@ -7,22 +7,25 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from qlop.features.software.plan import failed_runs
+from qlop.features.software.plan import failed_runs, reporting_checks
 from qlop.features.software.plan.run_steps import RunGuest, run_step, with_snapshot
 from qlop.model.action.action import UpdatePackages
-from qlop.model.action.action_id import action_name
+from qlop.model.action.action_id import action_name, approval_key
 from qlop.model.action.verb import Verb
 from qlop.model.features.software import UPDATE_TIMEOUT, OsUpdates
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.guest.health import Condition
 from qlop.model.history.trial import TrialRole
 from qlop.model.messages.text import not_ready_text, sentence
+from qlop.model.orders.orders import approval_id
+from qlop.model.plan import undone_update
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import counted
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.builder.proposal import Proposal
+from qlop.rules.builder.proposal import Proposal, in_sequence
 from qlop.rules.gates.rollout import not_ready_reason
 from qlop.rules.preconditions.idle import idle_guest
 from qlop.rules.preconditions.readiness import condition_of
@@ -54,6 +57,8 @@ def plan_update(
         return _second_attempt(builder, one, updates, step, failure)
     if failed:
         return Proposal(held=failed_runs.hold_of_others(failed))
+    if undone := plan_after_rollback(builder, one):
+        return undone
     is_open, held = builder.window(updates.windows)[0], check_hold(one, check)
     if is_open and _is_outdated(builder, check, since):
         step = run_step(one, RunKind.UPDATE_CHECK, "the window for updates is open")
@@ -79,6 +84,31 @@ def plan_update(
     return _as_trial(builder, one, updates, run_step(one, RunKind.UPDATE, reason, basis=check.id))
 
 
+def plan_after_rollback(builder: PlanBuilder, target: RunGuest) -> Proposal | None:
+    """Return a note for a guest that has lost the update of its last window, else None.
+
+    A person has decided that, so nobody is asked. qlop only offers a new installation.
+    """
+    inputs = builder.inputs
+    updates = target.service.os_updates
+    undone = undone_update.in_last_window(inputs, target.want, target.runs.get(RunKind.UPDATE))
+    if undone is None or updates is None:
+        return None
+    lead = f"The guest was rolled back or restored, and lacks its update of {utc_text(undone.at)}."
+    check = target.runs.get(RunKind.UPDATE_CHECK)
+    reason = "the last update was rolled back"
+    step = run_step(target, RunKind.UPDATE, reason, basis=check.id if check else "")
+    if approvals.is_approved(builder.orders, inputs.history, step.action, inputs.now):
+        proposal = _as_trial(builder, target, updates, step)
+        return replace(proposal, note=f"{lead} A new installation is approved.")
+    builder.offers.extend(in_sequence([step], *target.want.replica))
+    key = approval_id(approval_key(step.action))
+    return Proposal(
+        note=f"{lead} qlop installs it again in the next window, or at once after"
+        f" `qlop approve {key}`."
+    )
+
+
 def _second_attempt(
     builder: PlanBuilder, target: RunGuest, updates: OsUpdates, step: ProposedAction, failure: str
 ) -> Proposal:
@@ -87,7 +117,7 @@ def _second_attempt(
         step = replace(step, reason=f"{failure} Correct the cause before this new attempt")
     allowed = failed_runs.second_attempt(builder, target, step, failure)
     if allowed.steps:
-        return _as_trial(builder, target, updates, step)
+        return _as_trial(builder, target, updates, step, is_repeated=True)
     if updates.is_in_round and allowed.held and allowed.held.reason is Hold.RUN_FAILED:
         return replace(allowed, held=replace(allowed.held, repeats_request=True))
     return allowed
@@ -206,11 +236,23 @@ def _turn_hold(builder: PlanBuilder, guests: Sequence[RunGuest]) -> Held | None:
 
 
 def _as_trial(
-    builder: PlanBuilder, one: RunGuest, updates: OsUpdates, step: ProposedAction
+    builder: PlanBuilder,
+    target: RunGuest,
+    updates: OsUpdates,
+    step: ProposedAction,
+    *,
+    is_repeated: bool = False,
 ) -> Proposal:
+    if labels := reporting_checks.without_result(builder, target):
+        return Proposal.hold(
+            Hold.HEALTH_UNKNOWN,
+            message=f"The update waits for the result of these checks: {', '.join(labels)}.",
+            remedy="No action needed.",
+        )
+    step = reporting_checks.with_passing(builder, target, step, is_repeated=is_repeated)
     if not updates.takes_snapshot:
         return Proposal(steps=(replace(step, role=TrialRole.APPLY),))
-    proposal = with_snapshot(builder, one, step)
+    proposal = with_snapshot(builder, target, step)
     if proposal.held is None:
         return proposal
     remedy = "Remove this cause. To update without a snapshot, write snapshot: false in osUpdates."

@@ -7,7 +7,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property
 
-from qlop.features.software.plan import after_update, failed_runs, left_out, os_updates
+from qlop.features.software.plan import (
+    after_update,
+    failed_runs,
+    left_out,
+    os_updates,
+    reporting_checks,
+)
 from qlop.features.software.plan.run_steps import RunGuest, run_guest
 from qlop.model.action.action import UpdatePackages
 from qlop.model.desired.state import DesiredGuest, DesiredService
@@ -52,7 +58,7 @@ class RoundPlan:
         proposal = Proposal()
         if name in failed:
             remedy = "Correct the cause, and approve a new attempt."
-            if after_update.is_silent(target):
+            if after_update.is_silent(target) or _is_still_broken(builder, target):
                 remedy = after_update.way_back(builder, target)
             row = replace(row, state=PatchState.FAILED, reason=failed[name], remedy=remedy)
         elif os_updates.is_updating(builder, target):
@@ -117,6 +123,16 @@ class RoundPlan:
         guests: Sequence[RunGuest],
         failed: failed_runs.Failures,
     ) -> tuple[PatchedGuest, Proposal]:
+        if undone := os_updates.plan_after_rollback(self._builder, target):
+            remedy = f"{undone.held.message} {undone.held.remedy}" if undone.held else ""
+            row = PatchedGuest(
+                name=row.name,
+                vmid=row.vmid,
+                state=PatchState.NOT_REACHED,
+                reason=undone.note,
+                remedy=remedy,
+            )
+            return row, Proposal(steps=undone.steps)
         if row.state in {PatchState.UPDATED, PatchState.CURRENT}:
             return self._with_remarks(row, target), Proposal()
         if excluded := left_out.for_now(self._builder, target):
@@ -191,6 +207,11 @@ class RoundPlan:
             for judged in results
             if judged.fingerprint == run_fingerprint(RunKind.UPDATE) and judged.at >= self._since
         )
+
+
+def _is_still_broken(builder: PlanBuilder, target: RunGuest) -> bool:
+    has_update = not target.is_rolled_back(builder)
+    return has_update and bool(reporting_checks.not_back(builder, target))
 
 
 def _release_snapshot(builder: PlanBuilder, target: RunGuest) -> None:

@@ -33,8 +33,6 @@ def followed(before: PatchRound, seen: PatchRound, now: datetime, *, was_off: bo
         old = earlier.get((row.name, row.vmid))
         if old is not None and is_closing and row.state is not PatchState.RUNNING:
             old = _at_close(old, was_off=was_off)
-        if old is not None and seen.opened_at == before.opened_at:
-            old = _unless_undone(old, row)
         rows.append(_merged(old, row) if old else row)
     closed_at, ended_at = before.closed_at, before.ended_at
     if is_closing:
@@ -73,19 +71,11 @@ def _at_close(row: PatchedGuest, *, was_off: bool) -> PatchedGuest:
     return replace(row, state=PatchState.NOT_REACHED, reason=reason, remedy=_NEXT_TIME)
 
 
-def _unless_undone(old: PatchedGuest, new: PatchedGuest) -> PatchedGuest:
-    """Return the earlier row, unless the guest was read and no longer has its update."""
-    if old.state is not PatchState.UPDATED or new.state is not PatchState.PLANNED:
-        return old
-    reason = "It was rolled back or restored, and no longer has its update."
-    return replace(new, state=PatchState.NOT_REACHED, reason=reason, remedy=_NEXT_TIME)
-
-
 def _merged(old: PatchedGuest, new: PatchedGuest) -> PatchedGuest:
     if new.state is PatchState.FAILED:
         return new  # A guest that hangs after its reboot would still be said to wait for it.
     needs_reboot = old.needs_reboot if new.needs_reboot is None else new.needs_reboot
-    if new.state in _RESULTS:
+    if new.state in {*_RESULTS, PatchState.NOT_REACHED}:  # The second one is a rollback.
         row = new
     elif old.state in _RESULTS or old.state is PatchState.NOT_REACHED:
         row = new if new.lacks else old  # A lost privilege must be told before the next round.

@@ -21,6 +21,7 @@ from qlop.model.guest.guest_run import GuestRuns, RunKind, RunPlace, RunState
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import TrialRole
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan import undone_update
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Held
@@ -59,6 +60,11 @@ class RunGuest:
     def is_busy(self) -> bool:
         """Return whether a run is in progress in the guest."""
         return any(run.state is RunState.RUNNING for run in self.runs.values())
+
+    def is_rolled_back(self, builder: PlanBuilder) -> bool:
+        """Return whether the guest is known to lack the last update that it has got."""
+        last = self.runs.get(RunKind.UPDATE)
+        return not self.unread and bool(undone_update.lacked_by(builder.inputs, self.want, last))
 
     def unapproved(self, builder: PlanBuilder) -> list[str]:
         """Return the pending options that a reboot for updates must not apply."""

@@ -89,7 +89,15 @@ def _watch(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -
                 return Proposal(steps=steps)
     if record is None and condition_of(builder, one.want)[0] is not Condition.UNHEALTHY:
         return _watch_unread(builder, one, trial, run)
-    return trials.watch(builder, one.want, trial, one.service)
+    return _watch_checks(builder, one, trial, run)
+
+
+def _watch_checks(
+    builder: PlanBuilder, target: RunGuest, trial: Trial, run: RunOnTrial
+) -> Proposal:
+    if run.kind is RunKind.UPDATE and (held := after_update.await_reports(builder, target, trial)):
+        return held
+    return trials.watch(builder, target.want, trial, target.service)
 
 
 def _watch_unread(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -> Proposal:
@@ -104,7 +112,7 @@ def _watch_unread(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnT
         )
     if run.kind is RunKind.UPDATE and not after_update.answers_with_error(one):
         return after_update.await_answer(builder, one, trial)
-    return trials.watch(builder, one.want, trial, one.service)
+    return _watch_checks(builder, one, trial, run)
 
 
 def _undo(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -> Proposal:

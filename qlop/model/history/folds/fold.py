@@ -222,6 +222,7 @@ class HistoryFold:
                 leftovers=dict(self._trials.leftovers),
                 unprovisioned=dict(self._guest_runs.unprovisioned),
                 provisioned=dict(self._guest_runs.provisioned),
+                installations=dict(self._guest_runs.installations),
                 tombstones=dict(self._tombstones),
                 interrupted_creations=dict(self._interrupted),
                 revised_at=dict(self._revised_at),
@@ -385,6 +386,7 @@ class HistoryFold:
         self._drains.end(intended, record)
         self._deeds.end(intended, record)
         self._boot_keys.end(intended, record)
+        self._guest_runs.end(in_flight, record)
         if not self._destroys_predecessor(intended):
             self._trials.end(in_flight, record)
         if is_creation:

@@ -1,4 +1,4 @@
-"""Build the history of runs: which guests are new, and which playbooks each replica got last."""
+"""Build the history of runs: which guests are new, and what each replica got last."""
 
 from datetime import datetime
 from hashlib import sha256
@@ -7,7 +7,8 @@ from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
 from qlop.model.guest.guest_run import RunKind, RunPlace, run_fingerprint
-from qlop.model.history.records import Intended
+from qlop.model.history.installation import Installation
+from qlop.model.history.records import Finished, Inflight, Intended, Outcome
 from qlop.model.ids import ReplicaId, VmId
 
 CHANGING_RUNS = frozenset({Verb.PROVISION, Verb.UPDATE_PACKAGES})
@@ -19,6 +20,18 @@ class RunFold:
     def __init__(self) -> None:
         self.unprovisioned: dict[VmId, datetime] = {}
         self.provisioned: dict[ReplicaId, str] = {}
+        self.installations: dict[ReplicaId, Installation] = {}
+
+    def end(self, in_flight: Inflight, finished: Finished) -> None:
+        """Note an update that has begun in its guest, successful or not."""
+        intended = in_flight.intended
+        has_begun = bool(in_flight.dispatched) or finished.outcome is Outcome.SUCCEEDED
+        if intended.verb is Verb.UPDATE_PACKAGES and has_begun:
+            self.installations[intended.replica] = Installation(
+                at=intended.at,
+                run_id=run_id(intended),
+                passed_checks=frozenset(expect.PASSED_CHECKS.get(intended) or ()),
+            )
 
     def succeed(self, intended: Intended) -> None:
         """Note a successful action."""

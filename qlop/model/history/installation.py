@@ -1,0 +1,18 @@
+"""Remember the last installation of updates in each guest.
+
+The record in the guest is on its disk, so a rollback or a restore removes it. The journal keeps it.
+"""
+
+from dataclasses import dataclass
+from datetime import datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Installation:
+    """An update of packages that has begun in a guest, whatever its result."""
+
+    at: datetime
+    run_id: str
+    """The id under which the guest has recorded the update."""
+    passed_checks: frozenset[str] = frozenset()
+    """The labels of the checks that only report, and have passed before the update."""
