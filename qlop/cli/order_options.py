@@ -345,6 +345,8 @@ class State:
     """The guests with a running disk move or migration, each with its hold and the remedy."""
     boot_proofs: Mapping[str, Plain] = field(default_factory=dict)
     """The value of the ``BootProof`` of each guest, None if nothing shows its boot."""
+    with_reporting_checks: frozenset[str] = frozenset()
+    """The guests with a check that only reports."""
     awaiting_boot: Sequence[str] | None = None
     """The running guests with keys that wait for a boot, None if the status does not say."""
     fuse_limit: int | None = None
@@ -467,6 +469,9 @@ def parse_state(document: Plain) -> State:
     return State(
         known=bool(guests),
         boot_proofs={str(guest.get("name")): guest.get("boot_proof") for guest in guests},
+        with_reporting_checks=frozenset(
+            str(guest.get("name")) for guest in guests if guest.get("has_reporting_checks")
+        ),
         awaiting_boot=[*map(str, awaiting_boot)] if isinstance(awaiting_boot, list) else None,
         commit=str(commit["id"]) if isinstance(commit := status.get("commit"), dict) else "",
         approved_for_later=frozenset(

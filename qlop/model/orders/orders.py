@@ -311,6 +311,8 @@ class Restart(ReplicaOrder):
     """It was down because its agent did not answer."""
     is_in_turn: bool | None = None
     """The restart of another guest may follow, so this one is done only after the boot."""
+    awaits_all_checks: bool | None = None
+    """It is done only when the checks that only report pass too."""
 
     @property
     def is_urgent(self) -> bool:

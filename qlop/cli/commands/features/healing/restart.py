@@ -36,6 +36,15 @@ Waiting = Annotated[
     typer.Option("--waiting", help="Restart all running guests with keys that wait for a boot."),
 ]
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="With several guests: do not ask.")]
+AllChecks = Annotated[
+    bool | None,
+    typer.Option(
+        "--all-checks/--no-all-checks",
+        help="Also wait for the checks with reportOnly, and stop if one of them fails."
+        " [default: on a terminal]",
+        show_default=False,
+    ),
+]
 Reset = Annotated[
     bool,
     typer.Option(
@@ -51,6 +60,7 @@ def restart(
     waiting: Waiting = False,
     reset: Reset = False,
     yes: Yes = False,
+    all_checks: AllChecks = None,
     wait: follow_order.Wait = None,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -64,6 +74,9 @@ def restart(
     other. A guest is back when its health checks pass, or else when its guest agent answers again.
     The command stops at the first guest that does not come back. After a guest with neither
     checks nor an agent, it pauses for two minutes. Each of these orders is valid for 20 minutes.
+
+    On a terminal, or with `--all-checks`, the checks with `reportOnly` must pass too. The guests
+    of a service with such checks then restart one after the other as well.
 
     `--waiting` also takes the guests whose change waits for the approval of a reboot. The command
     shows these changes before its question. With `--yes`, it only names these guests.
@@ -80,32 +93,47 @@ def restart(
         raise typer.BadParameter("give either NAME or --waiting")
     if len(names) != 1 and (reset or as_json or wait is False):
         raise typer.BadParameter("--reset, --no-wait and --json take only one name")
+    if all_checks and (reset or wait is False):
+        raise typer.BadParameter("--all-checks can't be combined with --reset or --no-wait")
+    if all_checks is None:
+        is_at_terminal = follow_order.should_wait(wait=None, as_json=as_json)
+        all_checks = is_at_terminal and not reset and wait is not False
     if not reset:
         fresh_manifests.refresh(options.socket_of(given.config, given.overrides))
     state = order_options.read_state(given)
     if waiting or not state.known:
         order_options.require_plan(given)
     if waiting:
-        return _restart_waiting(state, given, yes=yes)
+        return _restart_waiting(state, given, yes=yes, all_checks=all_checks)
     if len(names) > 1:
-        return _restart_in_turn(names, state, given, yes=yes)
+        return _restart_in_turn(names, state, given, yes=yes, all_checks=all_checks)
     name = state.one_guest(names[0]) if reset else state.name_of(names[0])
     if reset and name not in state.waiting:
         stored = order_options.request("reset", {"name": name}, given)
         if stored is not None:
             return follow_order.follow(stored, given, wait=wait, as_json=as_json)
-    orders = _orders(_chosen(name, state, reset=reset), given, reset=reset)
-    return follow_order.give(orders, given, wait=wait, as_json=as_json)
+    reporting = state.with_reporting_checks if all_checks else frozenset()
+    if name not in state.guests and len(reporting.intersection(state.guests_of(name))) > 1:
+        # The daemon would restart the next guest when the checks that decide have passed.
+        if as_json:
+            raise typer.BadParameter("--all-checks with --json takes only one guest")
+        return _restart_in_turn([name], state, given, yes=True, all_checks=True)
+    orders = _orders(_chosen(name, state, reset=reset), given, reset=reset, reporting=reporting)
+    return follow_order.give(orders, given, wait=all_checks or wait, as_json=as_json)
 
 
-def _restart_waiting(state: State, given: OrderOptions, *, yes: bool) -> int:
+def _restart_waiting(
+    state: State, given: OrderOptions, *, yes: bool, all_checks: bool = False
+) -> int:
     if not state.known or state.awaiting_boot is None:
         raise CommandError("qlop does not know which guests wait for a boot.", "see `qlop status`")
     # A script has seen no change, so its --yes approves none.
     names = [*state.awaiting_boot, *(() if yes else _asking_for_reboot(state))]
     code = options.CONVERGED
     if names:
-        code = _restart_in_turn(names, state, given, yes=yes, only_as_shown=True)
+        code = _restart_in_turn(
+            names, state, given, yes=yes, all_checks=all_checks, only_as_shown=True
+        )
         state = order_options.read_state(given)
     else:
         terminal.show_note("No running guest waits only for a boot.")
@@ -135,7 +163,13 @@ def _has_other_changes(guest: str, shown: State, now: State) -> bool:
 
 
 def _restart_in_turn(
-    names: list[str], state: State, given: OrderOptions, *, yes: bool, only_as_shown: bool = False
+    names: list[str],
+    state: State,
+    given: OrderOptions,
+    *,
+    yes: bool,
+    all_checks: bool,
+    only_as_shown: bool = False,
 ) -> int:
     """Order each restart only after the guest before it is back, so that no order stays behind."""
     chosen: Chosen = {}
@@ -143,13 +177,13 @@ def _restart_in_turn(
         chosen |= _chosen(state.name_of(name), state, reset=False)
     left, poll = [*chosen], DaemonPoll.of(given.config, given.overrides)
     proofs = [one.value for one in BootProof if one is BootProof.CHECKS or poll.has_daemon()]
-    unseen = [guest for guest in left if state.boot_proofs.get(guest) not in proofs]
-    if unseen:
-        terminal.show_note(
-            f"qlop can't see the boot of {', '.join(unseen)}: it watches no health check and no"
-            f" guest agent there. It pauses for {duration_text(BOOT_PAUSE)} before the next"
-            " guest, and then goes on even if the boot has failed."
-        )
+    reporting = state.with_reporting_checks if all_checks else frozenset()
+    unseen = [
+        guest
+        for guest in left
+        if state.boot_proofs.get(guest) not in proofs and guest not in reporting
+    ]
+    _tell_of_pauses(unseen, state)
     question = f"Restart {', '.join(left)}, one after the other?"
     if not Dialog(says_yes=yes).confirm(question, default=False):
         raise CommandError("Nothing was restarted.")
@@ -160,7 +194,7 @@ def _restart_in_turn(
             code = options.HELD
             break
         guest = left.pop(0)
-        [order] = _orders({guest: chosen[guest]}, given, reset=False)
+        [order] = _orders({guest: chosen[guest]}, given, reset=False, reporting=reporting)
         assert order.until is not None, "a restart has an end"
         order = replace(order, is_in_turn=True, until=order.until + AGENT_PATIENCE)
         code = follow_order.give([order], given, wait=True, as_json=False)
@@ -168,9 +202,28 @@ def _restart_in_turn(
             code = _pause(guest, poll)
     if left:
         again = "--waiting" if only_as_shown else " ".join(left)
+        if reporting.intersection(left):
+            again += " --all-checks"
         rest = options.command_text(f"restart {again}", given.config)
         terminal.show_note(f"Not restarted: {', '.join(left)}. To go on: {rest}")
     return code
+
+
+def _tell_of_pauses(unseen: list[str], state: State) -> None:
+    pause = (
+        f"It pauses for {duration_text(BOOT_PAUSE)} before the next guest, and then goes on even"
+        " if the boot has failed."
+    )
+    if unchecked := [guest for guest in unseen if guest not in state.with_reporting_checks]:
+        terminal.show_note(
+            f"qlop can't see the boot of {', '.join(unchecked)}: it watches no health check and"
+            f" no guest agent there. {pause}"
+        )
+    if reporting := [guest for guest in unseen if guest in state.with_reporting_checks]:
+        terminal.show_note(
+            f"The checks of {', '.join(reporting)} only report, so qlop does not wait for them."
+            f" {pause} To wait for these checks, add --all-checks."
+        )
 
 
 def _pause(guest: str, poll: DaemonPoll) -> int:
@@ -205,7 +258,10 @@ def _chosen(name: str, state: State, *, reset: bool) -> Chosen:
     return chosen
 
 
-def _orders(chosen: Chosen, given: OrderOptions, *, reset: bool) -> list[Restart]:
+def _orders(
+    chosen: Chosen, given: OrderOptions, *, reset: bool, reporting: frozenset[str]
+) -> list[Restart]:
+    """Return the orders. Those of the guests in ``reporting`` wait for all checks."""
     return [
         Restart(
             **order_options.head(given, default=RESTART_WITHIN * len(chosen)),
@@ -214,6 +270,7 @@ def _orders(chosen: Chosen, given: OrderOptions, *, reset: bool) -> list[Restart
             name=GuestName(guest),
             vmid=VmId(vmid),
             reset=reset,
+            awaits_all_checks=guest in reporting or None,
         )
         for guest, (service, index, vmid) in chosen.items()
     ]

@@ -1,0 +1,54 @@
+"""``qlop restart`` asks the checks that only report, on a terminal or with ``--all-checks``."""
+
+import pytest
+
+from tests.inherited.site import InheritedSite, adopted
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # Each runs a daemon.
+
+REPORTING = "health: [{http: {port: 80}, reportOnly: true}]"
+
+
+def is_restarted(site: InheritedSite, name: str) -> bool:
+    return any(task.type.endswith("reboot") for task in site.tasks(name))
+
+
+@pytest.mark.parametrize(
+    ("option", "terminal", "has_daemon", "goes_on"),
+    [
+        pytest.param("", True, True, False, id="terminal"),
+        pytest.param("--all-checks", False, True, False, id="option"),
+        pytest.param("--all-checks", False, False, False, id="without-daemon"),
+        pytest.param("", False, True, True, id="script"),
+        pytest.param("--no-all-checks", True, True, True, id="turned-off"),
+    ],
+)
+def test_dead_application_stops_the_next_restart(tmp_path, option, terminal, has_daemon, goes_on):
+    with adopted(tmp_path, "pharmacy", "zabbix") as site:
+        site.add("pharmacy", REPORTING)
+        site.wait(60)
+        site.do(f"guest {site.guest('pharmacy').vmid} slow-start 9000")
+        if not has_daemon:
+            site.stop_daemon()
+
+        line = f"qlop restart pharmacy zabbix --yes {option}"
+        shown = site.type(line, terminal=terminal, fails=not goes_on)
+
+        assert is_restarted(site, "pharmacy")
+        assert (is_restarted(site, "zabbix"), site.exit_code == 0) == (goes_on, goes_on), shown
+
+
+def test_checks_show_the_boot_of_a_container(tmp_path):
+    with adopted(tmp_path, "wiki", "zabbix") as site:
+        site.add("wiki", REPORTING)
+        site.wait(60)
+
+        in_script = site.type("qlop restart wiki zabbix --yes", terminal=False)
+        site.do(f"guest {site.guest('wiki').vmid} crash-app", wait_s=180)
+        at_terminal = site.type("qlop restart wiki zabbix --yes")
+
+        assert "watches no health check" not in " ".join(f"{in_script} {at_terminal}".split())
+        assert "--all-checks" in in_script
+        assert "Waiting 2m" in in_script
+        assert "Waiting 2m" not in at_terminal
+        assert [task.type for task in site.tasks("zabbix")] == ["qmreboot"] * 2
