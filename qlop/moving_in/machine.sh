@@ -111,7 +111,8 @@ forget_use() {
 }
 
 note_use() {
-    findmnt -ln -o TARGET -t ext3,ext4,xfs,btrfs,zfs | xargs -r -d '\n' sync -f
+    # findmnt writes unusual bytes of a path as \xNN, which the printf of coreutils reads.
+    findmnt -rn -o TARGET -t ext3,ext4,xfs,btrfs,zfs | xargs -r -d '\n' printf '%b\0' | xargs -r -0 sync -f
     date | save $folder/used
 }
 

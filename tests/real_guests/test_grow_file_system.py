@@ -168,6 +168,25 @@ def test_only_the_end_moves_and_the_data_stays(vm: DiskVm, layout: str, options:
         assert table_bytes(disk) == grown
 
 
+@pytest.mark.parametrize(
+    ("kind", "path"), [(XFS, "/srv/données"), (BTRFS, "/srv/données"), (XFS, "/srv/a b\\x41\\c")]
+)
+def test_file_system_grows_at_a_path_that_findmnt_escapes(
+    vm: DiskVm, kind: str, path: str
+) -> None:
+    folder = shlex.quote(path)
+    with vm.disk(OLD) as disk:
+        vm.sh(f"mkdir -p {folder}; mkfs.{kind} -q {disk.device}")
+        vm.sh(f"mount -t {kind} {disk.device} {folder}")
+        vm.resize(disk, NEW)
+
+        status, output = grow(vm, disk, NEW)
+        blocks, size = vm.sh(f"stat -f -c '%b %S' {folder}; umount {folder}").split()
+
+        assert (status, f"{path} fills" in output) == (0, True), output
+        assert int(blocks) * int(size) > 0.9 * NEW
+
+
 @pytest.mark.parametrize(("layout", "reason"), REFUSED.values(), ids=REFUSED)
 def test_other_layouts_stay_as_they_are(vm: DiskVm, layout: str, reason: str) -> None:
     with vm.disk(OLD) as disk:

@@ -1,7 +1,7 @@
 # Find the disk of a VM that is in a slot of PVE. The calling script defines slot, serial and fail.
 
 finish() {
-    echo "$slot: $*"
+    printf '%s: %s\n' "$slot" "$*"
     exit 0
 }
 
@@ -14,6 +14,19 @@ need() {
 bytes_of() { blockdev --getsize64 "$1"; }
 probe() { blkid -p -o value -s "$1" "$2"; }
 has_word() { tr -c '[:graph:]' '\n' 2> /dev/null < "$1" | grep -q -F -w -e "$2"; }
+
+# Print the first folder that findmnt finds. It writes spaces, backslashes and letters such as é as
+# \xNN. Without --raw, that would depend on the locales of the VM.
+find_folder() {
+    rest=$(findmnt -n -r -f -o TARGET "$@") || return
+    while test "${rest#*\\x}" != "$rest"; do
+        printf %s "${rest%%\\x*}"
+        rest=${rest#*\\x}
+        printf %b "\\0$(printf %03o "0x$(printf %.2s "$rest")")"
+        rest=${rest#??}
+    done
+    printf '%s\n' "$rest"
+}
 
 # The names and addresses are those of print_drivedevice_full in PVE/QemuServer/DriveDevice.pm.
 is_in_slot() {

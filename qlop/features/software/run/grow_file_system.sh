@@ -12,7 +12,7 @@ slack=$((32 * 1024 * 1024)) # Partition tables, LVM and file systems leave a few
 . "$(dirname "$0")/find_disk.sh"
 
 fail() {
-    echo "$slot did not grow: $*."
+    printf '%s did not grow: %s.\n' "$slot" "$*"
     exit 1
 }
 
@@ -82,7 +82,7 @@ check_file_system() {
     btrfs) program=btrfs ;;
     *) leave "$volume lies last on the disk and has ${type:-no file system}, not ext4, XFS or Btrfs" ;;
     esac
-    folder=$(findmnt -n -l -f -O rw -o TARGET -S "$volume")
+    folder=$(find_folder -O rw -S "$volume")
     test -n "$folder" || leave "$volume is not mounted for writing"
     need $program
     if test "$type" = btrfs; then

@@ -19,7 +19,7 @@ fail() {
 }
 
 # Print the first folder at which the device is mounted. With --fstab, look into that file.
-folder_of_device() { findmnt -n -l -f -o TARGET -S "$device" "$@" 2> /dev/null; }
+folder_of_device() { find_folder -S "$device" "$@" 2> /dev/null; }
 has_path() { findmnt -M "$path" "$@" > /dev/null 2>&1; }
 is_empty() { test -d "$path" && names=$(ls -A "$path") && test -z "$names"; }
 
