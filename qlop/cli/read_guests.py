@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import partial
 
-from qlop.cli import read_cluster, status_line
+from qlop.cli import check_results, read_cluster, status_line
 from qlop.cli.site_zone import SITE_ZONE
 from qlop.cli.terminal import CommandError
 from qlop.controller import survey
@@ -32,11 +32,13 @@ def read(
     ask: Callable[[CycleResult], Questions] = lambda _: NONE,
     snapshots_of: Callable[[CycleResult], Collection[VmId]] = lambda _: (),
     addresses_of: Callable[[CycleResult], Collection[VmId]] = lambda _: (),
+    health_of: Callable[[CycleResult], Collection[VmId]] = lambda _: (),
     tree: SourceTree | None = None,
 ) -> CycleResult:
     """Return the state of the cluster. ``check`` and ``ask`` are those of ``read_more``.
 
     Only the report of risks has the backups of unmanaged guests, and it lists all storages.
+    The command waits for the checks of the guests in ``health_of``.
     """
 
     async def read_all() -> CycleResult:
@@ -56,6 +58,14 @@ def read(
                 seen = await again()
 
             seen = await read_cluster.answered(seen, runner, again, check, ask)
+            if seen.inputs is not None and (checked := health_of(seen)):
+                healths = await check_results.read(parts, seen.inputs, checked)
+
+                async def with_results() -> CycleResult:
+                    return check_results.added_to(await again(), healths)
+
+                seen = check_results.added_to(seen, healths)
+                seen = await read_cluster.answered(seen, runner, with_results, check, ask)
             status = await snapshots.read_into(parts.api, seen.status, snapshots_of(seen))
             if seen.inputs is not None and (vmids := addresses_of(seen)):
                 observed = seen.inputs.observed

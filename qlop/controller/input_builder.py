@@ -99,7 +99,7 @@ class InputBuilder:
         with contained(judgement("the addresses of guests", stops_plan=True)):
             # PVE does not show that a VM still runs with its old address.
             observed = self._kept_addresses.added_to(observed, desired, history)
-        observed = self._with_health(observed, desired, orders.renames)
+        observed = self.with_health(observed, desired, orders.renames)
         ahead = timedelta()
         with contained(judgement("the ends of orders", stops_plan=True)):
             ahead = self.cluster_ahead()
@@ -139,7 +139,7 @@ class InputBuilder:
     def for_watcher(self, observed: Observed, now: datetime, order_watch: OrderWatch) -> PlanInput:
         """Return an observation with the orders and the health of guests, without manifests."""
         inputs = site_without_manifests(observed, now, self.cluster_ahead())
-        observed = self._with_health(observed, inputs.desired)
+        observed = self.with_health(observed, inputs.desired)
         orders = order_watch.read()
         return replace(inputs, observed=observed, orders=orders, caller=self.caller)
 
@@ -151,9 +151,10 @@ class InputBuilder:
         """Return a warning if the two clocks differ too much."""
         return self.cluster_clock.findings() if self.cluster_clock is not None else ()
 
-    def _with_health(
+    def with_health(
         self, observed: Observed, desired: Desired, renames: Renamings = ()
     ) -> Observed:
+        """Return an observation with the present results of all health checks."""
         if self.health_monitor is None:
             return observed
         entries: tuple[ChecksEntry, ...] = ()

@@ -1,13 +1,16 @@
 """Read the cluster for a command about a failed node, also on a site that is only watched."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import replace
 
 from qlop.cli import commit_in_force, order_options, read_guests
 from qlop.cli.order_options import OrderOptions
+from qlop.controller.checks_file import ChecksFileWatch
 from qlop.controller.cycle import CycleResult
 from qlop.controller.watched_hardware import WatchedHardware
+from qlop.model.ids import VmId
 from qlop.model.messages.labels import Labels
+from qlop.model.observed.listed_checks import guests_of
 from qlop.model.plan.questions import Questions
 from qlop.model.status.renamed_guests import labels_of
 from qlop.settings.settings import Settings
@@ -18,17 +21,25 @@ def read(
     settings: Settings,
     ask: Callable[[CycleResult], Questions],
     check: Callable[[CycleResult], object] = lambda _: None,
+    health_of: Callable[[CycleResult], Collection[VmId]] = lambda _: (),
 ) -> CycleResult:
     """Return the state of the cluster with the answers to ``ask``. Nothing is changed.
 
     Without a journal, the records of the guests are those that a watcher has kept.
     """
     watched = WatchedHardware(StateStore(settings.journal.parent))
+    entries = ChecksFileWatch(settings.checks_file).entries()
 
     def completed(seen: CycleResult) -> CycleResult:
-        if seen.inputs is None or seen.inputs.history.has_seen_guests:
+        inputs = seen.inputs
+        if inputs is None:
             return seen
-        return replace(seen, inputs=watched.added_to(seen.inputs))
+        if seen.status.only_watches:  # A reading without manifests lacks the file of checks.
+            listed = guests_of(entries, inputs.observed.guests)
+            inputs = replace(inputs, observed=replace(inputs.observed, listed_checks=listed))
+        if not inputs.history.has_seen_guests:
+            inputs = watched.added_to(inputs)
+        return replace(seen, inputs=inputs)
 
     seen = read_guests.read(
         settings,
@@ -36,6 +47,7 @@ def read(
         check=check,
         tree=commit_in_force.instead_of_newest(settings),
         ask=lambda seen: ask(completed(seen)),
+        health_of=lambda seen: health_of(completed(seen)),
     )
     return completed(seen)
 

@@ -59,6 +59,12 @@ def questions(inputs: PlanInput, wishes: Wishes) -> Questions:
     return builder.questions.joined(chores.QUESTIONS)
 
 
+def guests_with_old_data(inputs: PlanInput, node: NodeName) -> set[VmId]:
+    """Return the guests in use that must work before something is freed."""
+    entries = _entries(PlanBuilder(inputs), node)
+    return {entry.guest.vmid for entry in entries if entry.guest and (entry.old_data or entry.old)}
+
+
 def refusal(inputs: PlanInput, wishes: Wishes) -> tuple[str, str] | None:
     """Return why nothing can be done for a node now, and the remedy."""
     node = wishes.node

@@ -4,6 +4,7 @@ from datetime import datetime
 
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.program import program_of
+from qlop.model.messages.text import sentence
 from qlop.model.observed.job_coverage import storages_of_jobs
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.task_words import RESTORES
@@ -150,32 +151,41 @@ def against_freeing(entry: Returning, *, works: bool) -> str:
 
 def _why_down(entry: Returning, guest: ObservedGuest, *, works: bool) -> str:
     want = entry.want
-    sign = sign_of(entry.builder, guest, want)
-    if sign.life is not Life.DOWN:
-        return ""
+    observed = entry.builder.inputs.observed
     if guest.power is Power.STOPPED and want is not None and want.power is Power.STOPPED:
         return ""
-    if sign.is_only_silent and not _is_silence_an_outage(entry, guest):
+    sign = sign_of(entry.builder, guest, want)
+    health = observed.whole_health(guest.vmid)
+    text = sign.text
+    if health is not None and health.message and guest.power is Power.RUNNING:
+        text = f"{text} {sentence(f'Result of its checks: {health.message}')}"
+    if sign.life is Life.DOWN and not sign.is_only_silent and want is not None:
+        return f"Guest {guest.vmid} does not work. {text} See `qlop explain {want.name}`."
+    if works:
         return ""
-    if sign.is_only_silent or want is None:
-        if works:
-            return ""
+
+    own_word = f"If nothing is wrong, add `--works {guest.vmid}`."
+    if sign.life is Life.DOWN and (not sign.is_only_silent or _has_answered(entry, guest)):
+        return f"Guest {guest.vmid} seems to be down. {text} Look at its console. {own_word}"
+    if sign.lacks_result:
         return (
-            f"Guest {guest.vmid} seems to be down. {sign.text} Look at its console."
-            f" If nothing is wrong, add `--works {guest.vmid}`."
+            f"Guest {guest.vmid} has not passed its checks. {text} Try its application. {own_word}"
         )
-    return f"Guest {guest.vmid} does not work. {sign.text} See `qlop explain {want.name}`."
+    listed = observed.listed_checks.get(entry.old.vmid) if entry.old else None
+    if health is None and listed is not None and listed.checks:
+        return (
+            f"The checks of guest {listed.vmid} do not run for guest {guest.vmid}. Run"
+            f" `qlop discover {guest.vmid}`, or try its application. {own_word}"
+        )
+    return ""
 
 
-def _is_silence_an_outage(entry: Returning, guest: ObservedGuest) -> bool:
-    """Return False if the agent may never have been installed, and no check has failed either."""
-    inputs = entry.builder.inputs
-    health = inputs.observed.whole_health(guest.vmid)
-    if inputs.known_agents is None or (health is not None and health.failed):
+def _has_answered(entry: Returning, guest: ObservedGuest) -> bool:
+    """Return False if the agent may never have been installed. Its silence is then no outage."""
+    known = entry.builder.inputs.known_agents
+    if known is None or guest.vmid in known:
         return True
-    if entry.old is not None and entry.old.vmid in inputs.known_agents:
-        return True
-    return guest.vmid in inputs.known_agents
+    return entry.old is not None and entry.old.vmid in known
 
 
 def _still_needed(entry: Returning) -> str:

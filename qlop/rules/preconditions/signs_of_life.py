@@ -36,6 +36,8 @@ class Sign:
     text: str
     is_only_silent: bool = False
     """It is down by the silence of its agent alone. A person may know that it has no agent."""
+    lacks_result: bool = False
+    """The guest has checks, and their result is unknown. Only a person may say that it works."""
 
 
 NO_CHECK = "No health check shows whether its application works."
@@ -52,20 +54,21 @@ def checks_application(builder: PlanBuilder, want: DesiredGuest) -> bool:
 
 def sign_of(builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest | None) -> Sign:
     """Return whether a guest works. Without a result of checks, the guest itself is asked now."""
+    health = builder.inputs.observed.whole_health(guest.vmid)
+    is_checked = health is not None if want is None else _has_checks(builder, want)
     if guest.power is Power.UNKNOWN:
-        return _UNKNOWN
+        return replace(_UNKNOWN, lacks_result=is_checked)
     if guest.power is not Power.RUNNING:
         return Sign(Life.DOWN, "The guest is not running.")
 
-    health = builder.inputs.observed.whole_health(guest.vmid)
-    if want is None or not _has_checks(builder, want):
+    if not is_checked:
         return _asked(builder, guest) or Sign(Life.UNKNOWN, NO_CHECK)
     if health is None or health.condition is Condition.UNKNOWN:
         asked = _asked(builder, guest)
-        return asked if asked and asked.life is Life.DOWN else _UNKNOWN
+        return replace(asked if asked and asked.life is Life.DOWN else _UNKNOWN, lacks_result=True)
     if health.condition is Condition.UNHEALTHY:
         return Sign(Life.DOWN, "The guest fails its health checks.")
-    if checks_application(builder, want):
+    if checks_application(builder, want) if want else _lists_application(builder, guest):
         return Sign(Life.APPLICATION, "The application of the guest answers.")
     return _SYSTEM
 
@@ -86,6 +89,13 @@ def after_new_checks(
     if want.power is not Power.RUNNING or not builder.inputs.observed.whole_health(guest.vmid):
         return deletion
     return replace(deletion, awaits_checks=not is_confirmed(builder, guest, want))
+
+
+def _lists_application(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether the file of checks tests the application of an unmanaged guest."""
+    entry = builder.inputs.observed.listed_checks.get(guest.vmid)
+    checks = entry.checks if entry else ()
+    return any(proves_application(check, os_type_of(guest)) for check in checks)
 
 
 def _has_checks(builder: PlanBuilder, want: DesiredGuest) -> bool:

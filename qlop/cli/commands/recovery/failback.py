@@ -21,7 +21,7 @@ from qlop.controller.failback.failback_plan import Wishes
 from qlop.controller.failback.progress import Progress
 from qlop.controller.prediction.preview import problem_of
 from qlop.features.oversight.run import known_agents
-from qlop.model.ids import NodeName
+from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.labels import Labels
 from qlop.model.plan.failback import Failback
 from qlop.model.plan.plan import PlanInput
@@ -199,7 +199,10 @@ def _read(wishes: Wishes, given: OrderOptions) -> CycleResult:
     def ask(seen: CycleResult) -> Questions:
         return failback_plan.questions(_inputs_of(with_agents(seen)), wishes)
 
-    return with_agents(node_reading.read(settings, ask, check))
+    def must_work(seen: CycleResult) -> set[VmId]:
+        return failback_plan.guests_with_old_data(_inputs_of(seen), wishes.node)
+
+    return with_agents(node_reading.read(settings, ask, check, must_work))
 
 
 def _document(plan: Failback) -> dict[str, Plain]:
