@@ -310,7 +310,9 @@ def _working(
             f"{where}, but it is not healthy: {health.message}",
             f"See `qlop explain {want.name}`.",
         )
-    checks = inputs.desired.services[want.service].checks if want.power is Power.RUNNING else ()
+    service = inputs.desired.services[want.service]
+    checks = service.checks if isinstance(order, Restart) else service.all_checks
+    checks = checks if want.power is Power.RUNNING else ()
     if checks and (health is None or health.condition is not Condition.HEALTHY):
         period = max(check.start_period for check in checks)
         is_starting = health is not None and inputs.now <= health.since + period

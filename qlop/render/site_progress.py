@@ -180,7 +180,7 @@ def _health(
     where, health = f"Guest {guest.vmid} on {guest.node}", guest.health
     if want.power is not Power.RUNNING:
         return Stage.DONE, f"{where} is {want.power.value}, as its manifest says."
-    checks = inputs.desired.services[want.service].checks
+    checks = inputs.desired.services[want.service].all_checks
     if silent := agent_progress(guest, status, f"{where} is running"):
         return silent.stage, f"{silent.message} {silent.remedy}".strip()
     if not checks:

@@ -12,6 +12,7 @@ from qlop.cli import main, options
 from qlop.cli.demo import demo_network
 from qlop.cli.recovery.node_signs import Signs, ask
 from qlop.controller.site_restore import life_signs
+from qlop.model.guest.checks_file import ChecksEntry
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Answer, Reply, TcpCheck
 from qlop.observer.health.network import NetworkProber
@@ -58,6 +59,28 @@ def test_node_and_guest_answer_until_the_power_is_pulled(site):
     assert _signs(site).answers == (NODE.replace("8006", "22"), WEB)
     site.do("node pve3 down")
     assert _signs(site) == Signs()
+
+
+def _only_reporting(source):
+    web = source.desired.services["web"]
+    services = {"web": replace(web, checks=(), reported_checks=web.checks)}
+    return replace(source, desired=replace(source.desired, services=services))
+
+
+def _in_file_of_checks(source):
+    checks, origin = source.desired.services["web"].checks, source.desired.guests["web"].origin
+    listed = {10000: ChecksEntry(vmid=10000, checks=checks, origin=origin, position=0)}
+    return replace(
+        source,
+        desired=replace(source.desired, guests={}),
+        observed=replace(source.observed, listed_checks=listed),
+    )
+
+
+@pytest.mark.parametrize("change", [_only_reporting, _in_file_of_checks])
+def test_port_of_a_check_that_only_reports_is_asked_too(site, monkeypatch, change):
+    monkeypatch.setattr(life_signs, "USUAL_PORTS", ())  # A simulated guest accepts any port.
+    assert _signs(site, change).answers == (NODE, WEB)
 
 
 def test_node_that_has_just_rejoined_is_noticed(site):

@@ -57,8 +57,7 @@ def guest_targets(
         want = wanted.get(known.replica) if known and known.replica else None
         if guest.node == node or (vmid in moved and guest.power is not Power.RUNNING):
             name = (known.name if known else "") or guest.name or f"guest {vmid}"
-            ports = ports_of(inputs.desired.services[want.service].checks) if want else ()
-            found.append((name, _addresses(inputs, guest, want), ports or USUAL_PORTS))
+            found.append((name, _addresses(inputs, guest, want), _ports(inputs, vmid, want)))
         elif inputs.observed.is_online(guest.node) and guest.power in {
             Power.RUNNING,
             Power.UNKNOWN,
@@ -68,6 +67,17 @@ def guest_targets(
         Target(name=name, addresses=tuple(one for one in own if one not in taken), ports=ports)
         for name, own, ports in found
     ]
+
+
+def _ports(inputs: PlanInput, vmid: VmId, want: DesiredGuest | None) -> tuple[int, ...]:
+    """Return the ports of all checks of a guest. Those that only report add to the usual ones."""
+    if want is None:
+        entry = inputs.observed.listed_checks.get(vmid)
+        ports = (*USUAL_PORTS, *ports_of(entry.checks if entry else ()))
+    else:
+        service = inputs.desired.services[want.service]
+        ports = (*(ports_of(service.checks) or USUAL_PORTS), *ports_of(service.reported_checks))
+    return tuple(dict.fromkeys(ports))
 
 
 def _addresses(inputs: PlanInput, guest: ObservedGuest, want: DesiredGuest | None) -> list[str]:

@@ -75,7 +75,7 @@ async def of_missing_guests(
         Target(
             name=want.name,
             addresses=(address,),
-            ports=ports_of(desired.services[want.service].checks),
+            ports=ports_of(desired.services[want.service].all_checks),
         )
         for want in missing
         if (address := static_address(want))

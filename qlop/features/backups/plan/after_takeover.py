@@ -28,7 +28,8 @@ from qlop.rules.ownership.marks import config_of, mark_of
 SETTLES: Final = timedelta(minutes=5)
 """A backup locks the guest. In this time it boots, and a person can undo a swap without waiting."""
 AGENT_PATIENCE: Final = timedelta(hours=1)
-"""A silent guest agent delays the backup for so long. It may never have been installed."""
+"""A silent guest agent delays the backup for so long. It may never have been installed. A check
+that only reports does the same while it has no result."""
 _LOOK_AGAIN: Final = timedelta(minutes=1)
 
 
@@ -89,6 +90,12 @@ def _works(
         return False
     if guest.power is not Power.RUNNING:
         return want.power is not Power.RUNNING
+    whole = inputs.observed.whole_health(guest.vmid)
+    if whole is not None and whole.condition is Condition.UNHEALTHY:
+        return False
+    if whole is not None and not whole.is_good and inputs.cluster_now < since + AGENT_PATIENCE:
+        builder.replan_at(since + AGENT_PATIENCE - inputs.cluster_ahead)
+        return False
     if inputs.desired.services[want.service].checks:
         health = inputs.observed.health.get(guest.vmid)
         return health is not None and health.condition is Condition.HEALTHY

@@ -95,11 +95,11 @@ def maintain(
         {drain.checked_node(node, given) for node in nodes or ()} or inputs.observed.nodes
     )
     poll = DaemonPoll.of(given.config, given.overrides)
-    site = _Site(given, poll, _shells(names, inputs, given) if patch else {})
     unmanaged: dict[VmId, str] = {}
     if include_unmanaged:
         for node in names:
             unmanaged.update(drain.unmanaged_on(node, inputs, plan))
+    site = _Site(given, poll, _shells(names, inputs, given) if patch else {}, frozenset(unmanaged))
     run = Maintenance(
         site=site,
         file=file,
@@ -185,9 +185,17 @@ def _shells(
     return shells
 
 
-def _lacks_health(status: DaemonStatus) -> bool:
-    checked = (guest.health for guest in status.guests if guest.power == "running")
-    return any(health and health["condition"] == Condition.UNKNOWN.value for health in checked)
+def _conditions(status: DaemonStatus, unmanaged: frozenset[VmId]) -> dict[str, Condition]:
+    """Return the health of the running managed guests, and of the checked ones in ``unmanaged``."""
+    found = {}
+    for guest in status.guests:
+        if guest.power == "running" and not (guest.orphan or purpose_of(guest.service)):
+            shown = guest.health["condition"] if guest.health else Condition.HEALTHY
+            found[guest.name] = Condition(shown)
+    for record in status.all_guests:
+        if record.vmid in unmanaged and record.health:
+            found[record.name] = Condition(record.health["condition"])
+    return found
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,6 +205,8 @@ class _Site:
     given: OrderOptions
     poll: DaemonPoll
     shells: dict[str, NodeShell]
+    unmanaged: frozenset[VmId] = frozenset()
+    """The unmanaged guests that the run moves."""
 
     async def read(self, assumed: Sequence[Order]) -> tuple[PlanInput, Plan]:
         try:
@@ -217,19 +227,17 @@ class _Site:
     def view(self) -> DaemonView:
         status = self._checked_status()
         # The run must not overlook a working guest only because a new daemon has not checked it.
-        while self.poll.is_settling and _lacks_health(status):
+        conditions = _conditions(status, self.unmanaged)
+        while self.poll.is_settling and Condition.UNKNOWN in conditions.values():
             self.poll.pause()
             status = self._checked_status()
+            conditions = _conditions(status, self.unmanaged)
         return DaemonView(
             orders=frozenset(order.id for order in status.orders),
             drains=status.drains,
             asks=[ask.action for ask in status.asks],
             working=frozenset(
-                guest.name
-                for guest in status.guests
-                if guest.power == "running"
-                and not (guest.orphan or purpose_of(guest.service))
-                and (guest.health is None or guest.health["condition"] == Condition.HEALTHY.value)
+                name for name, condition in conditions.items() if condition is Condition.HEALTHY
             ),
         )
 

@@ -50,6 +50,12 @@ class _Guest(BaseModel):
     reason: str = ""
 
 
+class _Record(BaseModel):
+    name: str
+    vmid: int | None
+    health: dict[str, object] | None = None
+
+
 class DaemonStatus(BaseModel):
     """The part of the daemon's status that is about drains and rebalancing."""
 
@@ -63,6 +69,7 @@ class DaemonStatus(BaseModel):
     drains: list[NodeDrain]
     asks: list[_Ask]
     guests: list[_Guest]
+    all_guests: list[_Record] = []
 
 
 @dataclass(slots=True, kw_only=True)
