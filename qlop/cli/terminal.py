@@ -119,6 +119,11 @@ def is_confirmed(word: str, question: str, *, flag: str) -> bool:
     return chosen_word([word], question, flag=flag) is not None
 
 
+def has_person() -> bool:
+    """Return whether a person types the command. A script keeps the results of earlier releases."""
+    return sys.stdin is not None and sys.stdin.isatty()
+
+
 def chosen_word(words: list[str], question: str, *, flag: str) -> str | None:
     """Ask a person to type one of ``words``, and return it. None for any other answer."""
     import typer

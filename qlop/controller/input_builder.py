@@ -18,6 +18,7 @@ from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName, NodeName
 from qlop.model.messages.finding import Finding
+from qlop.model.observed.listed_checks import unchecked_databases
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.orders.active_orders import Orders
@@ -160,6 +161,8 @@ class InputBuilder:
         entries: tuple[ChecksEntry, ...] = ()
         with contained(judgement("the checks of unmanaged guests", Hides.OUTAGES)):
             entries = self.checks_file.entries()
+            if databases := unchecked_databases(entries, observed.guests):
+                observed = replace(observed, unchecked_databases=databases)
         with contained(judgement("the health of guests", Hides.OUTAGES, stops_plan=True)):
             return self.health_monitor.added_to(observed, desired, renames, entries)
         return observed

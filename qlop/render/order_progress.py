@@ -91,6 +91,8 @@ class OrderProgress:
     """What the order needs if it stays at this stage."""
     is_off: bool = False
     """Whether qlop has shut the guest down for the order, and has not started it yet."""
+    by_all_checks: Stage | None = None
+    """The stage for a person, if the order is done but a check that only reports has not passed."""
 
 
 def end_word(stage: Stage, need: Need) -> Span:
@@ -241,7 +243,26 @@ def _restart(
         if order.reset:
             remedy = "Use Stop and then Start in PVE. Stop also ends a QEMU process that does not answer."
         return OrderProgress(Stage.FAILED, message, remedy)
-    return _working(order, want, inputs, status)
+    found = _working(order, want, inputs, status)
+    if order.awaits_all_checks and want.power is Power.RUNNING:
+        return _with_all_checks(found, order, want, inputs, attempt[1].at)
+    return found
+
+
+def _with_all_checks(
+    found: OrderProgress, order: Restart, want: DesiredGuest, inputs: PlanInput, ended_at: datetime
+) -> OrderProgress:
+    """Return the progress of a restart that is done only when each check has passed."""
+    health = inputs.observed.whole_health(order.vmid)
+    if found.stage not in {Stage.DONE, Stage.FAILED} or (health is not None and health.is_good):
+        return found
+    # A check that failed before the restart stays failed until it passes, so it gets this time too.
+    checks = inputs.desired.services[want.service].all_checks
+    times = (check.start_period + check.interval * check.successes for check in checks)
+    waiting = f"The health checks of {want.name} have not passed yet."
+    if any(inputs.now < ended_at + time for time in times):
+        return OrderProgress(Stage.WORKING, waiting)
+    return found if found.stage is Stage.FAILED else OrderProgress(Stage.UNSURE, waiting)
 
 
 def _attempt(
@@ -311,8 +332,7 @@ def _working(
             f"See `qlop explain {want.name}`.",
         )
     service = inputs.desired.services[want.service]
-    checks = service.checks if isinstance(order, Restart) else service.all_checks
-    checks = checks if want.power is Power.RUNNING else ()
+    checks = service.checks if want.power is Power.RUNNING else ()
     if checks and (health is None or health.condition is not Condition.HEALTHY):
         period = max(check.start_period for check in checks)
         is_starting = health is not None and inputs.now <= health.since + period
@@ -328,7 +348,18 @@ def _working(
     held = held_in(guest.verdict) if guest.inflight is None else None
     is_held = held is not None and held.reason is not Hold.IN_FLIGHT
     rest = f"Other changes are not made yet: {held.message}" if held and is_held else ""
-    return OrderProgress(Stage.DONE, f"{where}, and is {state}.{kept}", rest)
+    done = OrderProgress(Stage.DONE, f"{where}, and is {state}.{kept}", rest)
+    if isinstance(order, Restart) or want.power is not Power.RUNNING:
+        return done
+    if not service.reported_checks or (health is not None and health.is_good):
+        return done
+    period = max(check.start_period for check in service.reported_checks)
+    is_starting = health is not None and inputs.now <= health.since + period
+    return replace(
+        done,
+        message=f"{where}, and is running.{kept} Its health checks have not all passed yet.",
+        by_all_checks=Stage.WORKING if is_starting else Stage.UNSURE,
+    )
 
 
 def agent_progress(guest: SubjectStatus, status: Status, where: str) -> OrderProgress | None:

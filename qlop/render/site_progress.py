@@ -180,13 +180,16 @@ def _health(
     where, health = f"Guest {guest.vmid} on {guest.node}", guest.health
     if want.power is not Power.RUNNING:
         return Stage.DONE, f"{where} is {want.power.value}, as its manifest says."
-    checks = inputs.desired.services[want.service].all_checks
+    service = inputs.desired.services[want.service]
+    checks = service.checks
     if silent := agent_progress(guest, status, f"{where} is running"):
         return silent.stage, f"{silent.message} {silent.remedy}".strip()
-    if not checks:
+    if not service.all_checks:
         return Stage.DONE, f"{where} is running. It has no health check."
     if health is not None and health.condition is Condition.HEALTHY:
         return Stage.DONE, f"{where} is healthy."
+    if not checks:  # Checks that only report hold up no other guest, and fail no script.
+        return Stage.DONE, f"{where} is running. Its health checks have not passed yet."
     if health is not None and guest.is_unhealthy and guest.name in status.unhealthy:
         return Stage.FAILED, f"{where} is not healthy: {health.message}"
     is_starting = health and inputs.now <= health.since + max(one.start_period for one in checks)

@@ -161,7 +161,7 @@ JSON_KEYS = {
     "ObservedSnapshot": "name taken_at ours with_memory stage",
     "OfferedDump": "name at doubt",
     "Opening": "name since until",
-    "OrderProgress": "stage message remedy need is_off",
+    "OrderProgress": "stage message remedy need is_off by_all_checks",
     "Origin": "file line column",
     "OtherGuest": "vmid kind node mark hardware_id power",
     "Outage": "subject cause message detail remedy node since",

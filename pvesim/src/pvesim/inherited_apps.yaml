@@ -35,6 +35,7 @@ pharmacy:
   services: {apotek: [9901/http], apache2: [80/http/apotek]}
 mail:
   services: {postfix: [25/smtp, 587/smtp], dovecot: [143/imap, 993/tls]}
+  stacks: {eth0: br0}  # Its address is on a bridge.
 pbx:
   services: {apache2: [80/http], asterisk: [5060/other]}
 cctv:

@@ -96,6 +96,8 @@ class CheckedGuest:
     answers: dict[int, Answer] = field(default_factory=dict)
     """The last answer to each check, by its index."""
     certificates: dict[int, Certificate] = field(default_factory=dict)
+    of_web_server: dict[int, bool] = field(default_factory=dict)
+    """Whether a web server has given the last good answer to a check by itself."""
     cut_off: dict[int, str] = field(default_factory=dict)
     """The checks whose last answer is from the time in which their network was lost."""
     still_silent: set[int] = field(default_factory=set)
@@ -206,6 +208,7 @@ class CheckedGuest:
             (progress.declined_for, progress.silent_for),
             answer and (answer.reply, answer.is_refusal, answer.has_arrived),
             self.certificates.get(number),
+            self.of_web_server.get(number),
             number in self.lasting,
             number in self.cut_off and progress.answered_at,
         )
@@ -222,6 +225,7 @@ class CheckedGuest:
         if answer.reply is Reply.GOOD:
             self.passed.add(number)
             self.ever_passed.add(number)
+            self.of_web_server[number] = answer.is_of_web_server
         else:
             self.passed.discard(number)
 
@@ -268,6 +272,7 @@ class CheckedGuest:
             never_passed=is_failing and number not in self.ever_passed,
             failing_since=self.failing_since[number] if number in self.lasting else None,
             certificate=self.certificates.get(number),
+            is_of_web_server=self.of_web_server.get(number),
         )
 
     def _running(self, check: Check) -> CheckState:

@@ -1,75 +1,18 @@
 """Read the addresses and files of a guest, and the results of programs in it. Pure."""
 
-from ipaddress import ip_address
-
 from qlop.model.addresses.cards import ReportedAddress
 from qlop.model.features.files import ObservedFile, observed_file
 from qlop.model.guest.guest import GuestKind
 from qlop.model.reading import Absent, Unknown
 from qlop.ports import CommandResult, Json
+from qlop.pve.parsers.parse_interfaces import reported_addresses
 from qlop.pve.parsers.payload import Row, flag, integer, reading_of, row_of, rows_of, text
-
-_LOOPBACK = "lo"
-_LOOPBACK_ADDRESSES = frozenset({"127.0.0.1", "::1"})
-"""Windows and BSD have other names for this interface."""
-
-
-@reading_of("network interfaces")
-def parse_addresses(kind: GuestKind, payload: Json) -> tuple[str, ...]:
-    """Return the addresses of a guest, IPv4 first, in the order of its interfaces.
-
-    Loopback and link-local addresses are left out, because other machines can't use them.
-    """
-    return tuple(one.address for one in _reported(kind, payload))
 
 
 @reading_of("network interfaces")
 def parse_reported_addresses(kind: GuestKind, payload: Json) -> tuple[ReportedAddress, ...]:
-    """Return the same addresses, each with the MAC of its interface."""
-    return _reported(kind, payload)
-
-
-def _reported(kind: GuestKind, payload: Json) -> tuple[ReportedAddress, ...]:
-    texts = _from_agent(payload) if kind is GuestKind.VM else _from_node(payload)
-    # Any text may follow the % of a zone, and the zone means nothing on another machine.
-    usable = [(ip_address(address), mac) for address, mac in texts if "%" not in address]
-    return tuple(
-        ReportedAddress(address=str(address), mac=mac.upper())
-        for address, mac in sorted(usable, key=lambda found: found[0].version)
-        if not address.is_link_local
-    )
-
-
-def _from_agent(payload: Json) -> list[tuple[str, str]]:
-    """Return the addresses in ``GET …/agent/network-get-interfaces``, with their MACs."""
-    found = []
-    for row in rows_of(row_of(payload).get("result")):
-        own = _listed(row)
-        if text(row, "name") != _LOOPBACK and _LOOPBACK_ADDRESSES.isdisjoint(own):
-            found += [(address, text(row, "hardware-address")) for address in own]
-    return found
-
-
-def _from_node(payload: Json) -> list[tuple[str, str]]:
-    """Return the same from ``GET /nodes/{node}/lxc/{vmid}/interfaces``.
-
-    The answer is null while the container is stopped.
-    """
-    return [
-        (address, text(row, "hwaddr"))
-        for row in rows_of([] if payload is None else payload)
-        if text(row, "name") != _LOOPBACK
-        for address in _listed(row) or _last_ones(row)
-    ]
-
-
-def _listed(row: Row) -> list[str]:
-    return [text(address, "ip-address") for address in rows_of(row.get("ip-addresses", []))]
-
-
-def _last_ones(row: Row) -> list[str]:
-    """Return what PVE 8 shows: the last address of each family, such as ``10.0.0.1/24``."""
-    return [one.partition("/")[0] for one in (text(row, "inet"), text(row, "inet6")) if one]
+    """Return the addresses of a guest, without loopback and link-local ones."""
+    return reported_addresses(kind, payload)
 
 
 @reading_of("commands of the agent")

@@ -7,9 +7,10 @@ from dataclasses import dataclass, replace
 from enum import Enum
 
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.application_proof import ApplicationProof, pages_of
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunPlace
-from qlop.model.guest.health import Condition, RunningCheck, proves_application
+from qlop.model.guest.health import Condition, RunningCheck
 from qlop.model.ids import GuestName
 from qlop.model.observed.os_type import os_type_of
 from qlop.model.observed.state import ObservedGuest
@@ -47,9 +48,21 @@ _UNKNOWN = Sign(Life.UNKNOWN, "The health of the guest is unknown.")
 
 def checks_application(builder: PlanBuilder, want: DesiredGuest) -> bool:
     """Return whether a health check could show that the application of a guest is down."""
-    os_type = os_type_of(builder.ownership.owned.get(want.replica)) or want.options.get("ostype")
-    checks = builder.inputs.desired.services[want.service].all_checks
-    return any(proves_application(check, os_type) for check in checks)
+    return bool(application_proof(builder, want).proofs)
+
+
+def application_proof(builder: PlanBuilder, want: DesiredGuest) -> ApplicationProof:
+    """Return the checks of a guest, with all that decides what they prove."""
+    guest = builder.ownership.owned.get(want.replica)
+    observed = builder.inputs.observed
+    service = builder.inputs.desired.services[want.service]
+    return ApplicationProof(
+        deciding=service.checks,
+        reporting=service.reported_checks,
+        os_type=os_type_of(guest) or want.options.get("ostype"),
+        databases=observed.unchecked_databases.get(guest.vmid, ()) if guest else (),
+        pages=pages_of(observed.whole_health(guest.vmid) if guest else None),
+    )
 
 
 def sign_of(builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest | None) -> Sign:
@@ -93,9 +106,15 @@ def after_new_checks(
 
 def _lists_application(builder: PlanBuilder, guest: ObservedGuest) -> bool:
     """Return whether the file of checks tests the application of an unmanaged guest."""
-    entry = builder.inputs.observed.listed_checks.get(guest.vmid)
-    checks = entry.checks if entry else ()
-    return any(proves_application(check, os_type_of(guest)) for check in checks)
+    observed = builder.inputs.observed
+    entry = observed.listed_checks.get(guest.vmid)
+    proof = ApplicationProof(
+        reporting=entry.checks if entry else (),
+        os_type=os_type_of(guest),
+        databases=observed.unchecked_databases.get(guest.vmid, ()),
+        pages=pages_of(observed.whole_health(guest.vmid)),
+    )
+    return bool(proof.proofs)
 
 
 def _has_checks(builder: PlanBuilder, want: DesiredGuest) -> bool:

@@ -98,6 +98,15 @@ def guest_at(world: World, address: str) -> Guest | None:
             for name, ip, _ in addresses(guest)
         ):
             return guest
+    return _with_pci_card(world, address)
+
+
+def _with_pci_card(world: World, address: str) -> Guest | None:
+    """Return the running VM that reports an address on ``enp1s0``, which is its ``hostpci0``."""
+    for guest in list(world.guests.values()):
+        has_address = guest.reports.get("enp1s0", "").startswith(f"{address}/")
+        if guest.is_running and has_address and "hostpci0" in guest.config:
+            return guest
     return None
 
 

@@ -29,7 +29,7 @@ SETTLES: Final = timedelta(minutes=5)
 """A backup locks the guest. In this time it boots, and a person can undo a swap without waiting."""
 AGENT_PATIENCE: Final = timedelta(hours=1)
 """A silent guest agent delays the backup for so long. It may never have been installed. A check
-that only reports does the same while it has no result."""
+that only reports does the same until it passes."""
 _LOOK_AGAIN: Final = timedelta(minutes=1)
 
 
@@ -91,8 +91,6 @@ def _works(
     if guest.power is not Power.RUNNING:
         return want.power is not Power.RUNNING
     whole = inputs.observed.whole_health(guest.vmid)
-    if whole is not None and whole.condition is Condition.UNHEALTHY:
-        return False
     if whole is not None and not whole.is_good and inputs.cluster_now < since + AGENT_PATIENCE:
         builder.replan_at(since + AGENT_PATIENCE - inputs.cluster_ahead)
         return False

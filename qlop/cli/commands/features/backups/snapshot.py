@@ -1,6 +1,5 @@
 """``qlop snapshot NAME``: take a snapshot for some time, and decide about its end."""
 
-import sys
 from typing import Annotated
 
 import typer
@@ -132,8 +131,7 @@ def snapshot(
 
 
 def _default_rule() -> AtEnd:
-    is_person = sys.stdin is not None and sys.stdin.isatty()
-    return AtEnd.ASK if is_person else AtEnd.DELETE
+    return AtEnd.ASK if terminal.has_person() else AtEnd.DELETE
 
 
 def _confirm_deletion(name: str) -> None:

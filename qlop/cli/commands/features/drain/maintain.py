@@ -99,7 +99,8 @@ def maintain(
     if include_unmanaged:
         for node in names:
             unmanaged.update(drain.unmanaged_on(node, inputs, plan))
-    site = _Site(given, poll, _shells(names, inputs, given) if patch else {}, frozenset(unmanaged))
+    awaited = frozenset(unmanaged if terminal.has_person() else ())
+    site = _Site(given, poll, _shells(names, inputs, given) if patch else {}, awaited)
     run = Maintenance(
         site=site,
         file=file,
@@ -206,7 +207,7 @@ class _Site:
     poll: DaemonPoll
     shells: dict[str, NodeShell]
     unmanaged: frozenset[VmId] = frozenset()
-    """The unmanaged guests that the run moves."""
+    """The unmanaged guests whose checks the run waits for."""
 
     async def read(self, assumed: Sequence[Order]) -> tuple[PlanInput, Plan]:
         try:
