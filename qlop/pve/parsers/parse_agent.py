@@ -18,6 +18,7 @@ _LOOPBACK_ADDRESSES = frozenset({"127.0.0.1", "::1"})
 def parse_addresses(kind: GuestKind, payload: Json) -> tuple[str, ...]:
     """Return the addresses of a guest, IPv4 first, in the order of its interfaces.
 
+    An address with the prefix /32 or /128 comes after the others: it may float between guests.
     Loopback and link-local addresses are left out, because other machines can't use them.
     """
     return tuple(one.address for one in _reported(kind, payload))
@@ -32,10 +33,12 @@ def parse_reported_addresses(kind: GuestKind, payload: Json) -> tuple[ReportedAd
 def _reported(kind: GuestKind, payload: Json) -> tuple[ReportedAddress, ...]:
     texts = _from_agent(payload) if kind is GuestKind.VM else _from_node(payload)
     # Any text may follow the % of a zone, and the zone means nothing on another machine.
-    usable = [(ip_address(address), mac) for address, mac in texts if "%" not in address]
+    parts = [(*address.partition("/"), mac) for address, mac in texts if "%" not in address]
+    usable = [(ip_address(address), prefix, mac) for address, _, prefix, mac in parts]
+    usable.sort(key=lambda entry: (entry[0].version, entry[1] == str(entry[0].max_prefixlen)))
     return tuple(
         ReportedAddress(address=str(address), mac=mac.upper())
-        for address, mac in sorted(usable, key=lambda found: found[0].version)
+        for address, _, mac in usable
         if not address.is_link_local
     )
 
@@ -45,7 +48,8 @@ def _from_agent(payload: Json) -> list[tuple[str, str]]:
     found = []
     for row in rows_of(row_of(payload).get("result")):
         own = _listed(row)
-        if text(row, "name") != _LOOPBACK and _LOOPBACK_ADDRESSES.isdisjoint(own):
+        has_loopback = any(entry.partition("/")[0] in _LOOPBACK_ADDRESSES for entry in own)
+        if text(row, "name") != _LOOPBACK and not has_loopback:
             found += [(address, text(row, "hardware-address")) for address in own]
     return found
 
@@ -64,12 +68,14 @@ def _from_node(payload: Json) -> list[tuple[str, str]]:
 
 
 def _listed(row: Row) -> list[str]:
-    return [text(address, "ip-address") for address in rows_of(row.get("ip-addresses", []))]
+    """Return the addresses of an interface with their prefixes. An agent's prefix is a number."""
+    listed = rows_of(row.get("ip-addresses", []))
+    return [f"{text(entry, 'ip-address')}/{entry.get('prefix', '')}" for entry in listed]
 
 
 def _last_ones(row: Row) -> list[str]:
     """Return what PVE 8 shows: the last address of each family, such as ``10.0.0.1/24``."""
-    return [one.partition("/")[0] for one in (text(row, "inet"), text(row, "inet6")) if one]
+    return [entry for entry in (text(row, "inet"), text(row, "inet6")) if entry]
 
 
 @reading_of("commands of the agent")
