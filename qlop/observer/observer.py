@@ -33,7 +33,6 @@ from qlop.observer.cluster.guest_cache import GuestCache
 from qlop.observer.cluster.guest_reader import GuestReader
 from qlop.observer.cluster.ha_modes import HaModeReader
 from qlop.observer.cluster.old_uptime import OldUptimes
-from qlop.observer.cluster.silence import SilenceWatch
 from qlop.observer.cluster.still_reports import StillReports, without_reports
 from qlop.observer.cluster.unreported_nodes import UnreportedNodes
 from qlop.observer.plan_questions.answer import AnswerReader
@@ -49,6 +48,7 @@ from qlop.pve.reads.api_reads import Listings
 from qlop.pve.reads.archives import BackupReader
 from qlop.pve.reads.assemble import Overview
 from qlop.pve.reads.limits import ObserverLimits, WantedReads
+from qlop.pve.reads.silence import SilenceWatch
 
 _UNLISTED_PAUSE = timedelta(seconds=1)
 """The pause of ``refresh_forever`` before the first list of guests."""
@@ -120,6 +120,10 @@ class Observer:
         self._reader.touch(vmid)
         self._answers.balancers.forget(vmid)
         self._answers.forget_files(vmid)
+
+    async def read_config(self, vmid: VmId) -> None:
+        """Read the configuration of a guest now. Unlike ``touch``, this makes nothing unknown."""
+        await self._reader.read_again(vmid)
 
     async def files_have_changed(self, vmid: VmId) -> bool:
         """Return whether a declared file of a guest has changed since the last observation."""

@@ -112,8 +112,10 @@ def assemble(
         clock,
         on_change=partial(triggers.request_cycle, "health changed"),
         find_cause=observer.files_have_changed,
-        read_again=observer.touch,
+        read_again=observer.read_config,
         secrets=secrets,
+        history=ledger.history,
+        cluster_ahead=lambda: cluster_clock.ahead,
     )
     book = SqliteOrderBook(settings.orders_file)
     cycle_runner = CycleRunner(

@@ -1,8 +1,8 @@
 """Run one health check of one guest: over the network, through PVE, or inside it."""
 
 import asyncio
-from collections.abc import Callable, Sequence
-from dataclasses import replace
+from collections.abc import Callable
+from dataclasses import dataclass, replace
 from typing import assert_never
 
 from qlop.model.addresses.cards import Card, on_cards
@@ -27,8 +27,10 @@ from qlop.model.guest.health import (
 from qlop.model.reading import Known
 from qlop.model.secrets.masking import Masker
 from qlop.model.secrets.secret import SecretRef
+from qlop.observer.health.address_book import AddressBook
 from qlop.observer.health.checked_guest import CheckedGuest, needs_login
 from qlop.observer.health.programs import Programs
+from qlop.observer.health.starts import LONG_AGO
 from qlop.ports import ErrorKind, Json, PortError, Prober, PveApi, PveCall
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_agent import parse_reported_addresses
@@ -39,6 +41,9 @@ from qlop.system import silence
 PVE_TIMEOUT_S = 15.0
 """PVE's own timeout for an agent is three seconds. A busy node needs more time."""
 
+_RENEWAL_TIMEOUT_S = 5.0
+"""A check waits only so long for the addresses of a guest, if it knows the earlier ones."""
+
 _ABOUT_GUEST = frozenset({ErrorKind.CONFLICT, ErrorKind.INVALID})
 """Errors about the guest, such as ``QEMU guest agent is not running``. After other errors of PVE
 the health of the guest is unknown."""
@@ -48,6 +53,14 @@ _NO_AGENT = "No QEMU guest agent configured"
 
 _IDLE_MIN_S = 20
 """A VM with a silent agent may hang only if it has written and sent nothing for so long."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Found:
+    """An address that a guest has reported. ``is_old``: the guest has just failed to confirm it."""
+
+    address: str
+    is_old: bool
 
 
 class CheckRunner:
@@ -63,13 +76,16 @@ class CheckRunner:
         agents: int,
         secrets: SecretStore,
         copy_prober: Callable[[CheckedGuest], Prober],
+        book: AddressBook | None = None,
     ) -> None:
         """Allow ``probes`` checks over the network and ``agents`` calls of PVE in parallel.
 
-        ``copy_prober`` returns how a copy on the test network is reached.
+        ``copy_prober`` returns how a copy on the test network is reached. A command that runs
+        each check only once needs no ``book``.
         """
         self._api = api
         self._nodes = nodes
+        self._book = book or AddressBook(lambda: LONG_AGO)
         self._secrets = secrets
         self._prober = prober
         self._copy_prober = copy_prober
@@ -88,7 +104,7 @@ class CheckRunner:
             case HttpCheck() if check.headers:
                 return await self._ask_with_headers(checked, check)
             case TcpCheck() | HttpCheck() | ProtocolCheck():
-                return await self._ask_network(checked, check)
+                return await self._ask_network(checked, check, check)
             case CommandCheck() | QueryCheck():
                 return await self._ask_inside(checked, check)
             case _ as never:
@@ -147,11 +163,12 @@ class CheckRunner:
         if checked.runner is not None:
             text = "qlop can't log in to a copy; add a tcp or http check to the service"
             return Answer(reply=Reply.NOT_SENT, text=text)
-        address = await self._address(checked)
-        if isinstance(address, Answer):
-            if address.reply is not Reply.NOT_SENT or not checked.last_found:
-                return address
-            address = checked.last_found  # The login checks the MAC, so it reaches no other guest.
+        address = checked.address
+        if not address:
+            found = await self._found_address(checked, check)
+            if isinstance(found, Answer):
+                return found
+            address = found.address  # The login checks the MAC, so it reaches no other guest.
         async with self._probes:
             return await self.programs.over_ssh(address, checked, check)
 
@@ -166,23 +183,26 @@ class CheckRunner:
             (name, value if isinstance(value, str) else values[value])
             for name, value in check.headers
         )
-        answer = await self._ask_network(checked, replace(check, headers=headers))
+        answer = await self._ask_network(checked, check, replace(check, headers=headers))
         if not answer.text:
             return answer
         # An invalid answer may repeat a header, or only the token in ``Bearer TOKEN``.
         tokens = (value.rpartition(" ")[2] for value in values.values())
         return replace(answer, text=Masker([*values.values(), *tokens]).masked(answer.text))
 
-    async def _ask_network(self, checked: CheckedGuest, check: NetworkCheck) -> Answer:
+    async def _ask_network(
+        self, checked: CheckedGuest, check: NetworkCheck, request: NetworkCheck
+    ) -> Answer:
+        """Run a check over the network. ``request`` is the check with the values of its secrets."""
         if check.card:
-            return await self._ask_on_card(checked, check)
-        answer = await self._ask_present_address(checked, check)
+            return await self._ask_on_card(checked, request)
+        answer = await self._ask_present_address(checked, check, request)
         if not checked.declared:
             return answer
         if answer.reply is Reply.GOOD:
             checked.answers_at = checked.address or checked.found
             return answer
-        second = await self._probe(checked, checked.declared, check)
+        second = await self._probe(checked, checked.declared, request)
         if second.reply is not Reply.GOOD:
             return answer
         checked.answers_at = checked.declared
@@ -193,41 +213,35 @@ class CheckRunner:
         card = next((card for card in checked.cards if card.slot == check.card), None)
         if card is None:
             return Answer(reply=Reply.NOT_SENT, text=f"the guest has no card {check.card}")
-        known = card.fixed or checked.found_on.get(card.slot)
-        answer = await self._probe(checked, known, check) if known else None
-        if answer is not None and (card.fixed or answer.reply is not Reply.SILENT):
+        if card.fixed:
+            return await self._probe(checked, card.fixed, check)
+        first = await self._found_address(checked, check, card)
+        if isinstance(first, Answer):
+            return first
+        answer = await self._probe(checked, first.address, check)
+        if answer.reply is not Reply.SILENT or first.is_old:
             return answer
-        reported = await self._reported_addresses(checked, card)
-        if isinstance(reported, Answer):
-            return answer or reported
-        if not reported:
-            checked.found_on.pop(card.slot, None)
-            return Answer(reply=Reply.SILENT, text=f"{card.slot} has no address")
-        checked.found_on[card.slot] = reported[0]
-        if answer is not None and reported[0] == known:
-            return answer
-        return await self._probe(checked, reported[0], check)
+        checked.report.is_doubted = True
+        second = await self._found_address(checked, check, card)
+        if isinstance(second, Answer):
+            return second
+        is_new = second.address != first.address
+        return await self._probe(checked, second.address, check) if is_new else answer
 
-    async def _ask_present_address(self, checked: CheckedGuest, check: NetworkCheck) -> Answer:
+    async def _ask_present_address(
+        self, checked: CheckedGuest, check: NetworkCheck, request: NetworkCheck
+    ) -> Answer:
         """Probe the address of a guest. If that can't be read now, probe the last known one."""
-        address = await self._address(checked)
-        if not isinstance(address, Answer):
-            answer = await self._probe(checked, address, check)
-            is_stated = checked.is_stated and address == checked.address
-            if (
-                is_stated
-                and answer.reply is Reply.SILENT
-                and not checked.passes_other_probe(check)
-            ):
+        if checked.address:
+            answer = await self._probe(checked, checked.address, request)
+            if checked.is_stated and _is_unexplained(answer, checked, check):
                 return await self._doubt_stated_address(checked, check, answer)
             return answer
-        last = checked.last_found
-        if address.reply is not Reply.NOT_SENT or not last:
-            return address
-        answer = await self._probe(checked, last, check)
-        if answer.reply is Reply.GOOD:
-            checked.found = last  # Each question to a silent agent blocks a worker of PVE.
-        if answer.reply is Reply.SILENT and not checked.passes_other_probe(check):
+        found = await self._found_address(checked, check)
+        if isinstance(found, Answer):
+            return found
+        answer = await self._probe(checked, found.address, request)
+        if found.is_old and _is_unexplained(answer, checked, check):
             text = f"{answer.text} (its last known address)"
             return replace(answer, text=text, is_at_last_address=True)
         return answer
@@ -236,7 +250,7 @@ class CheckRunner:
         self, checked: CheckedGuest, check: NetworkCheck, failure: Answer
     ) -> Answer:
         """Return what silence at a stated address means. People change addresses inside VMs."""
-        reported = await self._reported_addresses(checked)
+        reported = await self._read_addresses(checked) or await self._eligible(checked, check)
         if isinstance(reported, Answer):
             is_there = await self._has_listener(checked, check, failure)
             return failure if is_there else replace(failure, is_at_last_address=True)
@@ -290,42 +304,75 @@ class CheckRunner:
         except PortError as error:
             return _answer_of(error)
 
-    async def _address(self, checked: CheckedGuest) -> str | Answer:
-        """Return the address of a guest, or the answer to a check that has none to go to."""
-        if known := checked.address or checked.found:
-            return known
-        reported = await self._reported_addresses(checked)
-        if isinstance(reported, Answer):
-            return reported
-        if not reported:  # The guest itself says so, and no user can reach it either.
-            return Answer(reply=Reply.SILENT, text="the guest has no address yet")
-        checked.found = checked.last_found = reported[0]
-        return checked.found
+    async def _found_address(
+        self, checked: CheckedGuest, check: Check, card: Card | None = None
+    ) -> _Found | Answer:
+        """Return the best reported address, or the answer to a check that has none to go to."""
+        vmid = checked.vmid
+        own = checked.report
+        failure = None
+        if self._book.needs_question(vmid, checked.cards, own):
+            failure = await self._read_addresses(checked)
+        eligible = await self._eligible(checked, check, card)
+        if isinstance(eligible, Answer):
+            return failure or eligible
+        usable = self._book.usable(vmid, checked.cards, own, eligible)
+        own.is_doubted = not usable
+        if not usable and eligible:
+            text = f"its last known address, {eligible[0]}, now belongs to another guest"
+            return Answer(reply=Reply.NOT_SENT, text=text)
+        if not usable:  # If the guest itself says so, no user can reach it either.
+            text = f"{card.slot} has no address" if card else "the guest has no address yet"
+            return failure or Answer(reply=Reply.SILENT, text=text)
+        if card is None and (checked.decides(check) or not checked.deciding):
+            has_it = (
+                own_card
+                for own_card in checked.cards
+                if usable[0] in on_cards([own_card], own.addresses)
+            )
+            checked.found = usable[0]
+            checked.found_card = next(has_it, None)
+        return _Found(usable[0], is_old=failure is not None)
 
-    async def _reported_addresses(
-        self, checked: CheckedGuest, card: Card | None = None
-    ) -> Sequence[str] | Answer:
-        """Return the addresses that a guest reports, on one card or on all, or why they are unknown."""
+    async def _read_addresses(self, checked: CheckedGuest) -> Answer | None:
+        """Ask a guest for its addresses. Return why they are unknown, or None after an answer."""
+        own = checked.report
+        own.asked_at = self._book.now()
         call = read_calls.guest_interfaces(checked.kind, checked.node, checked.vmid)
-        reply = await self._call(call)
+        try:
+            is_renewal = bool(own.addresses) and not own.is_doubted
+            async with asyncio.timeout(_RENEWAL_TIMEOUT_S if is_renewal else None):
+                reply = await self._call(call)
+        except TimeoutError:
+            return _without_address(checked, "PVE does not answer")
         if isinstance(reply, Answer):
             return _without_address(checked, reply.text)
         parsed = parse_reported_addresses(checked.kind, reply.value)
         if not isinstance(parsed, Known):
             return _without_address(checked, parsed.reason)
-        reported, cards = parsed.value, (card,) if card else checked.cards
-        if checked.deciding and card is None:
-            # A person has written these checks. A bridge inside a VM may have a MAC of its own.
-            addresses = (*on_cards(cards, reported), *(one.address for one in reported))
-        else:
+        self._book.note_answer(checked.vmid, checked.cards, own, parsed.value)
+        return None
+
+    async def _eligible(
+        self, checked: CheckedGuest, check: Check, card: Card | None = None
+    ) -> tuple[str, ...] | Answer:
+        """Return the reported addresses to which a check may go, on one card or on all."""
+        own = checked.report
+        cards = (card,) if card else checked.cards
+        if checked.decides(check) and card is None:
+            # A person has written this check, and may want an address that is on no card.
+            return (*on_cards(cards, own.addresses), *(entry.address for entry in own.addresses))
+        if own.of_nodes is None:
             of_nodes = await self._nodes.read()
             if not isinstance(of_nodes, Known):
                 return Answer(reply=Reply.NOT_SENT, text=of_nodes.reason)
-            addresses = on_cards(cards, reported, of_nodes.value)
-        if addresses and card is None:
-            macs = {one.mac for one in reported if one.address == addresses[0]}
-            checked.found_card = next((own for own in cards if own.mac in macs), None)
-        return addresses
+            own.of_nodes = of_nodes.value
+        return on_cards(cards, own.addresses, own.of_nodes)
+
+
+def _is_unexplained(answer: Answer, checked: CheckedGuest, check: NetworkCheck) -> bool:
+    """Return whether a probe has met silence, and no other check confirms the address."""
+    return answer.reply is Reply.SILENT and not checked.passes_other_probe(check)
 
 
 def _without_address(checked: CheckedGuest, why: str) -> Answer:

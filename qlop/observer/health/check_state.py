@@ -24,7 +24,7 @@ FIRST_RETRY = timedelta(milliseconds=500)
 class CheckProgress:
     """The state of one check of one guest, and its latest answers.
 
-    ``began_at`` is when the guest was started, changed or first checked. ``answered_at`` is the
+    ``began_at`` is when the guest was last started or changed. ``answered_at`` is the
     time of the last answer. ``good`` and ``bad`` count answers in a row.
     """
 
@@ -123,7 +123,7 @@ def fold(check: Check, before: CheckProgress, answer: Answer, now: datetime) -> 
     if is_unknown and now - before.began_at < check.start_period:
         return _with_condition(after, Condition.UNKNOWN, f"starting: {answer.text}", now)
     if after.bad < check.failures:
-        return after
+        return _with_condition(after, Condition.UNKNOWN, answer.text, now) if is_unknown else after
     return _with_condition(after, Condition.UNHEALTHY, answer.text, now)
 
 

@@ -1,7 +1,7 @@
 """Keep the results of the health checks of one guest."""
 
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 
 from qlop.model.addresses.cards import Card, network_text
 from qlop.model.guest.guest import GuestKind, Power
@@ -25,11 +25,12 @@ from qlop.model.guest.health import (
     health_of,
 )
 from qlop.model.ids import GuestName, NodeName, VmId
-from qlop.observer.cluster.silence import SilenceWatch
 from qlop.observer.health import check_state
+from qlop.observer.health.address_book import OwnReport
 from qlop.observer.health.check_state import CheckProgress
+from qlop.observer.health.starts import LONG_AGO
+from qlop.pve.reads.silence import SilenceWatch
 
-_LONG_AGO = datetime(1970, 1, 1, tzinfo=UTC)
 _NO_NAME = GuestName("")
 _OFF_MAX = timedelta(minutes=10)
 """If a guest was off for longer, DHCP may have given its last address to another machine."""
@@ -74,17 +75,25 @@ class CheckedGuest:
     """Whether a healing step is due. Until then, no failure is new enough for one."""
     passed: set[int] = field(default_factory=set)
     """The checks whose last reply is good, and newer than the start of the recheck."""
-    since: datetime = _LONG_AGO
+    since: datetime = LONG_AGO
     """When ``power`` was first seen."""
+    started_at: datetime = LONG_AGO
+    """The last known start or change of the guest. Each ``start_period`` begins then."""
+    may_have_started_at: datetime | None = None
+    """The latest time of a boot that qlop could not see. It applies until PVE tells the uptime."""
+    running_at: datetime | None = None
+    """When it was last seen running, if its power is unknown although its node is online."""
+    was_off: bool = False
+    """It was seen stopped or paused, and has not been seen running since."""
+    is_unread: bool = False
+    """PVE has not shown its configuration in time. Its checks go on, but the results lack it."""
     recovered_at: datetime | None = None
     """When a failed check has last stopped failing."""
     found: str = ""
-    last_found: str = ""
-    """The last address that PVE has reported. Checks use it while the guest can't be asked."""
     found_card: Card | None = None
-    """The card that has ``last_found``, if that is known."""
-    found_on: dict[str, str] = field(default_factory=dict)
-    """The last reported address of each card that a check names."""
+    """The card that has ``found``, if that is known."""
+    report: OwnReport = field(default_factory=OwnReport)
+    """Checks also use these addresses while the guest can't be asked."""
     silence: SilenceWatch = field(default_factory=SilenceWatch)
     """Tells a hung VM from one whose agent is stopped."""
     had_agent: bool | None = None
@@ -117,6 +126,15 @@ class CheckedGuest:
         """Return how many checks at the beginning of ``checks`` decide."""
         return len(self.checks) - self.reporting
 
+    @property
+    def is_asked(self) -> bool:
+        """Return whether its checks run. A slow answer of PVE does not interrupt them."""
+        return self.power is Power.RUNNING or self.running_at is not None
+
+    def decides(self, check: Check) -> bool:
+        """Return whether one of its checks decides, instead of only reporting."""
+        return not any(other is check for other in self.checks[self.deciding :])
+
     def replies(self, count: int) -> dict[int, Reply]:
         """Return the last replies to the first ``count`` checks."""
         return {number: one.reply for number, one in self.answers.items() if number < count}
@@ -133,23 +151,30 @@ class CheckedGuest:
         """Take over the latest data of the guest. The results of its checks stay."""
         was_long_off = self.power is Power.STOPPED and now - self.since > _OFF_MAX
         if was_long_off or _wiring(self) != _wiring(newer):
-            self.last_found = ""
-            self.found_on.clear()
+            self.report = OwnReport()
         self.node, self.name = newer.node, newer.name
         self.macs, self.cards = newer.macs, newer.cards
         self.declared, self.is_stated = newer.declared, newer.is_stated
 
     def begin(self, now: datetime, acted_at: datetime | None = None) -> None:
         """Reset the checks. ``acted_at`` is the start of an action that has just ended."""
-        self.found = self.answers_at = ""
+        self.answers_at = ""
+        self.report.is_doubted = True
         self.answers.clear()
         self.cut_off.clear()
         self.lasting.clear()
         self.passed.clear()
         known: list[CheckProgress | None] = [*self.progress] or [None for _ in self.checks]
         self.progress = [check_state.begin(now, before, acted_at) for before in known]
+        self.note_start(self.started_at)
         if all(one.condition is not Condition.UNHEALTHY for one in self.progress):
             self.had_agent = None
+
+    def note_start(self, at: datetime) -> None:
+        """Note a start or a change of the guest, and let each ``start_period`` begin at the last one."""
+        self.started_at = max(self.started_at, at)
+        began_at = max(self.started_at, self.may_have_started_at or LONG_AGO)
+        self.progress = [replace(progress, began_at=began_at) for progress in self.progress]
 
     def may_hang(self, check: Check) -> bool:
         """Return whether a silent agent can fail ``check``, instead of leaving it unknown.
@@ -164,8 +189,7 @@ class CheckedGuest:
 
     def passes_other_probe(self, check: Check) -> bool:
         """Return whether another check over the network passes, which confirms the address."""
-        decides = any(other is check for other in self.checks[: self.deciding])
-        count = self.deciding if decides else len(self.checks)
+        count = self.deciding if self.decides(check) else len(self.checks)
         for number, reply in self.replies(count).items():
             other = self.checks[number]
             is_probe = other is not check and isinstance(other, NetworkCheck) and not other.card

@@ -8,7 +8,7 @@ blocks a worker of PVE for three seconds.
 import asyncio
 import heapq
 import itertools
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NoReturn
@@ -28,15 +28,18 @@ from qlop.model.guest.health import (
     RunningCheck,
 )
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import AnyIntended, Intended, Outcome
+from qlop.model.history.records import AnyIntended, History, Intended, Outcome
 from qlop.model.ids import Upid, VmId
 from qlop.model.observed.listed_checks import guests_of
-from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
+from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders.renames import Renamings
+from qlop.model.reading import Known
 from qlop.observer.health import ask, check_state, reach
+from qlop.observer.health.address_book import AddressBook
 from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.observer.health.guests_to_check import checked_guests, is_managed, listed_guests
 from qlop.observer.health.programs import Programs
+from qlop.observer.health.starts import Starts
 from qlop.ports import Clock, GuestLogins, Prober, PveApi
 from qlop.pve.reads.guest_prober import GuestProber
 from qlop.pve.reads.node_addresses import NodeAddresses
@@ -73,21 +76,29 @@ class HealthMonitor:
         *,
         on_change: Callable[[], None] = lambda: None,
         find_cause: Callable[[VmId], Awaitable[bool]] | None = None,
-        read_again: Callable[[VmId], None] = lambda _: None,
+        read_again: Callable[[VmId], Awaitable[None]] | None = None,
         copy_prober: Callable[[CheckedGuest], Prober] | None = None,
         secrets: SecretStore | None = None,
+        history: Callable[[], History] = History,
+        cluster_ahead: Callable[[], timedelta] = timedelta,
     ) -> None:
         """Check guests with ``prober``, and read agents and addresses with ``api``.
 
         Copies on the test network are checked with ``copy_prober``, by default through a VM on that
         network. ``find_cause`` looks into a guest whose check has failed, and returns whether it has
-        found work for a cycle. ``read_again`` gets the guests that may have another address now.
+        found work for a cycle. ``read_again`` reads the configuration of a guest that may have
+        another address now. ``history`` knows the changes from before the start of this process.
         """
 
         def through_runner(copy: CheckedGuest) -> Prober:
             assert copy.runner is not None, "only copies are checked through another VM"
             return GuestProber(api, clock, copy.runner, copy.gateway)
 
+        self._book = AddressBook(clock.now)
+        self._history = history
+        self._cluster_ahead = cluster_ahead
+        self._seen_at = clock.now()
+        """The time of the previous observation."""
         self._runner = ask.CheckRunner(
             api,
             prober,
@@ -96,6 +107,7 @@ class HealthMonitor:
             agents=AGENTS,
             secrets=secrets or SecretStore(),
             copy_prober=copy_prober or through_runner,
+            book=self._book,
         )
         self._clock = clock
         self._on_change = on_change
@@ -134,12 +146,18 @@ class HealthMonitor:
         This is the same object until something changes.
         """
         before = self._source if renames == self._renames else None
+        starts = Starts(observed, self._history, self._cluster_ahead())
+        self._note_start_tasks(starts)
         if before is None or before[0] is not desired or before[1] is not observed.guests:
             self._listed = self._unmanaged(desired, observed)
             listed = listed_guests(self._listed, observed)
-            self._update(listed | checked_guests(desired, observed, renames))
+            wanted = listed | checked_guests(desired, observed, renames)
+            self._remove_others(wanted, starts, is_same_wish=bool(before and before[0] is desired))
+            for checked in wanted.values():
+                self._update(checked, starts)
             self._source = desired, observed.guests
             self._renames = renames
+        self._follow(starts)
         if self._stale:
             deciding = self._deciding_health()
             if deciding != self._shown:
@@ -160,20 +178,34 @@ class HealthMonitor:
         """Return an observation with the health of all guests, also of those in ``entries``."""
         if entries is not self._entries:
             self._entries, self._source = entries, None
-        self._note_starts(observed.tasks)
         health = self.health(desired, observed, renames)
         return replace(
             observed, health=health, reported_health=self._whole, listed_checks=self._listed
         )
 
-    def _note_starts(self, tasks: Sequence[ObservedTask]) -> None:
+    def _note_start_tasks(self, starts: Starts) -> None:
         """Begin the checks that only report again. PVE HA starts a guest between two cycles."""
-        starts = {task.upid: task.vmid for task in tasks if task.verb in _STARTS and task.vmid}
-        for upid in starts.keys() - self._starts:
-            checked = self._guests.get(starts[upid])
+        if not starts.observed.has_tasks:
+            return
+        tasks = {task.upid: task for task in starts.observed.tasks if task.verb in _STARTS}
+        for task in (tasks[upid] for upid in tasks.keys() - self._starts):
+            checked = self._guests.get(task.vmid) if task.vmid else None
             if checked is not None and not checked.deciding:
+                checked.note_start(starts.time_of(task))
                 self._begin(checked)
-        self._starts = set(starts)
+        self._starts = set(tasks)
+
+    def _follow(self, starts: Starts) -> None:
+        """Note the addresses and the uptimes in an observation."""
+        observed = starts.observed
+        self._book.follow(observed)
+        for vmid, checked in self._guests.items():
+            if checked.report.addresses and (report := observed.usage.addresses.get(vmid)):
+                checked.report.compare(checked.cards, report)
+            if checked.may_have_started_at and not checked.is_unread and starts.boot_of(vmid):
+                checked.may_have_started_at = None
+                checked.note_start(starts.last_of(vmid))
+        self._seen_at = observed.taken_at
 
     def _unmanaged(self, desired: Desired, observed: Observed) -> Mapping[VmId, ChecksEntry]:
         found = guests_of(self._entries, observed.guests)
@@ -188,7 +220,7 @@ class HealthMonitor:
     ) -> tuple[dict[VmId, datetime], dict[VmId, timedelta]]:
         """Return when each guest has answered its checks, and how long this counts."""
         times, periods = {}, {}
-        for vmid, checked in self._guests.items():
+        for vmid, checked in self._readable():
             if checked.answered is not None:
                 times[vmid], periods[vmid] = checked.answered
             elif all(isinstance(check, RunningCheck) for check in checked.checks):
@@ -202,6 +234,7 @@ class HealthMonitor:
         """
         checked = self._guests.get(vmid)
         if checked is not None:
+            checked.note_start(self._clock.now())
             self._begin(checked, acted_at)
 
     def recheck(self, vmids: frozenset[VmId]) -> None:
@@ -273,38 +306,92 @@ class HealthMonitor:
                 waited += pause
             checking.cancel()
 
-    def _update(self, wanted: Mapping[VmId, CheckedGuest]) -> None:
-        for vmid in set(self._guests) - set(wanted):
-            self._away[vmid] = self._guests.pop(vmid)
+    def _remove_others(
+        self, wanted: Mapping[VmId, CheckedGuest], starts: Starts, *, is_same_wish: bool
+    ) -> None:
+        """Stop checking the guests that are not wanted, unless PVE has only failed to show them."""
+        observed = starts.observed
+        listed = {entry.vmid for entry in self._entries}
+        for vmid in self._guests.keys() - wanted.keys():
+            guest = observed.guests.get(vmid)
+            known = self._guests[vmid]
+            is_unread = not (isinstance(guest.config, Known) if guest else observed.complete)
             self._stale = True
-        for vmid in self._away.keys() - {entry.vmid for entry in self._entries}:
+            if not (is_unread and (is_same_wish if known.is_managed else vmid in listed)):
+                self._away[vmid] = self._guests.pop(vmid)
+                continue
+            known.is_unread = True
+            if guest is not None:
+                known.node = guest.node
+                self._take_power(known, guest.power, starts)
+        for vmid in self._away.keys() - listed:
             del self._away[vmid]
-        for vmid, checked in wanted.items():
-            known = self._guests.get(vmid)
-            if known is not None:
-                known.follow(checked, self._clock.now())
-                checked.last_found, checked.found_card = known.last_found, known.found_card
-            if known is not None and known.is_like(checked):
+
+    def _update(self, checked: CheckedGuest, starts: Starts) -> None:
+        """Check a guest with its latest data. Other checks begin again, but are no start."""
+        vmid = checked.vmid
+        now = self._clock.now()
+        known = self._guests.get(vmid)
+        if known is not None:
+            known.follow(checked, now)
+            if known.is_like(checked):
                 if known.is_locked and not checked.is_locked:
                     known.progress = [*map(check_state.unlocked, known.checks, known.progress)]
                     self._stale = True
+                self._stale |= known.is_unread
                 known.is_locked = checked.is_locked
-                if known.power is not checked.power:
-                    if known.power is Power.UNKNOWN:  # No check has run meanwhile.
-                        self._may_have_worked_at[vmid] = self._clock.now()
-                    known.power, known.since = checked.power, self._clock.now()
-                    self._stale = True
-                    if checked.power is Power.RUNNING:
-                        del self._guests[vmid]  # After a bug, the next cycle adds it again.
-                        self._begin(known)
-                        self._guests[vmid] = known
-                continue
-            earlier = self._away.pop(vmid, known)
-            if earlier is not None and earlier.checks == checked.checks:
-                checked.ever_passed = earlier.ever_passed
-            checked.since = self._may_have_worked_at[vmid] = self._clock.now()
-            self._begin(checked)
-            self._guests[vmid] = checked
+                known.is_unread = False
+                self._take_power(known, checked.power, starts)
+                return
+            checked.report = known.report
+            checked.found_card = known.found_card
+            has_new_address = known.address != checked.address and not checked.is_stated
+            is_start = has_new_address or known.was_off
+            checked.started_at = now if is_start else known.started_at
+        earlier = self._away.pop(vmid, known)
+        if earlier is not None and earlier.checks == checked.checks:
+            checked.ever_passed = earlier.ever_passed
+        checked.since = self._may_have_worked_at[vmid] = now
+        self._begin_unseen(checked, starts)
+        self._guests[vmid] = checked
+
+    def _take_power(self, known: CheckedGuest, power: Power, starts: Starts) -> None:
+        """Note the power of a guest. A return from unknown is a start only if PVE shows one."""
+        vmid = known.vmid
+        now = self._clock.now()
+        before = known.power
+        running_at = self._seen_at if before is Power.RUNNING else known.running_at
+        is_late = power is Power.UNKNOWN and starts.observed.is_online(known.node)
+        known.running_at = running_at if is_late else None
+        if power is before:
+            return
+        known.power = power
+        known.since = now
+        self._stale = True
+        if before is Power.UNKNOWN and running_at is None:  # No check has run meanwhile.
+            self._may_have_worked_at[vmid] = now
+        if power is not Power.RUNNING:
+            known.was_off |= _is_off(power)
+            return
+        del self._guests[vmid]  # After a bug, the next cycle adds it again.
+        if known.was_off:
+            known.note_start(now)
+            self._begin(known)
+        elif running_at is None:
+            self._begin_unseen(known, starts)
+        elif (started_at := starts.last_of(vmid)) > running_at:
+            known.note_start(started_at)
+            self._begin(known)
+        known.was_off = False
+        self._guests[vmid] = known
+
+    def _begin_unseen(self, checked: CheckedGuest, starts: Starts) -> None:
+        """Begin the checks of a guest that may have booted while qlop did not see it."""
+        is_open = checked.power is Power.RUNNING and starts.boot_of(checked.vmid) is None
+        checked.may_have_started_at = self._clock.now() if is_open else None
+        checked.was_off = _is_off(checked.power)
+        checked.note_start(starts.last_of(checked.vmid))
+        self._begin(checked)
 
     def _begin(self, checked: CheckedGuest, acted_at: datetime | None = None) -> None:
         now = self._clock.now()
@@ -314,7 +401,7 @@ class HealthMonitor:
 
     def _schedule(self, checked: CheckedGuest, now: datetime) -> None:
         checked.turn = next(self._turns)
-        if checked.power is Power.RUNNING:
+        if checked.is_asked:
             for number, check in enumerate(checked.checks):
                 if not isinstance(check, RunningCheck):
                     heapq.heappush(self._due, (now, checked.vmid, number, checked.turn))
@@ -326,7 +413,7 @@ class HealthMonitor:
         while self._due:
             due, vmid, number, turn = self._due[0]
             checked = self._guests.get(vmid)
-            if checked is None or checked.turn != turn or checked.power is not Power.RUNNING:
+            if checked is None or checked.turn != turn or not checked.is_asked:
                 heapq.heappop(self._due)
                 continue
             if due > now:
@@ -369,8 +456,9 @@ class HealthMonitor:
         heapq.heappush(self._due, (due, checked.vmid, number, turn))
         self._is_changed.set()
         needs_look = check_state.needs_look(checked.progress[number], answer)
-        if needs_look and number >= checked.deciding and answer.reply is Reply.SILENT:
-            self._read_again(checked.vmid)
+        may_have_moved = number >= checked.deciding and answer.reply is Reply.SILENT
+        if needs_look and may_have_moved and self._read_again is not None:
+            await self._read_again(checked.vmid)
         if (
             number < checked.deciding
             and needs_look
@@ -395,7 +483,7 @@ class HealthMonitor:
             checked.note_answers()
             checked.note_duration(number, asked_at)
         if answer.reply is Reply.SILENT:
-            checked.found = ""  # The guest may have another address now.
+            checked.report.is_doubted = True
         self._stale |= checked.shown(number) != was_shown
         if published := self._shown.get(checked.vmid):
             self._stale |= published.answers_at != checked.answers_at
@@ -412,9 +500,12 @@ class HealthMonitor:
             self._stale = True
             self._on_change()
 
+    def _readable(self) -> list[tuple[VmId, CheckedGuest]]:
+        return [pair for pair in sorted(self._guests.items()) if not pair[1].is_unread]
+
     def _deciding_health(self) -> Mapping[VmId, Health]:
         found = {}
-        for vmid, checked in sorted(self._guests.items()):
+        for vmid, checked in self._readable():
             if not checked.deciding:
                 continue
             health = found[vmid] = checked.health(checked.deciding)
@@ -422,7 +513,7 @@ class HealthMonitor:
             has_answered_wrongly = Reply.WRONG in checked.replies(checked.deciding).values()
             if health.condition is Condition.UNHEALTHY and has_answered_wrongly:
                 found[vmid] = replace(health, may_have_worked_at=self._may_have_worked_at[vmid])
-        for vmid in reach.all_silent(self._guests.values(), only_deciding=True):
+        for vmid in reach.all_silent(self._guests.values(), only_deciding=True) & found.keys():
             self._may_have_worked_at[vmid] = self._clock.now()
             found[vmid] = reach.without_any_answer(found[vmid])
         return found
@@ -433,7 +524,7 @@ class HealthMonitor:
         if not silent:
             reach.note_lost_networks(guests)
         found = {}
-        for vmid, checked in sorted(self._guests.items()):
+        for vmid, checked in self._readable():
             if checked.reporting or deciding[vmid].no_guest_answers:
                 health = checked.health(len(checked.checks))
             else:
@@ -442,6 +533,10 @@ class HealthMonitor:
                 health = reach.without_any_answer(health)
             found[vmid] = reach.with_networks(checked, health)
         return found
+
+
+def _is_off(power: Power) -> bool:
+    return power not in {Power.RUNNING, Power.UNKNOWN}
 
 
 def _is_open(checked: CheckedGuest) -> bool:

@@ -84,7 +84,7 @@ class Programs:
                 timeout_s = _limit_s(check) + _SPARE_S
                 result = await shell.run(_command(checked, check), timeout_s=timeout_s)
         except PortError as error:
-            checked.found = ""  # The guest may have another address now.
+            checked.report.is_doubted = True
             reply = Reply.NOT_SENT if error.kind is ErrorKind.DENIED else Reply.SILENT
             return Answer(reply=reply, text=f"the check can't run over SSH: {error}")
         return _answer_of(check, result)

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from qlop.features.oversight.run.memory import Memory
 from qlop.features.oversight.run.stop_reads import TIMEOUT_S, run_state
 from qlop.model.guest import agent_limits
-from qlop.model.guest.health import RUNNING, Condition, Health
+from qlop.model.guest.health import RUNNING, Health
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed, ObservedGuest
@@ -18,6 +18,7 @@ from qlop.model.times.pauses import grown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.reads import api_reads
+from qlop.pve.reads.silence import SilenceWatch
 from qlop.rules.stops import excuses
 
 EVERY = timedelta(minutes=1)
@@ -26,12 +27,24 @@ NEVER_ANSWERED_EVERY = timedelta(hours=1)
 HUNG_AFTER = timedelta(minutes=5)
 BOOTING_EVERY = timedelta(seconds=15)
 """The end of a crash, and of a restore, waits for the first answer."""
+IDLE_MIN = timedelta(minutes=2)
+"""A VM that has written and sent nothing for so long has not answered its checks itself."""
 
 
 @dataclass(slots=True, kw_only=True)
 class _Agent:
     due: datetime
     failures: int = 0
+    has_passing_check: bool = False
+    """Its silence shows a hang only if ``is_idle``. Otherwise only the agent has stopped."""
+    is_idle: bool = False
+    silent_since: datetime | None = None
+    """When it fell silent although a check passes."""
+    activity: SilenceWatch = field(default_factory=SilenceWatch)
+
+    @property
+    def is_left_to_checks(self) -> bool:
+        return self.has_passing_check and not self.is_idle
 
 
 @dataclass(slots=True)
@@ -60,7 +73,7 @@ class AgentWatch:
     def note_guests(
         self, guests: Mapping[VmId, ObservedGuest], observed: Observed, now: datetime
     ) -> None:
-        """Note which VMs run with an agent, and have no health checks that judge them instead."""
+        """Note which VMs run with an agent, and have no failed check that judges them instead."""
         before = self._agents
         self._agents = {}
         for vmid, guest in guests.items():
@@ -74,19 +87,38 @@ class AgentWatch:
             if lacks_agent:
                 known.has_answered = False
                 self._end_hang(guest, now)
-            elif _is_checked(observed.health.get(vmid)) or _answers(observed.whole_health(vmid)):
+            elif _has_failed(observed.health.get(vmid)):
                 self._leave_to_checks(guest, observed, now)
-            elif vmid in before:
+            elif _answers(observed.whole_health(vmid)):
+                self._watch_beside_checks(guest, before.get(vmid), observed, now)
+            elif vmid in before and not before[vmid].is_left_to_checks:
                 self._agents[vmid] = before[vmid]
+                before[vmid].has_passing_check = False
             elif is_read or known.has_answered:
                 self._agents[vmid] = _Agent(due=now)
                 if known.is_awaited:
                     self.silent[vmid] = now
                 self._unqueued.add(vmid)
         self.unproven = {
-            vmid for vmid in self._agents if not self.memory.guests[vmid].has_answered
+            vmid
+            for vmid, agent in self._agents.items()
+            if not (self.memory.guests[vmid].has_answered or agent.is_left_to_checks)
         }
         self.silent = {vmid: since for vmid, since in self.silent.items() if vmid in self._agents}
+
+    def _watch_beside_checks(
+        self, guest: ObservedGuest, agent: _Agent | None, observed: Observed, now: datetime
+    ) -> None:
+        """Go on asking the agent. Another machine may answer the checks, as at a floating address."""
+        if agent is None:
+            agent = _Agent(due=now)
+            self._unqueued.add(guest.vmid)
+        if not agent.has_passing_check:  # After a start of qlop, a known hang may still last.
+            agent.is_idle = self.memory.trouble_of(guest.vmid) is Trouble.HUNG
+        agent.has_passing_check = True
+        self._agents[guest.vmid] = agent
+        if not agent.is_idle:
+            self._leave_to_checks(guest, observed, now)
 
     def _leave_to_checks(self, guest: ObservedGuest, observed: Observed, now: datetime) -> None:
         """Remember the agent. Otherwise the removal of a failed check would hide a hang for good."""
@@ -100,7 +132,8 @@ class AgentWatch:
     def note_start(self, vmid: VmId, now: datetime) -> None:
         """Expect a new answer of a VM that was started between two cycles."""
         known = self.memory.guests[vmid]
-        if vmid in self._agents and known.has_answered:
+        agent = self._agents.get(vmid)
+        if agent is not None and known.has_answered and not agent.is_left_to_checks:
             known.is_awaited = True
             self._unanswered.pop(vmid, None)
             self.silent.setdefault(vmid, now)
@@ -154,6 +187,8 @@ class AgentWatch:
         if self._agents.get(guest.vmid) is not agent:  # The VM was stopped or started meanwhile.
             return
         if not error:
+            agent.is_idle = False
+            agent.silent_since = None
             if guest.vmid in self.silent and guest.vmid in self._unanswered:
                 self._unanswered[guest.vmid] = self.silent[guest.vmid], now
             self.unproven.discard(guest.vmid)
@@ -164,7 +199,28 @@ class AgentWatch:
             agent.due = now + grown(EVERY, NEVER_ANSWERED_EVERY, agent.failures)
             agent.failures += 1
         elif agent_limits.SILENT in error:  # With other errors, PVE has not asked the agent.
-            await self._note_silence(guest, agent, observed, now)
+            if agent.has_passing_check:
+                await self._note_activity(guest, agent, now)
+            if not agent.is_left_to_checks and self._agents.get(guest.vmid) is agent:
+                await self._note_silence(guest, agent, observed, now)
+
+    async def _note_activity(self, guest: ObservedGuest, agent: _Agent, now: datetime) -> None:
+        """Find out whether a VM with a silent agent is idle. A VM that answers checks sends packets."""
+        call = read_calls.guest_status(guest.kind, guest.node, guest.vmid)
+        status = await api_reads.read(self.api, call, TIMEOUT_S)
+        if not isinstance(status, Known) or not isinstance(status.value, dict):
+            return
+        row = {**status.value, "type": guest.kind.value, "vmid": guest.vmid}
+        idle_s = agent.activity.take([row], {guest.vmid}).get(guest.vmid, 0)
+        if agent.silent_since is None:  # The first counters have nothing to be compared with.
+            agent.silent_since = now
+        elif not idle_s:
+            agent.is_idle = False
+            agent.silent_since = now
+        elif idle_s >= IDLE_MIN.total_seconds() and self._agents.get(guest.vmid) is agent:
+            agent.is_idle = True
+            self.memory.guests[guest.vmid].is_awaited = False
+            self.silent.setdefault(guest.vmid, agent.silent_since)
 
     async def _note_silence(
         self, guest: ObservedGuest, agent: _Agent, observed: Observed, now: datetime
@@ -220,12 +276,11 @@ class AgentWatch:
             self.memory.note(guest, None, now)
 
 
-def _is_checked(health: Health | None) -> bool:
+def _has_failed(health: Health | None) -> bool:
     """Return whether checks judge a VM. After a start of qlop, those of a hung VM have no result."""
     if health is None or health.no_guest_answers:
         return False
-    asking = [check for check in health.checks if check.check != RUNNING]
-    return any(check.condition is not Condition.UNKNOWN for check in asking)
+    return any(check.check != RUNNING for check in health.failed)
 
 
 def _answers(health: Health | None) -> bool:

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 import pytest
 
 from qlop.model.ids import VmId
-from qlop.observer.cluster.silence import SilenceWatch
 from qlop.ports import Json
 from qlop.pve.parsers.payload import Row
+from qlop.pve.reads.silence import SilenceWatch
 
 WEB = VmId(110)
 
