@@ -43,6 +43,21 @@ def test_unreadable_sectors_are_told_and_accepted_until_they_multiply(tmp_path):
         assert not site.titles("Resolved")
 
 
+def test_ssd_that_counts_unreadable_sectors_only_in_attribute_187_is_told(tmp_path):
+    with watched(tmp_path, "wiki") as site:
+        after_restart(
+            site,
+            "disk pve1 sda error-style samsung",
+            "disk pve2 sda error-style samsung",
+            "disk pve2 sda defects 22",
+            "disk pve2 sda uncorrectable 2886",
+        )
+
+        assert site.cluster.world.nodes["pve2"].disks["sda"].health == "PASSED"
+        assert site.told("Uncorrectable sectors: 2,886.") == site.told("/dev/sda on pve2") != []
+        assert len(disk_alarms(site)) == 1
+
+
 def test_only_the_ssd_that_is_worn_is_told(tmp_path):
     with watched(tmp_path, "wiki") as site:
         assert disk_states(site) == ["works"]

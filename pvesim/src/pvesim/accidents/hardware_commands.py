@@ -14,6 +14,7 @@ node NODE arc fill PERCENT                       ZFS's cache takes this share of
 disk NODE NAME health VERDICT                    what SMART says about sda, …: PASSED, FAILED, UNKNOWN
 disk NODE NAME wear PERCENT                      the used part of an SSD's life
 disk NODE NAME wear-style STYLE                  the value that PVE reads: normal, upwards, zero
+disk NODE NAME error-style STYLE                 normal, or samsung: only attribute 187 counts unreadable sectors
 disk NODE NAME kind KIND                         ssd (at first), hdd, nvme, sas, raid, usb
 disk NODE NAME pending | uncorrectable N         unreadable sectors; NVMe has only the second, as media errors
 disk NODE NAME defects N                         reallocated sectors, or the grown defects of SAS
@@ -108,6 +109,8 @@ def disk(node: Node, words: list[str]) -> str:
             node.disks[name] = replace(old, wear_percent=int(percent.rstrip("%")))
         case ["wear-style", "normal" | "upwards" | "zero" as style]:
             node.disks[name] = replace(old, wear_style=style)
+        case ["error-style", "normal" | "samsung" as style]:
+            node.disks[name] = replace(old, error_style=style)
         case ["kind", "ssd" | "hdd" | "nvme" | "sas" | "raid" | "usb" as kind]:
             node.disks[name] = replace(old, kind=kind)
         case ["pending", count]:

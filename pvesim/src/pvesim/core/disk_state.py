@@ -23,6 +23,8 @@ class Disk:
     """``ssd``, ``hdd``, ``nvme``, ``sas``, ``raid``, or ``usb`` for an SSD without SMART."""
     wear_style: str = "normal"
     """The attribute that PVE reads can also count ``upwards``, or stay ``zero``."""
+    error_style: str = "normal"
+    """With ``samsung``, a SATA disk lacks the attributes 197 and 198, and counts in 187."""
     pending: int = 0
     uncorrectable: int = 0
     """Sectors, or the media errors of NVMe."""

@@ -84,11 +84,12 @@ def _attributes(disk: Disk) -> list[Json]:
     reallocated = _attribute(5, "Reallocated_Sector_Ct", 100, disk.defects)
     if disk.health == "FAILED!":
         reallocated |= {"value": 1, "normalized": 1, "worst": 1, "threshold": 10, "fail": "NOW"}
-    rows: list[Json] = [
-        reallocated,
-        _attribute(197, "Current_Pending_Sector", 100, disk.pending),
-        _attribute(198, "Offline_Uncorrectable", 100, disk.uncorrectable),
-    ]
+    rows: list[Json] = [reallocated]
+    if disk.error_style == "samsung":
+        rows.append(_attribute(187, "Uncorrectable_Error_Cnt", 100, disk.uncorrectable))
+    else:
+        rows.append(_attribute(197, "Current_Pending_Sector", 100, disk.pending))
+        rows.append(_attribute(198, "Offline_Uncorrectable", 100, disk.uncorrectable))
     if disk.kind == "hdd":
         return rows
     used = min(disk.wear_percent, 100)

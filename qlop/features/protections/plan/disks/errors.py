@@ -17,6 +17,8 @@ _KINDS: Final = {
     "Uncor_Read_Error_Ct": ErrorCount.UNCORRECTABLE,
 }
 """smartctl renames the attributes 5, 197 and 198 if a model uses them for something else."""
+_READ_ERRORS: Final = frozenset({"Uncorrectable_Error_Cnt", "Reported_Uncorrect"})
+"""The names of attribute 187. Most SATA SSDs of Samsung count unreadable sectors only there."""
 _REALLOCATED_NUMBER: Final = 5
 _PLAUSIBLE_MAX: Final = 2**24
 """A larger number is several packed fields, or a counter that went below zero."""
@@ -28,6 +30,9 @@ _MANY_REPLACED: Final = 100
 def error_counts(disk: PhysicalDisk, smart: SmartValues) -> dict[ErrorCount, int]:
     """Return the counts that need a person."""
     counts = {_KINDS[one.name]: one.count or 0 for one in smart.attributes if one.name in _KINDS}
+    if counts.keys().isdisjoint({ErrorCount.PENDING, ErrorCount.UNCORRECTABLE}):
+        read_errors = (row.count or 0 for row in smart.attributes if row.name in _READ_ERRORS)
+        counts[ErrorCount.UNCORRECTABLE] = max(read_errors, default=0)
     counts |= smart.errors
     if disk.is_ssd and counts.get(ErrorCount.PENDING) == 1:
         del counts[ErrorCount.PENDING]  # Some sound SSDs switch between 0 and 1 all day.
