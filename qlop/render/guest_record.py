@@ -49,6 +49,8 @@ def outage_lines(guest: GuestRecord) -> list[Line]:
 
 
 def _remedy(guest: GuestRecord, outage: Outage, held: Held | None) -> str:
+    if outage.advice and outage.follows_plan:
+        return outage.advice
     if held is None and outage.follows_plan and outage.cause is Cause.UNHEALTHY:
         return f"Restart it with `qlop restart {guest.name}`."
     return "" if outage.follows_plan else outage.remedy

@@ -63,6 +63,13 @@ class Crash:
     """False if enough like it were told today. It is still counted, and in the history."""
     is_exact: bool = True
     """False if qlop was away after ``at``. The guest may then have run for longer."""
+    noticed_at: datetime | None = None
+    """By then it had stopped. Releases up to 1.5 have not stored this."""
+
+    @property
+    def likely_at(self) -> datetime:
+        """Return the middle of the time in which the guest has stopped."""
+        return self.at + (max(self.noticed_at or self.at, self.at) - self.at) / 2
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -133,6 +140,8 @@ class WatchReport:
     """The guests of offline nodes that PVE HA is about to start on another node."""
     silent: Mapping[VmId, datetime] = field(default_factory=dict)
     """Since when qlop waits for the agent of a running VM, which has answered before."""
+    silent_with_checks: Mapping[VmId, datetime] = field(default_factory=dict)
+    """The same for the VMs that fail a check, also if their checks judge them in its place."""
     unanswered: frozenset[VmId] = frozenset()
     """The running VMs whose agent has never answered, as far as qlop remembers."""
     without_sizes: tuple[VmId, ...] = ()

@@ -8,6 +8,9 @@ from datetime import timedelta
 BOOT = timedelta(minutes=3)
 """For this time after a start, a silent agent is no problem that a person has to solve."""
 
+HUNG_AFTER = timedelta(minutes=5)
+"""An agent that has answered before, and is silent for so long, is a sign that its VM hangs."""
+
 SILENT = "QEMU guest agent is not running"
 """The error of ``assert_agent_available`` (PVE/QemuServer/Agent.pm). The VM may hang or boot, or
 only the service of the agent is stopped."""

@@ -54,7 +54,7 @@ def network_outages(status: Status) -> list[Outage]:
             detail=f"PVE shows them as running: {first_names([one.label for one in silent], 5)}."
             " Their users may be cut off, or only qlop.",
             remedy="Check the switch, the router and the firewall of this network.",
-            since=min(one.health.since for one in silent if one.health),
+            since=min(guest.health.first_failed_at for guest in silent if guest.health),
             failed_for=max(one.health.failed_for for one in silent if one.health),
         )
         for network, silent in sorted(guests.items())

@@ -5,13 +5,14 @@ from dataclasses import replace
 from qlop.model.action.action_id import does
 from qlop.model.action.verb import Verb
 from qlop.model.features.oversight import TroubledGuest
-from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.guest.health import AgentCheck, Condition, Health, check_text
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.trouble import Trouble
-from qlop.model.ids import NodeName
+from qlop.model.ids import NodeName, VmId
+from qlop.model.messages.remedy import Remedy
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import Suspend
-from qlop.model.status import trouble_text
+from qlop.model.status import silent_guest, trouble_text
 from qlop.model.status.node_outage import NO_STARTS_OUTSIDE
 from qlop.model.status.outage import HA_RECOVERS, IF_DEAD_WITH_BUG, Cause, Outage
 from qlop.model.status.status import NodeStatus, Status, SubjectStatus
@@ -19,6 +20,7 @@ from qlop.model.verdict import Act, Held, Hold, held_in
 
 _OFF = frozenset({Power.STOPPED, Power.PAUSED, Power.SUSPENDED})
 _LOOK_INSIDE = "Look for the cause in the console of the guest."
+_START_AGENT = "The VM reacts to its checks, so it does not hang. Start its guest agent."
 _IF_GONE = "If the service was removed on purpose, remove its check from"
 _STATES = {
     Cause.ON_OFFLINE_NODE: "is on node {node}, which is offline",
@@ -47,6 +49,11 @@ def outage_of(
     )
     if troubled is not None:
         outage = _with_trouble(outage, troubled, status)
+        health = status.other_health.get(troubled.vmid) or (declared.health if declared else None)
+        if cause is Cause.HUNG and not silent_guest.seems_hung(
+            status, guest.vmid, health, troubled
+        ):
+            outage = replace(outage, remedy=_START_AGENT)
     if cause is Cause.NOT_RUNNING and _outside_cluster(status, guest.node):
         return replace(outage, detail=NO_STARTS_OUTSIDE, remedy=f"Repair node {guest.node} first.")
     if cause is Cause.NOT_RUNNING and guest.vmid in status.seen.awaiting_turn:
@@ -56,7 +63,10 @@ def outage_of(
             remedy="No action needed.",
         )
     if declared is not None and declared.is_in_service:
-        return _with_manifest(status, outage, declared, troubled)
+        outage = _with_manifest(status, outage, declared, troubled)
+        if cause is Cause.UNHEALTHY and declared.vmid and declared.health:
+            return _with_silence(status, outage, declared.vmid, declared.health, troubled)
+        return outage
     if cause is Cause.ON_OFFLINE_NODE and status.lacks_plan:
         return _on_dead_node(outage)
     return outage
@@ -73,7 +83,7 @@ def with_failed_checks(
     remedy = f"{_LOOK_INSIDE} For details: `qlop explain {guest.vmid}`."
     if entry := status.listed_checks.get(guest.vmid):
         remedy += f" {_IF_GONE} {entry.origin.file}:{entry.origin.line}."
-    if troubled is not None and troubled.trouble is Trouble.HUNG and not _shows_life(health):
+    if troubled is not None and silent_guest.seems_hung(status, guest.vmid, health, troubled):
         remedy = trouble_text.remedy(troubled)
     outage = Outage(
         subject=name,
@@ -82,7 +92,7 @@ def with_failed_checks(
         remedy=remedy,
         node=guest.node,
     )
-    return _with_health(outage, health)
+    return _with_silence(status, _with_health(outage, health), guest.vmid, health, troubled)
 
 
 def _has_last_run(guest: ObservedGuest, troubled: TroubledGuest | None) -> bool:
@@ -96,14 +106,23 @@ def _with_health(outage: Outage, health: Health) -> Outage:
     detail = health.message
     if health.condition is Condition.UNKNOWN:
         detail = f"It has failed a check, and its health is now unknown: {detail}"
-    return replace(outage, detail=detail, since=health.since, failed_for=health.failed_for)
+    return replace(
+        outage, detail=detail, since=health.first_failed_at, failed_for=health.failed_for
+    )
 
 
-def _shows_life(health: Health | None) -> bool:
-    """Return whether a guest passes a check, refuses a connection, or answers wrongly."""
-    if health is None:
-        return False
-    return bool(health.passing) or any(state.is_refused for state in health.failed)
+def _with_silence(
+    status: Status, outage: Outage, vmid: VmId, health: Health, troubled: TroubledGuest | None
+) -> Outage:
+    """Begin the remedy of failed checks with the harmless causes of a silence."""
+    advice = [silent_guest.address_doubt(status, vmid, health)]
+    is_hung = silent_guest.seems_hung(status, vmid, health, troubled)
+    if not is_hung and silent_guest.may_reboot(status, vmid, health):
+        advice.append(silent_guest.MAY_REBOOT)
+    first = "".join(f"{text} " for text in advice if text)
+    return replace(
+        outage, remedy=Remedy(first, outage.remedy), advice=f"{first}{outage.advice}".strip()
+    )
 
 
 def _has_users(guest: SubjectStatus, troubled: TroubledGuest | None) -> bool:
@@ -207,7 +226,8 @@ def _with_manifest(
     status: Status, outage: Outage, guest: SubjectStatus, troubled: TroubledGuest | None
 ) -> Outage:
     """Add the failed checks, and what qlop does about the outage."""
-    may_reset = seems_hung(status, guest, troubled) and not _blocks_reset(guest, troubled)
+    is_hung = silent_guest.seems_hung(status, guest.vmid, guest.health, troubled)
+    may_reset = is_hung and not _blocks_reset(guest, troubled)
     if may_reset and outage.cause is Cause.HUNG:
         outage = replace(outage, remedy=trouble_text.reset_remedy(guest.name))
     if outage.cause is Cause.HUNG and guest.health and guest.health.condition is Condition.UNKNOWN:
@@ -220,13 +240,15 @@ def _with_manifest(
     if held is not None and held.reason is Hold.BUG:
         return _without_plan(status, outage, guest)
     outage = replace(outage, follows_plan=True)
-    if held is None and may_reset and outage.cause is Cause.UNHEALTHY:
-        outage = replace(outage, remedy=trouble_text.reset_remedy(guest.name))
-    elif held is None:
+    if held is None:
         outage = replace(outage, remedy=_remedy_without_hold(guest, outage.cause))
     else:
         detail = f"{outage.detail} {held.message}".strip()
         outage = replace(outage, detail=detail, remedy=_remedy(guest, held))
+    is_for_people = held is None or held.reason is Hold.UNHEALTHY
+    if may_reset and is_for_people and outage.cause is Cause.UNHEALTHY:
+        reset = trouble_text.reset_remedy(guest.name)
+        outage = replace(outage, remedy=reset, advice=reset)
     if outage.cause is Cause.MISSING and isinstance(guest.verdict, Act) and not outage.detail:
         detail = "It no longer exists in PVE. qlop plans to restore it, or to create it again."
         return replace(outage, detail=detail)
@@ -254,18 +276,6 @@ def _on_dead_node(outage: Outage) -> Outage:
     if outage.remedy == HA_RECOVERS:
         return outage
     return replace(outage, remedy=f"Bring node {outage.node} back. {IF_DEAD_WITH_BUG}")
-
-
-def seems_hung(status: Status, guest: SubjectStatus, troubled: TroubledGuest | None) -> bool:
-    """Return whether a whole VM is silent. If only its application fails, a reset is too harsh."""
-    if _shows_life(guest.health):
-        return False
-    if guest.vmid in status.seen.silent or (troubled and troubled.trouble is Trouble.HUNG):
-        return True
-    checks = guest.health.checks if guest.health is not None else ()
-    failed = [state for state in checks if state.condition is Condition.UNHEALTHY]
-    is_silent = any(state.is_silent or state.check == check_text(AgentCheck()) for state in failed)
-    return guest.kind is GuestKind.VM and is_silent
 
 
 def _blocks_reset(guest: SubjectStatus, troubled: TroubledGuest | None) -> bool:

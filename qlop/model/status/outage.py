@@ -65,6 +65,8 @@ class Outage:
     message: str
     detail: str = ""
     remedy: str = ""
+    advice: str = ""
+    """The part of ``remedy`` that is about the silence of a guest. No hold says that."""
     node: NodeName | None = None
     since: datetime | None = None
     failed_for: timedelta = timedelta()

@@ -3,8 +3,8 @@
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.orders.timed_snapshot import SnapshotState, TimedSnapshot
 from qlop.model.reading import Known
-from qlop.model.status.guest_outage import seems_hung
 from qlop.model.status.guest_record import GuestRecord, awaits_adoption
+from qlop.model.status.silent_guest import seems_hung
 from qlop.render.status.situation import Fields, Situation
 
 
@@ -35,7 +35,8 @@ def hung_target(situation: Situation, name: str) -> Fields | None:
     subject = situation.status.guest_named(name)
     if subject is None:
         return None
-    if seems_hung(situation.status, subject, situation.records.of(subject).troubled):
+    guest = situation.records.of(subject)
+    if seems_hung(situation.status, guest.vmid, guest.health, guest.troubled):
         return reset_target(situation, name)
     return None
 

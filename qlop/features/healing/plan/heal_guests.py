@@ -295,8 +295,7 @@ def _instead_of_restart(
     held = replace(held, message=f"{_failure(unhealthy)} {held.message}")
     if want.kind is not GuestKind.VM or held.reason is Hold.LOCKED:
         return held
-    by_hand = f"A reset needs no new start: `qlop restart {want.name} --reset`."
-    return replace(held, remedy=f"{held.remedy} {by_hand}")
+    return replace(held, remedy=f"{held.remedy} A reboot from inside the VM needs no new start.")
 
 
 def _missing_grant(builder: PlanBuilder, name: GuestName) -> str:
@@ -469,7 +468,7 @@ def _for_people(unhealthy: UnhealthyGuest, reason: str) -> Held:
         reason=Hold.UNHEALTHY,
         message=sentence(f"{_failure(unhealthy)} {reason}"),
         remedy="Look for the cause in the console of the guest, or restart the guest: `qlop"
-        f" restart {name}`. If it does not react: `qlop restart {name} --reset`.",
+        f" restart {name}`.",
     )
 
 

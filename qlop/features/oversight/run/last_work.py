@@ -33,10 +33,16 @@ def _work(inputs: PlanInput) -> Iterator[tuple[VmId, Work]]:
             yield edit.vmid, Work(at=edit.at, user=edit.user, keys=keys)
 
 
-def of_unhealthy(memory: Memory, status: Status) -> dict[VmId, Work]:
-    """Return the last work on the guests that hang or fail a check."""
-    vmids = {*memory.troubled, *status.other_unhealthy}
+def unhealthy_vmids(status: Status) -> set[VmId]:
+    """Return the guests that fail a check, whoever manages them."""
+    vmids = {*status.other_unhealthy}
     if status.unhealthy:
         vmids |= {one.vmid for one in status.subjects if one.vmid and one.name in status.unhealthy}
+    return vmids
+
+
+def of_unhealthy(memory: Memory, status: Status) -> dict[VmId, Work]:
+    """Return the last work on the guests that hang or fail a check."""
+    vmids = {*memory.troubled, *unhealthy_vmids(status)}
     found = ((vmid, memory.guests[vmid].last_work) for vmid in vmids & memory.guests.keys())
     return {vmid: work for vmid, work in found if work is not None}

@@ -11,7 +11,7 @@ from qlop.features.oversight.run.agents import AgentWatch
 from qlop.features.oversight.run.blackouts import BlackoutWatch
 from qlop.features.oversight.run.crashes import CrashLog
 from qlop.features.oversight.run.doubtful_runs import DoubtfulRuns
-from qlop.features.oversight.run.memory import load, memory_file
+from qlop.features.oversight.run.memory import Memory, load, memory_file
 from qlop.features.oversight.run.pools import PoolWatch
 from qlop.features.oversight.run.stops import StopWatch
 from qlop.model.bugs import Hides, Part, PartKind, contained
@@ -78,6 +78,7 @@ class SiteWatch:
             report,
             guests=tuple(guest for _, guest in sorted(memory.troubled.items())),
             silent=self._agents.awaited(),
+            silent_with_checks=_silent_with_checks(memory, status),
             unanswered=frozenset(self._agents.unproven),
             names=self._names,
             deleted_names={**self._memory.deleted_names},
@@ -95,7 +96,7 @@ class SiteWatch:
             records = GuestRecords(replace(status, watched=report))
             wishes.give_up_unwanted(memory, records)
             self._crashes.add_failing(records, inputs)
-            self._crashes.end_mended(records, inputs.now)
+            self._crashes.end_mended(records, inputs)
         report = replace(report, crashes=tuple(sorted(memory.crashes, key=lambda crash: crash.at)))
         if report != self._report:  # A restart must not end a problem that was sent.
             self._report = report
@@ -238,3 +239,13 @@ class SiteWatch:
                     has_read = await read_next(inputs, self._clock.now())
                     block.has_worked = has_read
             await self._clock.sleep(READ_PAUSE if has_read else IDLE_PAUSE)
+
+
+def _silent_with_checks(memory: Memory, status: Status) -> dict[VmId, datetime]:
+    """Return since when the agents of unhealthy VMs are silent, if they have answered before."""
+    silent = {}
+    for vmid in last_work.unhealthy_vmids(status) & memory.guests.keys():
+        details = status.usage.details.get(vmid)
+        if details is not None and details.silent_since and memory.guests[vmid].has_answered:
+            silent[vmid] = details.silent_since
+    return silent

@@ -48,7 +48,8 @@ def test_vm_that_could_not_start_is_reset_only_when_it_is_silent():
     site.silent_s = 119
     held = site.plan().verdicts["web"].verdict
     assert "the start would fail" in held.message
-    assert "`qlop restart web --reset`" in held.remedy
+    assert "--reset" not in held.remedy
+    assert "A reboot from inside the VM needs no new start." in held.remedy
 
 
 def test_vm_with_a_pending_change_is_reset_only_when_it_is_silent():
