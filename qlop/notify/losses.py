@@ -20,8 +20,9 @@ from qlop.model.observed.users import is_qlop
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.relocation import MIGRATIONS
 from qlop.model.reading import Known
-from qlop.model.status.guest_record import GuestRecord
+from qlop.model.status.guest_record import GuestRecord, State
 from qlop.model.status.outage import Cause
+from qlop.model.status.recovery_time import starts_of
 from qlop.model.status.status import Status
 from qlop.model.times.local_time import utc_text
 from qlop.notify import texts
@@ -68,7 +69,8 @@ class LossWatch:
     def followed(self, disks: Disks, guest: GuestRecord, since: datetime) -> Disks:
         """Return what is known of the disks after this cycle."""
         inputs = self._inputs
-        if guest.vmid is None or guest.vmid != disks.vmid:
+        has_run = _has_run(guest, inputs, since)
+        if guest.vmid is None or (guest.vmid != disks.vmid and has_run):
             disks = replace(disks, vmid=guest.vmid, node=guest.node, is_other_guest=True)
         if inputs is None or guest.in_pve is None:
             return disks
@@ -76,12 +78,16 @@ class LossWatch:
             if task.verb in RESTORES | _ROLLBACKS and not is_qlop(task.user, inputs.caller):
                 return replace(disks, node=guest.node, loss=_loss_by_hand(task))
         config = guest.in_pve.config
-        if guest.node == disks.node or not isinstance(config, Known):
+        if guest.vmid != disks.vmid or guest.node == disks.node or not isinstance(config, Known):
             return disks
         tasks = _finished_tasks(inputs, guest, since)
         if any(task.verb in MIGRATIONS and task.node == disks.node for task in tasks):
             return replace(disks, node=guest.node, replica="")
-        if not disks.replica and inputs.observed.local_among(config.value.disk_volumes):
+        if (
+            has_run
+            and not disks.replica
+            and inputs.observed.local_among(config.value.disk_volumes)
+        ):
             # The task of a migration may still be running, so a later cycle can take this back.
             disks = replace(disks, replica=f"It was started from its replica on {guest.node}.")
         return disks
@@ -128,6 +134,9 @@ class LossWatch:
 
     def _losses(self, notice: Notice, guest: GuestRecord, status: Status) -> Iterator[str]:
         deeds = [*_deeds_with_loss(status, guest, notice.since)]
+        if notice.disks is not None and not notice.disks.is_other_guest:
+            # The guest is back on its own disks, and its restored copy has never run.
+            deeds = [deed for deed in deeds if not (deed.backup and deed.awaits_start)]
         for deed in reversed(deeds):
             yield self._loss_by_qlop(deed, status)
         disks = notice.disks
@@ -151,6 +160,16 @@ class LossWatch:
         if taken_at := _time_of(deed.backup, self._inputs):
             return f"qlop restored it from the backup of {utc_text(taken_at)}. {lost}"
         return f"qlop restored it from {deed.backup}, and does not know the time of that backup. {lost}"
+
+
+def _has_run(guest: GuestRecord, inputs: PlanInput | None, since: datetime) -> bool:
+    """Return whether a guest has run on its present node. A moved configuration loses no data."""
+    if guest.state is State.WORKS:
+        return True
+    if inputs is None:
+        return False
+    here = (task for task in starts_of(guest, inputs) if task.node == guest.node)
+    return any(task.started_at >= since + inputs.cluster_ahead for task in here)
 
 
 def _loss_of_replica(guest: GuestRecord, notice: Notice, status: Status) -> str:

@@ -92,9 +92,12 @@ def _ordered(notices: Sequence[Notice]) -> list[Notice]:
     return [*dict.fromkeys(ordered)]
 
 
-def _rank(notice: Notice) -> tuple[bool, bool, int, bool]:
-    topic = [*Topic].index(notice.problem.topic)
-    return bool(notice.ended_at), notice.problem.is_news, topic, not notice.has_lost_data
+def _rank(notice: Notice) -> tuple[bool, bool, int, bool, bool]:
+    """Return the key of the order. Risks can have the topic of outages too, and come after them."""
+    problem = notice.problem
+    topic = [*Topic].index(problem.topic)
+    is_down = problem.key.startswith(DOWN)
+    return bool(notice.ended_at), problem.is_news, topic, not is_down, not notice.has_lost_data
 
 
 def _cause_key(notice: Notice) -> str:

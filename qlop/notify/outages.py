@@ -1,7 +1,7 @@
 """Find what belongs to the outages of one status: their guests, their causes, and their neighbours."""
 
 from collections.abc import Iterable, Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import cached_property
 
 from qlop.model.guest.trouble import SUDDEN_STOPS
@@ -11,6 +11,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.outage import Cause
 from qlop.model.status.problem import DOWN, Problem, Proof
+from qlop.model.status.recovery_time import recovered_at
 from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.notify.outbox import Notice, Told
@@ -88,6 +89,18 @@ class Outages:
         if troubled is not None and troubled.trouble in SUDDEN_STOPS:
             return self.status.at - troubled.since
         return problem.outage.failed_for
+
+    def end_of(self, notice: Notice) -> datetime:
+        """Return when a problem has ended, in the first cycle that shows its end."""
+        guest = self.guest_of(notice.problem)
+        if guest is None or self._inputs is None:
+            return self.status.at
+        return min(recovered_at(guest, self._inputs, notice.since), self.status.at)
+
+    def is_left_off(self, notice: Notice) -> bool:
+        """Return whether a person has stopped the guest of an outage, for example by a rollback."""
+        guest = self.guest_of(notice.problem)
+        return bool(guest and guest.declared and guest.declared.is_left_off)
 
     def is_repeated_crash(self, problem: Problem) -> bool:
         """Return whether an outage is only one more stop of a guest that is known to crash."""

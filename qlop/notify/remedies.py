@@ -1,6 +1,7 @@
 """Describe the remedy of an outage by values, so that a new time or count in its text is no change."""
 
 from collections.abc import Collection
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.guest.health import CheckState, Condition
@@ -12,6 +13,7 @@ from qlop.model.status.problem import Problem
 from qlop.model.status.status import Status
 from qlop.model.status.waits import need_in
 from qlop.model.verdict import Act, Held, Hold, held_in
+from qlop.notify.outbox import Notice
 
 _CHECK = "check "
 _FORGOTTEN_AFTER = timedelta(minutes=5)
@@ -37,6 +39,14 @@ def values_of(outage: Problem, guest: GuestRecord | None) -> frozenset[str]:
 def names_check(values: Collection[str]) -> bool:
     """Return whether one of some values is a failing check."""
     return any(value.startswith(_CHECK) for value in values)
+
+
+def without_checks(sent: Notice) -> Notice:
+    """Return a sent outage as if it had named no failing check."""
+    if sent.remedies is None:
+        return sent
+    kept = (value for value in sent.remedies if not value.startswith(_CHECK))
+    return replace(sent, remedies=tuple(kept))
 
 
 def still_told(

@@ -279,7 +279,10 @@ class Tracker:
         for key in [key for key in known if key not in self._present]:
             told = known[key].problem
             has_lost_checks = not evidence.is_unchecked(key) and outages.is_unchecked(known[key])
-            if evidence.is_void(key, told.subject, told.proof) or has_lost_checks:
+            if key in outbox.reported and outages.is_left_off(known[key]):
+                # The stop has repaired nothing. If a check fails after the start, that is news.
+                outbox.reported[key] = remedies.without_checks(known[key])
+            elif evidence.is_void(key, told.subject, told.proof) or has_lost_checks:
                 self._forget(key, outbox)
             elif outages.may_still_hang(known[key]):
                 continue
@@ -289,7 +292,7 @@ class Tracker:
             elif key.startswith(QUESTIONS) and _is_interrupted(status, told.subject):
                 self._begun.pop(key, None)  # After a long restore, its person gets new time.
         self._ended = {
-            key: self._ended.get(key, (status.at, now_s))
+            key: self._ended.get(key) or (outages.end_of(known[key]), now_s)
             for key in ended
             if key in outbox.reported
         }

@@ -27,6 +27,7 @@ CALM: Final = timedelta(hours=12)
 """A series ends when its guest has not crashed for so long after its last recovery."""
 _NEWS_FOR: Final = timedelta(days=1)
 """A daemon that stops right after a recovery still sends the crash after its next start."""
+_SHORTEST: Final = timedelta(seconds=1)
 WORDS: Final = {
     Trouble.CRASHED: "crashed",
     Trouble.ASLEEP: "went to sleep",
@@ -108,8 +109,8 @@ def _repeated(guest: GuestRecord, series: Sequence[Crash]) -> Problem:
 
 
 def _news(guest: GuestRecord, crash: Crash, ended_at: datetime) -> Problem:
-    precision = "about" if crash.is_exact else "at most"
-    sentences = [f"It was down for {precision} {age_text(ended_at - crash.at)}."]
+    precision, began_at = ("about", crash.likely_at) if crash.is_exact else ("at most", crash.at)
+    sentences = [f"It was down for {precision} {age_text(max(ended_at - began_at, _SHORTEST))}."]
     if crash.started_by:
         sentences.append(f"{crash.started_by} started it again.")
     if crash.trouble is Trouble.CRASHED:

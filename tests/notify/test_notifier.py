@@ -109,6 +109,15 @@ def test_all_times_of_a_message_are_in_the_zone_of_the_site() -> None:
     assert f"{sent.title} {sent.body}".count("deleted it at 2026-11-24 04:31 WIB") == 3
 
 
+def test_outage_leads_the_subject_before_a_risk_of_the_same_topic() -> None:
+    risks = Told(key="first-risks", topic=Topic.OUTAGES, title="qlop has found 1 risk.")
+    outage = Told(key="down/db", topic=Topic.OUTAGES, title="Guest db is unhealthy.")
+
+    sent = compose([outbox.Notice(problem=one, since=NOW) for one in (risks, outage)], Sender())
+
+    assert sent.title == "[qlop] Guest db is unhealthy. (and 1 more problem)"
+
+
 async def test_problem_and_recovery_are_sent_once_across_restarts(people: People) -> None:
     for status in (BAD, BAD, GOOD, GOOD, BAD):
         await people.run((status, 5))

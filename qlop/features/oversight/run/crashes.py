@@ -19,6 +19,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.outage import Cause
+from qlop.model.status.recovery_time import recovered_at
 from qlop.ports import PveApi
 from qlop.rules.stops import excuses, power_tasks
 from qlop.rules.stops.trouble import HALTS, REPORT_AGE, trouble_of
@@ -95,6 +96,7 @@ class CrashLog:
             node=guest.node,
             at=ran_at,
             trouble=trouble,
+            noticed_at=noticed_at,
             is_exact=noticed_at - ran_at <= EXACT_WITHIN,
             is_news=trouble in SUDDEN_STOPS
             or (not is_quiet and _notes_in_a_day(own, ran_at) < NOTES_MAX),
@@ -134,8 +136,9 @@ class CrashLog:
             task.verb in _DISTURBING and earliest <= task.started_at <= latest for task in own
         )
 
-    def end_mended(self, records: GuestRecords, now: datetime) -> None:
+    def end_mended(self, records: GuestRecords, inputs: PlanInput) -> None:
         """End the crashes of the guests that work again. Forget old ones, and those left off."""
+        now = inputs.now
         recent = {
             crash.vmid
             for crash in self.memory.crashes
@@ -151,7 +154,7 @@ class CrashLog:
             if guest is None or _is_given_up(crash, guest):
                 continue
             if guest.state is State.WORKS:
-                kept.append(replace(crash, ended_at=now))
+                kept.append(replace(crash, ended_at=recovered_at(guest, inputs, crash.at)))
             else:
                 kept.append(crash)
         self.memory.crashes = kept
