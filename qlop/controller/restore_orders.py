@@ -11,11 +11,13 @@ from qlop.controller.prediction.preview import problem_of
 from qlop.model.desired.source_name import may_return_to
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.purpose import Purpose, service_of_copy
-from qlop.model.ids import GuestName
+from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.command_error import CommandError
+from qlop.model.observed.job_coverage import jobs_in
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.state import Observed, ObservedBackup
 from qlop.model.orders.orders import Head, MakeCopy, Restore, UndoRestore
+from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.view import OfferedRestore
@@ -225,11 +227,26 @@ def _warnings(seen: CycleResult, want: DesiredGuest, found: Candidate) -> Iterat
     if gone is not None and isinstance(content, Known):
         remains = replicas.find(PlanBuilder(seen.inputs), want, gone.guest, content.value)
         yield from filter(None, [remains.text])
+    if gone is not None and (warning := _without_job(seen.inputs, want, gone.guest.vmid)):
+        yield warning
     if found.failed_test:
         yield (
             f"This backup failed its restore test {found.failed_test}."
             f" To choose another one: `qlop backups {want.name}`, and --at."
         )
+
+
+def _without_job(inputs: PlanInput, want: DesiredGuest, vmid: VmId) -> str:
+    """Return a warning if nothing will back up a missing guest after its restore, else empty."""
+    jobs = jobs_in(inputs.observed)
+    if inputs.desired.services[want.service].backup or not isinstance(jobs, Known):
+        return ""
+    if any(job.is_enabled for job in jobs.value.selecting(vmid, want.pool)):
+        return ""
+    return (
+        f"Guest {vmid} is in no active backup job. A deletion with Purge removes a guest from its"
+        f" jobs. After the restore, add {want.name} to a job in PVE, under Datacenter > Backup."
+    )
 
 
 def replace_by_backup(
