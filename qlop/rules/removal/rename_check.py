@@ -5,42 +5,24 @@ with all data, and get an empty one. So the new guest is not created, and the ol
 shut down, until a person has decided.
 """
 
-from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from qlop.model.action.action import ShutdownGuest
 from qlop.model.action.action_id import approval_key
-from qlop.model.addresses import guest_addresses
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
-from qlop.model.guest.option import is_met
 from qlop.model.ids import GuestName
 from qlop.model.messages.text import after_colon
-from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import approval_id
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.reading import Known
+from qlop.model.plan.probable_renames import ProbableRename, by_address, probable
 from qlop.model.verdict import Act, Held, Hold
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.config import drives
 from qlop.rules.ownership.marks import mark_of
 from qlop.rules.removal import waiting_for_deletion
-
-_NAMING = frozenset({"name", "hostname", "description", "tags"})
-"""Options that also differ between two guests with the same configuration."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class _Rename:
-    """A removed guest that a new guest looks like. ``why`` is what both have in common."""
-
-    name: GuestName
-    guest: ObservedGuest
-    want: DesiredGuest
-    why: str
 
 
 def creation_holds(
@@ -58,11 +40,11 @@ def creation_holds(
     }
     if not orphans or not missing:
         return {}
-    found = _by_configuration(orphans, missing) | _by_address(orphans, missing)
+    found = probable(orphans, missing)
     return {rename.want.name: _creation_hold(builder, rename) for rename in found.values()}
 
 
-def _creation_hold(builder: PlanBuilder, rename: _Rename) -> Held:
+def _creation_hold(builder: PlanBuilder, rename: ProbableRename) -> Held:
     guest, want = rename.guest, rename.want
     return Held(
         reason=Hold.POSSIBLE_DUPLICATE,
@@ -75,7 +57,7 @@ def _creation_hold(builder: PlanBuilder, rename: _Rename) -> Held:
     )
 
 
-def _command(builder: PlanBuilder, rename: _Rename) -> str:
+def _command(builder: PlanBuilder, rename: ProbableRename) -> str:
     old = builder.renames.current(mark_of(rename.guest)).service
     return f"qlop rename {old} {rename.want.service}"
 
@@ -95,8 +77,8 @@ def hold_renamed(builder: PlanBuilder) -> None:
     new_guests = [
         want for want in builder.inputs.desired.guests.values() if _is_new(builder, want)
     ]
-    same_address = _by_address(removed, new_guests)
-    for name, rename in sorted((_by_configuration(removed, new_guests) | same_address).items()):
+    same_address = by_address(removed, new_guests)
+    for name, rename in sorted(probable(removed, new_guests).items()):
         shutdowns = (
             planned
             for planned in builder.actions.get(name, ())
@@ -117,72 +99,7 @@ def _is_new(builder: PlanBuilder, want: DesiredGuest) -> bool:
     return is_idle and (reserved is None or not reserved.ran)
 
 
-def _by_address(
-    orphans: Mapping[GuestName, ObservedGuest], new_guests: Sequence[DesiredGuest]
-) -> dict[GuestName, _Rename]:
-    """Return the removed guests whose VMID, address or MAC address a new guest has."""
-    found: dict[GuestName, _Rename] = {}
-    for name, guest in orphans.items():
-        claims = {*guest_addresses.observed_addresses(guest)}
-        for want in new_guests:
-            if want.kind is not guest.kind:
-                continue
-            shared = sorted(claims & {*guest_addresses.desired_addresses(want)})
-            if want.vmid == guest.vmid:
-                why = f"has the same VMID, {guest.vmid}"
-            elif shared and name not in found:
-                why = f"has the same address, {shared[0][0]}"
-            else:
-                continue
-            found[name] = _Rename(name=name, guest=guest, want=want, why=why)
-    return found
-
-
-def _by_configuration(
-    orphans: Mapping[GuestName, ObservedGuest], new_guests: Sequence[DesiredGuest]
-) -> dict[GuestName, _Rename]:
-    """Return the removed guests whose configuration is that of a new guest without fixed address.
-
-    If several services have the same configuration, the result is ambiguous and none is returned.
-    """
-    pairs = [
-        _Rename(name=name, guest=guest, want=want, why="has the same configuration")
-        for name, guest in orphans.items()
-        for want in new_guests
-        if mark_of(guest).index == want.index
-        and not any(guest_addresses.desired_addresses(want))
-        and _has_same_configuration(want, guest)
-    ]
-    services = {(mark_of(rename.guest).service, rename.want.service) for rename in pairs}
-    old_services = Counter(old for old, _ in services)
-    new_services = Counter(new for _, new in services)
-    return {
-        rename.name: rename
-        for rename in pairs
-        if old_services[mark_of(rename.guest).service] == new_services[rename.want.service] == 1
-    }
-
-
-def _has_same_configuration(want: DesiredGuest, guest: ObservedGuest) -> bool:
-    """Return whether a guest has the options, disks and networks in a manifest."""
-    if want.kind is not guest.kind or not isinstance(guest.config, Known) or not want.disks:
-        return False
-    have = guest.config.value
-    bridges = {nic.slot: nic.properties.get("bridge") for nic in want.nics}
-    return (
-        all(
-            is_met(want.kind, key, want.options[key], have.options.get(key))
-            for key in want.options.keys() - _NAMING
-        )
-        and all(
-            disk.slot in have.disks and disk.size_bytes in {None, have.disks[disk.slot].size_bytes}
-            for disk in drives.with_cloud_init_slot(want, have).disks
-        )
-        and bridges == {slot: nic.properties.get("bridge") for slot, nic in have.nics.items()}
-    )
-
-
-def _mention(builder: PlanBuilder, rename: _Rename) -> None:
+def _mention(builder: PlanBuilder, rename: ProbableRename) -> None:
     """Add the question to the hold of a removed guest."""
     verdict = builder.verdicts[rename.name].verdict
     held = verdict.held if isinstance(verdict, Act) else verdict
@@ -196,7 +113,9 @@ def _mention(builder: PlanBuilder, rename: _Rename) -> None:
         builder.reword_hold(rename.name, replace(held, message=message, remedy=remedy))
 
 
-def _ask_before_shutdown(builder: PlanBuilder, rename: _Rename, shutdown: PlannedAction) -> None:
+def _ask_before_shutdown(
+    builder: PlanBuilder, rename: ProbableRename, shutdown: PlannedAction
+) -> None:
     """Hold the shutdown of a removed guest until a person approves it.
 
     Until then, no guest with its VMID is created, and no guest with its address is started.
@@ -213,11 +132,11 @@ def _ask_before_shutdown(builder: PlanBuilder, rename: _Rename, shutdown: Planne
         builder.hold_from(rename.name, shutdown.id, held)
 
 
-def _question(rename: _Rename) -> str:
+def _question(rename: ProbableRename) -> str:
     return f"Was it renamed? {rename.want.name} ({rename.want.origin.file}) {rename.why}."
 
 
-def _remedy(builder: PlanBuilder, rename: _Rename) -> str:
+def _remedy(builder: PlanBuilder, rename: ProbableRename) -> str:
     """Return how to keep a guest: with its old name or, if possible, with the new one."""
     kept = f"To keep it, write the name {rename.name} in the manifests again."
     if rename.want.replica in builder.ownership.owned:
