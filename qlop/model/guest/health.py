@@ -254,6 +254,8 @@ class CheckState:
     """It only reports, and each attempt of this process has failed."""
     failing_since: datetime | None = None
     """Its first failure, if it only reports, and each attempt has failed for ``LASTING``."""
+    first_failed_at: datetime | None = None
+    """The first of the failed attempts that have made it unhealthy."""
     certificate: Certificate | None = None
     """The last certificate that the server has shown."""
     is_of_web_server: bool | None = None
@@ -304,6 +306,12 @@ class Health:
     def failed(self) -> list[CheckState]:
         """Return the checks that have failed."""
         return [state for state in self.checks if state.condition is Condition.UNHEALTHY]
+
+    @property
+    def first_failed_at(self) -> datetime:
+        """Return when a failure began. ``since`` is later, by the attempts that confirm it."""
+        attempts = (state.first_failed_at for state in self.checks if state.first_failed_at)
+        return min([self.since, *attempts])
 
     @property
     def failed_for(self) -> timedelta:

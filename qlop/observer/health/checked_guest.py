@@ -283,6 +283,7 @@ class CheckedGuest:
             return replace(self._running(check), only_reports=number >= self.deciding)
         answer = self.answers.get(number)
         is_failing = number >= self.deciding and progress.bad > 0
+        has_failed = progress.condition is Condition.UNHEALTHY and progress.bad > 0
         return replace(
             check_state.state_of(
                 check, progress if self.is_rechecked else check_state.doubted(progress)
@@ -295,6 +296,7 @@ class CheckedGuest:
             has_missed=progress.bad > 0,
             never_passed=is_failing and number not in self.ever_passed,
             failing_since=self.failing_since[number] if number in self.lasting else None,
+            first_failed_at=self.failing_since.get(number) if has_failed else None,
             certificate=self.certificates.get(number),
             is_of_web_server=self.of_web_server.get(number),
         )

@@ -39,6 +39,7 @@ from qlop.observer.health.address_book import AddressBook
 from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.observer.health.guests_to_check import checked_guests, is_managed, listed_guests
 from qlop.observer.health.programs import Programs
+from qlop.observer.health.renamed_guests import awaiting_rename
 from qlop.observer.health.starts import Starts
 from qlop.ports import Clock, GuestLogins, Prober, PveApi
 from qlop.pve.reads.guest_prober import GuestProber
@@ -149,7 +150,8 @@ class HealthMonitor:
         starts = Starts(observed, self._history, self._cluster_ahead())
         self._note_start_tasks(starts)
         if before is None or before[0] is not desired or before[1] is not observed.guests:
-            self._listed = self._unmanaged(desired, observed)
+            renamed = awaiting_rename(desired, observed)
+            self._listed = {**renamed, **self._unmanaged(desired, observed)}
             listed = listed_guests(self._listed, observed)
             wanted = listed | checked_guests(desired, observed, renames)
             self._remove_others(wanted, starts, is_same_wish=bool(before and before[0] is desired))

@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from qlop.features.oversight.run.memory import Memory
 from qlop.features.oversight.run.stop_reads import TIMEOUT_S, run_state
 from qlop.model.guest import agent_limits
+from qlop.model.guest.agent_limits import HUNG_AFTER
 from qlop.model.guest.health import RUNNING, Health
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import VmId
@@ -24,7 +25,6 @@ from qlop.rules.stops import excuses
 EVERY = timedelta(minutes=1)
 NEVER_ANSWERED_EVERY = timedelta(hours=1)
 """The longest pause for an agent that may not be installed. Each question blocks a worker of PVE."""
-HUNG_AFTER = timedelta(minutes=5)
 BOOTING_EVERY = timedelta(seconds=15)
 """The end of a crash, and of a restore, waits for the first answer."""
 IDLE_MIN = timedelta(minutes=2)
