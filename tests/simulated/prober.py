@@ -68,6 +68,8 @@ class SimProber(Prober):
             )
         if isinstance(check, TcpCheck):
             return GOOD
+        if isinstance(check, HttpCheck):
+            accepted = accepted.at(check.path)
         if accepted.protocol is None and isinstance(check, HttpCheck):
             if accepted.served.status is None:
                 await asyncio.get_running_loop().create_future()

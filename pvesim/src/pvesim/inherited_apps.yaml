@@ -29,8 +29,10 @@ pacs:
 billing:
   ssh: false
   services: {termservice: [3389/rdp], lanmanserver: [445/smb]}
+
+# Its web server shows a static start page. The application is at /apotek, and can die on its own.
 pharmacy:
-  services: {apache2: [80/http]}
+  services: {apotek: [9901/http], apache2: [80/http/apotek]}
 mail:
   services: {postfix: [25/smtp, 587/smtp], dovecot: [143/imap, 993/tls]}
 pbx:

@@ -1,14 +1,15 @@
 """Decide what becomes of a connection to a guest from a machine outside the cluster."""
 
 import errno
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
 from pvesim.core.engine import World
-from pvesim.core.software import Protocol, Unit
+from pvesim.core.software import Protocol
 from pvesim.core.state import Guest, Kind
 from pvesim.firewall import incoming
-from pvesim.guests import applications, drives, units
+from pvesim.guests import applications, drives, start_pages, units
 from pvesim.guests.applications import Served
+from pvesim.guests.units import page_of
 
 UNTAGGED = "untagged"
 """The name of the VLAN of cards without a tag."""
@@ -31,6 +32,15 @@ class Accepted:
     """When the self-signed certificate of the service begins and ends."""
     is_blocked: bool = False
     """MariaDB greets this client with an error."""
+    pages: dict[str, start_pages.Page] = field(default_factory=dict, compare=False)
+    headers: str = ""
+    """The header lines of a static file."""
+
+    def at(self, path: str) -> "Accepted":
+        """Return the connection as an HTTP request for ``path`` sees it."""
+        if (page := start_pages.at(self.pages, path)) is None:
+            return self
+        return replace(self, served=page.served, page=page.text, headers=page.headers)
 
 
 def connect(
@@ -65,6 +75,7 @@ def connect(
         served=served,
         protocol=protocol,
         page=page_of(unit),
+        pages=start_pages.pages(world, guest, port),
         certificate=unit.certificate
         or (world.started_at - _YEAR_S, world.started_at + 9 * _YEAR_S),
         is_blocked=protocol is Protocol.MYSQL and run.connect_errors[source] > MAX_CONNECT_ERRORS,
@@ -76,10 +87,3 @@ def vlan_of(guest: Guest, address: str) -> str:
     cards = {ip: f"net{name[3:]}" for name, ip, _ in applications.addresses(guest)}
     card = guest.config.get(cards.get(address, "net0"), "")
     return drives.parse(card, "model").get("tag", UNTAGGED)
-
-
-def page_of(unit: Unit) -> str:
-    """Return the text of each web page of a service."""
-    if unit.page or not unit.protocols:
-        return unit.page
-    return f"<title>{unit.name.removesuffix('.service')}</title>"

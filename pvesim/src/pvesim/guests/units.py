@@ -1,6 +1,7 @@
 """Simulate the systemd services of a guest. They run, hang, fail and can be restarted."""
 
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 
 from pvesim.core.engine import World
 from pvesim.core.software import App, Protocol, Unit, UnitState
@@ -17,23 +18,41 @@ _SYSTEM = (
 """Services of every operating system, in addition to the guest's own services."""
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WebServer(Unit):
+    """A service that answers with a static file, except below the path ``passes_on``.
+
+    There the first service of the guest answers.
+    """
+
+    passes_on: str
+
+
+def page_of(unit: Unit) -> str:
+    """Return the text of each web page of a service."""
+    if unit.page or not unit.protocols:
+        return unit.page
+    return f"<title>{unit.name.removesuffix('.service')}</title>"
+
+
 def full_name(name: str) -> str:
     """Return the full name of a unit: ``nginx`` is ``nginx.service``."""
     return name if "." in name else f"{name}.service"
 
 
 def described(name: str, ports: Iterable[int | str]) -> Unit:
-    """Return a service with ports such as ``80`` or ``5432/postgres``.
+    """Return a service with ports such as ``80``, ``5432/postgres`` or ``80/http/his``.
 
     Raises:
         ValueError: a port or a protocol is invalid.
     """
     parts = [str(port).partition("/") for port in ports]
-    return Unit(
-        name=full_name(name),
-        ports=tuple(int(number) for number, _, _ in parts),
-        protocols=tuple((int(number), Protocol(word)) for number, slash, word in parts if slash),
-    )
+    numbers = tuple(int(number) for number, _, _ in parts)
+    spoken = [(int(number), *rest.partition("/")) for number, slash, rest in parts if slash]
+    protocols = tuple((number, Protocol(word)) for number, word, _, _ in spoken)
+    if path := next((f"/{path}" for _, _, _, path in spoken if path), ""):
+        return WebServer(name=full_name(name), ports=numbers, protocols=protocols, passes_on=path)
+    return Unit(name=full_name(name), ports=numbers, protocols=protocols)
 
 
 def has_protocols(world: World, guest: Guest) -> bool:

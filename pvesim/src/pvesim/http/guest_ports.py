@@ -9,6 +9,7 @@ import contextlib
 
 from pvesim.cluster import Cluster
 from pvesim.core.state import Guest
+from pvesim.guests import start_pages
 from pvesim.guests.applications import serves
 
 _REQUEST_BYTES = 64 * 1024
@@ -73,15 +74,16 @@ class GuestPorts:
         self, guest: Guest, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         async with asyncio.timeout(_REQUEST_S):
-            await reader.readuntil(b"\r\n\r\n")
-        served = serves(self._cluster.world, guest, port)
-        if served is None:
+            path = start_pages.path_of(await reader.readuntil(b"\r\n\r\n"))
+        page = start_pages.at(start_pages.pages(self._cluster.world, guest, port), path)
+        if page is None:
             return
+        served = page.served
         if served.status is None:
             await reader.read()  # Until the client disconnects.
             return
         await asyncio.sleep(served.delay_s / self._speed)
         reason = "OK" if served.status == 200 else "Internal Server Error"
         head = f"HTTP/1.1 {served.status} {reason}\r\nContent-Length: 0\r\nConnection: close\r\n"
-        writer.write(f"{head}\r\n".encode())
+        writer.write(f"{head}{page.headers}\r\n".encode())
         await writer.drain()

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from pvesim.core.software import Protocol
 from pvesim.guests.connections import Accepted
+from pvesim.guests.start_pages import path_of
 from pvesim.http import tls
 
 Dialogue = Callable[[socket.socket, Accepted], None]
@@ -52,8 +53,13 @@ def _http(client: socket.socket, accepted: Accepted) -> None:
         if accepted.protocol is not None and b" HTTP/1." not in request:
             client.sendall(b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n")
             return
-        page = accepted.page.encode() if accepted.served.status == 200 else b""
-        head = f"HTTP/1.1 {accepted.served.status} \r\nContent-Length: {len(page)}\r\n\r\n"
+        asked = accepted.at(path_of(request))
+        status = asked.served.status
+        if status is None or asked.served.delay_s:
+            _listen(client)
+            return
+        page = asked.page.encode() if status == 200 else b""
+        head = f"HTTP/1.1 {status} \r\n{asked.headers}Content-Length: {len(page)}\r\n\r\n"
         client.sendall(head.encode() + page)
 
 

@@ -3,10 +3,8 @@
 import re
 from itertools import pairwise
 
-from pvesim.core.engine import World
-from pvesim.core.state import Guest
 from pvesim.firewall import incoming
-from pvesim.guests import applications, connections, units
+from pvesim.guests import applications, start_pages
 from pvesim.shell.session import Session, Streams
 
 _REFUSED, _ERROR_STATUS, _TOO_LATE = 7, 22, 28
@@ -19,13 +17,14 @@ _OUTPUT = re.compile(r"--output|-[a-zA-Z]*o")
 def curl(session: Session, words: list[str], streams: Streams) -> int:
     """Send a request, and return the exit status. All names mean the guest itself."""
     values = dict(pairwise(words))
-    host, port = _destination(words, values.get("--connect-to", ""))
+    host, port, path = _destination(words, values.get("--connect-to", ""))
     limit = float(values.get("--max-time") or values.get("-m") or "inf")
     world, guest = session.world, session.guest
     target = (
         applications.reached_from(world, guest, host) if _OTHER_ADDRESS.fullmatch(host) else guest
     )
-    served = applications.serves(world, target, port) if target is not None else None
+    page = start_pages.at(start_pages.pages(world, target, port), path) if target else None
+    served = page.served if page is not None else None
     own = next((ip for _, ip, _ in applications.addresses(guest) if ip), "")
     if (
         own
@@ -53,8 +52,8 @@ def curl(session: Session, words: list[str], streams: Streams) -> int:
         if status >= 400 and ("f" in flags or "--fail" in words):
             exit_status = _ERROR_STATUS
             streams.complain(f"curl: (22) The requested URL returned error: {status}")
-        elif status == 200 and _prints_page(words):
-            streams.write(_page(world, target, port))
+        elif status == 200 and page is not None and _prints_page(words):
+            streams.write(page.text.encode().decode("latin-1"))
     _write_out(words, streams, status, has_connected=served is not None and served.connects)
     return exit_status
 
@@ -62,12 +61,6 @@ def curl(session: Session, words: list[str], streams: Streams) -> int:
 def _prints_page(words: list[str]) -> bool:
     outputs = [value for option, value in pairwise(words) if _OUTPUT.fullmatch(option)]
     return outputs in ([], ["-"])
-
-
-def _page(world: World, guest: Guest, port: int) -> str:
-    unit = units.listening(world, guest, port)
-    assert unit is not None, "it has answered"
-    return connections.page_of(unit).encode().decode("latin-1")
 
 
 def _write_out(
@@ -82,8 +75,8 @@ def _write_out(
     streams.err.extend(errors.encode("latin-1"))
 
 
-def _destination(words: list[str], connect_to: str) -> tuple[str, int]:
+def _destination(words: list[str], connect_to: str) -> tuple[str, int, str]:
     url = next(word for word in words if "://" in word or word.startswith(("localhost", "127.")))
     scheme, _, rest = url.rpartition("://")
     host, _, port = (connect_to.split(":", 2)[-1] or rest.partition("/")[0]).partition(":")
-    return host, int(port or (443 if scheme == "https" else 80))
+    return host, int(port or (443 if scheme == "https" else 80)), "/" + rest.partition("/")[2]
