@@ -16,9 +16,10 @@ guest VMID slow-start SECONDS [UNIT]             after each boot, a service list
 guest VMID certificate DAYS [LIFE [UNIT]]        a certificate ends in DAYS, after a life of LIFE days
 guest VMID page TEXT [UNIT]                      the text of each web page of a service
 guest VMID reports INTERFACE ADDRESS/PREFIX      the guest reports an address at which nobody reaches it
+guest VMID floating ADDRESS/PREFIX               a floating address moves to the first card of this guest
 vlan TAG | untagged drop | pass                  packets from outside the cluster to a VLAN are dropped
 """
-VERBS = frozenset({"reboot", "slow-start", "certificate", "page", "reports"})
+VERBS = frozenset({"reboot", "slow-start", "certificate", "page", "reports", "floating"})
 
 _DAY_S = 86_400.0
 _LIFE_DAYS = 365.0
@@ -31,6 +32,8 @@ def command(world: World, guest: Guest, verb: str, words: list[str]) -> str:
     if verb == "reports":
         guest.reports[words[0]] = str(ip_interface(words[1]))
         return f"guest {guest.vmid} reports {words[1]} on {words[0]}"
+    if verb == "floating":
+        return _move_floating_address(world, guest, words[0])
     if verb == "certificate":
         return _certificate(world, guest, words)
     unit = software_commands.named_unit(world, guest, words[1:])
@@ -53,6 +56,17 @@ def _seconds(word: str) -> float:
     if not 0 <= (seconds := float(word)) < float("inf"):
         raise ValueError("write the seconds")
     return seconds
+
+
+def _move_floating_address(world: World, guest: Guest, word: str) -> str:
+    """Take an address from the guest that has it, and give it to this guest."""
+    address = ip_interface(word)
+    for other in world.guests.values():
+        if other.floating == str(address.ip):
+            other.floating = ""
+            other.reports.pop("eth0", None)
+    guest.floating, guest.reports["eth0"] = str(address.ip), str(address)
+    return f"guest {guest.vmid} has the floating address {address}"
 
 
 def _reboot(world: World, guest: Guest, boot_s: float) -> str:

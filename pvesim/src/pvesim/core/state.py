@@ -261,6 +261,8 @@ class Guest:
     ports: tuple[int, ...] = ()
     reports: dict[str, str] = field(default_factory=dict)
     """Addresses that it reports besides its real ones, by interface."""
+    floating: str = ""
+    """The address of ``reports`` at which the guest answers too, as with keepalived."""
     last_run: tuple[float, float] | None = None
     """When its last process began and ended."""
 

@@ -94,7 +94,8 @@ def guest_at(world: World, address: str) -> Guest | None:
     """Return the running guest that can be reached at ``address``."""
     for guest in list(world.guests.values()):  # Other threads call this too.
         if guest.is_running and any(
-            address == ip and _is_connected(world, guest, f"net{name[3:]}")
+            address in (ip, guest.floating if name == "eth0" else ip)
+            and _is_connected(world, guest, f"net{name[3:]}")
             for name, ip, _ in addresses(guest)
         ):
             return guest

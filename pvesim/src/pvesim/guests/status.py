@@ -339,10 +339,9 @@ def interfaces(call: Call) -> Json:
         address = net.get("ip", "")
         if address == "dhcp" or (guest.address and key == "net0"):
             address = leased[f"eth{key[3:]}"]
-        row = _interface(
-            net["name"], net["hwaddr"].lower(), address, guest.reports.get(net["name"], "")
-        )
-        rows.append(row)
+        extra = guest.reports.get(net["name"], "")
+        ordered = (extra, address) if guest.floating else (address, extra)
+        rows.append(_interface(net["name"], net["hwaddr"].lower(), *ordered))
     rows += [_interface(*other) for other in applications.other_interfaces(guest)]
     return rows
 
