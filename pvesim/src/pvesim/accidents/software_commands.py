@@ -24,6 +24,7 @@ guest VMID crash-app [UNIT | http PORT]          a service fails and stops liste
 guest VMID recover                               everything in the guest works again
 guest VMID unit NAME [PORT[/PROTOCOL]…]          install a systemd service with these ports
 guest VMID updates PACKAGE…                      apt-get finds newer versions of these packages
+guest VMID bad-update down | wrong | hung [UNIT] the next upgrade by apt-get breaks a service
 guest VMID agent hang | answer                   the guest agent stops answering, or answers again
 guest VMID agent block | allow                   the agent refuses programs and files, as in RHEL
 guest VMID acpi deaf | listen                    the guest ignores shutdown requests, or not
@@ -56,6 +57,7 @@ VERBS = frozenset(
         "address",
         "load",
         "updates",
+        "bad-update",
     )
 )
 
@@ -84,6 +86,8 @@ def command(world: World, guest: Guest, verb: str, words: list[str]) -> str:
         case "updates":
             files.write(world, guest, packages.UPDATES, " ".join(words).encode())
             return f"guest {guest.vmid} can update {', '.join(words)}"
+        case "bad-update":
+            return _offer_bad_update(world, guest, App(words[0]), words[1:])
         case "agent" if words[0] in {"block", "allow"}:
             if world.real_system(guest):
                 raise ScriptError(f"the agent of the real guest {guest.vmid} has no settings")
@@ -126,6 +130,14 @@ def install(world: World, guest: Guest, *installed: Unit) -> None:
             units.install(world, guest, unit)
     except LookupError as error:
         raise ScriptError(str(error)) from error
+
+
+def _offer_bad_update(world: World, guest: Guest, app: App, words: list[str]) -> str:
+    unit = named_unit(world, guest, words)
+    if not power.installed(world, guest).files.get(packages.UPDATES):
+        files.write(world, guest, packages.UPDATES, b"openssl")
+    files.write(world, guest, packages.DAMAGE, f"{unit.name} {app.value}".encode())
+    return f"guest {guest.vmid}: after its next upgrade, {unit.name} is {app.value}"
 
 
 def _set_app(world: World, guest: Guest, words: list[str]) -> str:

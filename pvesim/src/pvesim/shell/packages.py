@@ -3,12 +3,15 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
-from pvesim.core.software import Os, Software, Unit
+from pvesim.core.software import App, Os, Software, Unit
 from pvesim.guests import files, power, units
 from pvesim.shell.session import Session, Streams
 
 UPDATES = "/var/cache/updates"
 """The file in a guest with the packages that have newer versions."""
+
+DAMAGE = "/var/cache/updates-damage"
+"""The file in a guest with the service that these versions break, and how it answers then."""
 
 AGENT = "qemu-guest-agent"
 """Its service starts with the next boot, not with the installation."""
@@ -61,6 +64,7 @@ def apt_get(session: Session, words: list[str], streams: Streams) -> int:
         streams.write("".join(f"{verb} {name}\n" for name in updates.decode().split()))
         if "--simulate" not in words:
             files.remove(session.world, session.guest, UPDATES)
+            _break_service(session)
     rest = words[words.index("install") + 1 :] if "install" in words else []
     names = [word for word in rest if not word.startswith("-")]
     offered = _CONTENTS if session.world.has_package_mirror else {}
@@ -84,6 +88,16 @@ def dpkg_query(session: Session, words: list[str], streams: Streams) -> int:
         return 1
     streams.write("installed")
     return 0
+
+
+def _break_service(session: Session) -> None:
+    """Do the damage of a bad update. It is on the disk, so only a rollback or a repair ends it."""
+    world, guest = session.world, session.guest
+    if damage := power.installed(world, guest).files.get(DAMAGE):
+        name, app = damage.decode().split()
+        files.remove(world, guest, DAMAGE)
+        if unit := units.find(world, guest, name):
+            units.install(world, guest, replace(unit, app=App(app)))
 
 
 def _has(session: Session, name: str) -> bool:
