@@ -11,7 +11,7 @@ from pvesim.core.ha_state import Service
 from pvesim.core.pbs_state import BackupServer
 from pvesim.core.software import Os, Software
 from pvesim.core.state import Guest, Kind, Node, Pool, Replication, Storage, Volume
-from pvesim.guests import drives, from_file, power, setup, status, units
+from pvesim.guests import drives, from_file, power, setup, stacked, status, units
 from pvesim.ha import crm as ha_crm
 from pvesim.ha import requests as ha_requests
 from pvesim.lxc import options as lxc_options
@@ -271,6 +271,10 @@ def _software(spec: GuestSpec) -> Software:
         software = replace(software, release=_WINDOWS, missing=_NOT_IN_WINDOWS)
     if spec.address:
         software = replace(software, addresses={"eth0": spec.address})
+    try:
+        software = replace(software, stacks=stacked.checked(spec.stacks))
+    except ValueError as error:
+        raise SpecError(f"guest {spec.vmid}: stacks: {error}") from None
     if spec.updates:
         software = replace(software, files={packages.UPDATES: " ".join(spec.updates).encode()})
     if not spec.services:

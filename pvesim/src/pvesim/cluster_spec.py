@@ -182,6 +182,9 @@ class GuestSpec:
     address: str = ""
     """The address that a person has set inside a VM, such as ``10.10.20.11/24``. PVE does not
     know it."""
+    stacks: Mapping[str, str] = field(default_factory=dict)
+    """The bridge, bond or VLAN interface in a VM that holds the address of a card:
+    ``{eth0: br0}``."""
     snapshots: Mapping[str, float] = field(default_factory=dict)
     """The age of each snapshot in days, the oldest first."""
     updates: Sequence[str] = ()

@@ -184,6 +184,8 @@ class Software:
     """The type of the file system on a data disk. Empty: it has none."""
     addresses: Mapping[str, str] | None = None
     """The fixed address of each interface, if a CD has configured the network."""
+    stacks: Mapping[str, str] = field(default_factory=dict)
+    """The bridge, bond or VLAN interface that holds the address of a card, by card."""
     setup: Setup = Setup()
 
     @property

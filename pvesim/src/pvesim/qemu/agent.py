@@ -11,7 +11,7 @@ from ipaddress import IPv6Address
 from pvesim.core.call import Call, Handler, Handlers
 from pvesim.core.software import Software
 from pvesim.core.state import Guest, Run
-from pvesim.guests import applications, counters, files, power, status
+from pvesim.guests import applications, counters, files, power, stacked, status
 from pvesim.messages import ApiError, Row
 from pvesim.outside import Json
 from pvesim.qemu import options as qemu_options
@@ -273,12 +273,17 @@ def _interfaces(call: Call, guest: Guest) -> list[Json]:
     lo = _interface("lo", "00:00:00:00:00:00", ("127.0.0.1", 8), ("::1", 128))
     others = applications.other_interfaces(guest)
     rows: list[Json] = [lo, *(_interface(name, mac, _split(ip)) for name, mac, ip in others)]
+    stacks = power.installed(call.world, guest).stacks
     for name, ip, prefix in applications.addresses(guest):
         card = guest.config[f"net{name[3:]}"]
         mac = qemu_options.parse_net(card).get("macaddr", "").lower()
         has_link = not applications.is_unplugged(guest, f"net{name[3:]}")
         own = (ip, prefix), (_link_local(mac) if has_link else "", 64)
-        row = _interface(name, mac, _split(guest.reports.get(name, "")), *own)
+        upper = stacks.get(name, name)
+        if upper != name:
+            card_mac, mac = stacked.macs(guest, name, mac, upper)
+            rows.append(_interface(name, card_mac))
+        row = _interface(upper, mac, _split(guest.reports.get(name, "")), *own)
         row["statistics"] = {
             **_NO_TRAFFIC,
             "rx-bytes": moved["netin"],
