@@ -306,11 +306,24 @@ def restart_in_outage(stage: Stage, names: Names) -> None:
     """A new daemon neither repeats nor resolves the alarms."""
     _hang(stage, names, HANG_S)
     stage.await_alarms()
+    _restart_qlop(stage)
+    stage.wait(240)
+    _mend(stage, names)
+
+
+def crash_at_restart(stage: Stage, names: Names) -> None:
+    """A new daemon has never seen these applications work. But their guests have not booted."""
+    _hang(stage, names, HANG_S, "crash-app")
+    _restart_qlop(stage)
+    stage.await_alarms()
+    _mend(stage, names)
+
+
+def _restart_qlop(stage: Stage) -> None:
+    stage.note("qlop restarts")
     stage.truth.restarts.append(stage.truth.world.now)
     stage.site.stop_daemon()
     stage.site.start_daemon()
-    stage.wait(240)
-    _mend(stage, names)
 
 
 def lost_backups(stage: Stage, names: Names) -> None:

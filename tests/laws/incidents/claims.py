@@ -35,6 +35,8 @@ MEANINGS: dict[str, tuple[Fault, ...]] = {
     r"ZFS pool (\w+ on \w+) is \w+\.": (Fault.BAD_POOL,),
     r"The service ([\w-]+) of node (\w+) does not work\.": (Fault.DEAD_SERVICE,),
     r"No checked guest in the network (.+) answers\.": (Fault.LOST_NETWORK,),
+    rf"Does {_GUEST} still need its snapshot\?": (Fault.SNAPSHOT,),
+    r"Patching(?::| is not set up for) .*": (Fault.ROUND,),
     r"(qlop) did not work for .*": (Fault.GAP,),
 }
 """What must be true of the subject of each title. "Resolved" says that the first has ended."""

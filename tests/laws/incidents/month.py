@@ -34,9 +34,16 @@ _BEFORE_BACKUPS_S = 25 * 60
 _WORKED_ON = ("erp-app", "pacs", "intranet", "pbx", "dns", "wiki", "print")
 """PVE can do each job on these guests. Others have a snapshot, a replica or a disk that prevents one."""
 _NEVER_SAVED = "unifi"
-_WITH_RESTART = ("restart-of-qlop", "blackout", "crash-in-gap", "restart-in-outage")
+_WITH_RESTART = (
+    "restart-of-qlop",
+    "blackout",
+    "crash-in-gap",
+    "restart-in-outage",
+    "crash-at-restart",
+)
 _ROWS = (
-    "accidents", "jobs", "remedies", "outages", "outages told", "invisible outages",
+    "accidents", "jobs", "remedies", "updates", "rollbacks", "snapshots ended",
+    "outages", "outages told", "invisible outages",
     "invisible networks",
     "other faults", "other faults told", "gaps", "gaps told", "messages", "resolved", "false",
     "not understood", "true downtime", "counted downtime", "invisible downtime",
@@ -77,6 +84,7 @@ def simulate(
     if awake:
         jobs = (job for job in jobs if job not in _WITH_RESTART)
         accidents = (name for name in accidents if name not in _WITH_RESTART)
+        of_applications = (name for name in of_applications if name not in _WITH_RESTART)
     sizes = []
     with (
         tempfile.TemporaryDirectory() as root,

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from tests.laws.incidents import claims
 from tests.laws.incidents.claims import Claim
 from tests.laws.incidents.truth import BLINDING, Fact, Fault, Span, Truth
+from tests.laws.incidents.updates import UpdateOracle
 
 LAG_S = 120
 """A statement may be this old: PVE's list, a cycle, and the collecting of a message."""
@@ -55,6 +56,9 @@ class Oracle:
         self.counts: Counter[str] = Counter()
         self.claims: list[Claim] = []
         self.open: dict[Fact, Claim] = {}
+        self.updates = UpdateOracle(truth, self.object, self.counts)
+        self.accidents = 1
+        """The number of accidents in the present play."""
         self._in_news: list[Span] = []
         self._since = truth.world.now
         self._judged = len(truth.spans)
@@ -77,6 +81,8 @@ class Oracle:
             self.claims.append(claim)
             if claim.is_end:
                 objection = self._against_end(claim)
+            elif claim.faults == (Fault.ROUND,):
+                objection = self.updates.against_result(" ".join(claim.details))
             elif claim.is_news and claim.faults != (Fault.FAILED_OVER,):  # That fact never ends.
                 objection = self._against_news(claim)
             else:
@@ -235,11 +241,12 @@ class Oracle:
         for claim in self.unresolved():
             self.object("not resolved", claim.title)
             del self.open[claim.fact]
-        if self._messages > MESSAGES_MAX:
+        if self._messages > MESSAGES_MAX * self.accidents:
             self.object("flood", f"{self._messages} messages")
         self._since = self.truth.world.now
         self._judged = len(self.truth.spans)
         self._messages = 0
+        self.accidents = 1
 
     def _check_told(self, span: Span) -> None:
         what = f"{span.subject} {span.fault.value}, since {clock(span.begin)}"

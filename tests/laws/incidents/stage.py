@@ -4,7 +4,7 @@ import contextlib
 import json
 import re
 import shlex
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -84,8 +84,7 @@ class Stage:
     def has_check_of_application(self, name: str) -> bool:
         if not self.truth.has_checks:
             return self.has_check(name)
-        first = applications.first_service(self.truth.world, self.truth.guest(name))
-        return applications.can_be_checked(first)
+        return applications.has_proof(self.truth.world, self.truth.guest(name))
 
     def expect_outage(
         self, name: str, cause: str, within_s: float, *, is_visible: bool = True, node: str = ""
@@ -111,6 +110,10 @@ class Stage:
             self.note(line)
             self.site.do(line)
             self.truth.sample()
+
+    def type(self, command: str) -> None:
+        self.note(command)
+        self.site.type(command, "yes")
 
     def call(self, method: str, path: str, /, **params: str) -> None:
         """Make a call of the web interface as a colleague."""
@@ -218,9 +221,13 @@ class Stage:
         if not self.truth.has_checks:
             return
         own = {ip for guest in world.guests.values() for _, ip, _ in addresses(guest)}
+        own.add(applications.FLOATING)
         for address in {address for address, _ in world.truth.other_connections} - own:
             self.oracle.object("harm", f"qlop has connected to {address}, which is no guest")
+        updated = {str(self.truth.vmids[name]) for name in self.oracle.updates.followed}
         for task in world.tasks.values():
+            if task.id in updated and task.type.endswith("snapshot"):
+                continue
             is_new = task.start_at >= self._began_at and pveum.CALLER in task.upid
             if is_new and not task.type.endswith(("start", "resume")):
                 self.oracle.object("harm", f"qlop has run the task {task.upid}")
@@ -251,19 +258,25 @@ class Stage:
 
 @contextlib.contextmanager
 def staged(
-    root: Path, mode: str, *, is_whole: bool = False, apps: Apps = Apps.NONE
+    root: Path,
+    mode: str,
+    *,
+    is_whole: bool = False,
+    apps: Apps = Apps.NONE,
+    only: Sequence[str] = (),
 ) -> Iterator[Stage]:
     """Yield the site after qlop's first message, which lists the risks that it has always had."""
     names = _BYSTANDERS if mode == "built" else (*GUESTS, *_BYSTANDERS)
-    spec = part()
+    spec, privileges = part(), []
     if apps is not Apps.NONE:
         spec, names = cluster_spec.site(applications.SITE), (*names, *IN_VLAN_30)
+        privileges = ["AGENT_COMMANDS"]
     if not is_whole:
-        spec = _with_start_order(cluster_spec.only(spec, *names))
+        spec = _with_start_order(cluster_spec.only(spec, *(only or names)))
     if mode == "watched":
         entered = watched(root, spec=spec)
     elif mode == "adopted":
-        entered = adopted(root, spec=spec, keeps=apps is not Apps.NONE)
+        entered = adopted(root, spec=spec, keeps=apps is not Apps.NONE, privileges=privileges)
     else:
         entered = adopted(root, spec=spec, privileges=["HA"])
     with entered as site:
@@ -272,7 +285,7 @@ def staged(
         if is_whole:
             _keep_ha_on_replicas(site)
         if apps is not Apps.NONE:
-            applications.slow_down(site)
+            applications.make_untidy(site)
         if apps is Apps.CHECKED:
             applications.discover(site)
         site.wait(900 if is_whole else 240)

@@ -4,6 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from pvesim.accidents import colleague
 from pvesim.lab import Lab
 from tests.inherited.site import part
 from tests.laws.incidents.oracle import Oracle
@@ -51,6 +52,31 @@ def mistakes(messages: dict[int, str], counted_s: int = 600, red=range(1, 11)) -
 )
 def test_messages_are_judged(messages, kinds):
     assert mistakes(messages) == kinds
+
+
+@pytest.mark.parametrize(
+    ("task", "minute", "kinds"),
+    [("", 2, set()), ("", 4, {"late"}), ("reboot", 7, set()), ("reboot", 9, {"late"})],
+)
+def test_failed_check_is_due_three_minutes_after_its_grace(task, minute, kinds):
+    lab = Lab(part("wiki", "dns"))
+    truth = Truth(lab.cluster.world, has_checks=True)
+    oracle = Oracle(truth)
+    truth.causes["wiki"] = Cause(name="crash-app", within_s=600, is_checked=True)
+    lab.by_hand("guest 121 app down")
+    if task:
+        path = f"{colleague.path_of(truth.guest('wiki'))}/status/{task}"
+        colleague.act(lab.cluster, "budi@pve", [colleague.Step(method="POST", path=path)])
+    lab.later(minute * 60)
+    now = datetime.fromtimestamp(truth.world.now, UTC)
+    oracle.read(f"Guest wiki is unhealthy. (since {now:%F %T} UTC)", now.timestamp())
+    lab.by_hand("guest 121 app ok")
+    lab.later(60)
+    oracle.open.clear()
+
+    oracle.close({})
+
+    assert {mistake.partition(":")[0] for mistake in oracle.mistakes} == kinds
 
 
 @pytest.mark.parametrize("counted_s", [0, 400, 800])

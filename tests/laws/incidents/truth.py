@@ -7,6 +7,7 @@ from enum import Enum
 
 from pvesim.backup import archives
 from pvesim.core.engine import World
+from pvesim.core.software import App
 from pvesim.core.state import Guest, Node
 from pvesim.guests import connections, power
 from pvesim.storage import volumes
@@ -40,6 +41,9 @@ class Fault(Enum):
     FAILED_OVER = "was started from its replica"
     REBOOTS = "reboots from inside, which no task shows"
     LOST_NETWORK = "is cut off from qlop"
+    BAD_UPDATE = "has got an update that kills its application"
+    SNAPSHOT = "has a snapshot"
+    ROUND = "has had a patch round"
     GAP = "does not watch"
 
 
@@ -126,7 +130,12 @@ class Truth:
         run = self.guest(name).run
         if run is None or run.paused or run.hung or run.units:
             return False
-        return run.booted_at <= self.world.now
+        return run.booted_at <= self.world.now and not self._is_damaged(name)
+
+    def _is_damaged(self, name: str) -> bool:
+        return any(
+            unit.app is not App.OK for unit in power.installed(self.world, self.guest(name)).units
+        )
 
     def during(self, fact: Fact, since: float, until: float) -> list[Span]:
         """Return the spans of a fact that touch a time."""
@@ -164,6 +173,10 @@ class Truth:
         node = self.world.nodes[guest.node]
         if not self.works(name) and name not in self.off_on_purpose:
             yield Fault.OUTAGE
+        if self._is_damaged(name):
+            yield Fault.BAD_UPDATE
+        if guest.snapshots:
+            yield Fault.SNAPSHOT
         if guest.run is None or guest.run.paused:
             yield Fault.OFF
             if node.up and not self._starts_guests(node):
