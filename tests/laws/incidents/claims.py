@@ -36,6 +36,7 @@ MEANINGS: dict[str, tuple[Fault, ...]] = {
     r"The service ([\w-]+) of node (\w+) does not work\.": (Fault.DEAD_SERVICE,),
     r"No checked guest in the network (.+) answers\.": (Fault.LOST_NETWORK,),
     rf"Does {_GUEST} still need its snapshot\?": (Fault.SNAPSHOT,),
+    rf"Approval needed: update the packages in {_GUEST}\.": (Fault.BAD_UPDATE,),
     r"Patching(?::| is not set up for) .*": (Fault.ROUND,),
     r"(qlop) did not work for .*": (Fault.GAP,),
 }
@@ -94,7 +95,14 @@ def claims_in(body: str, sent_at: float) -> list[Claim]:
             claims[-1].details.append(line.strip())
         else:
             claims.append(Claim(sent_at=sent_at, title=line))
+    claims = [claim for claim in claims if not _is_replaced(claim, claims)]
     return [*chain.from_iterable(map(_taken_apart, claims))]
+
+
+def _is_replaced(claim: Claim, claims: list[Claim]) -> bool:
+    """Return whether this is the end of a request for approval that the same message renews."""
+    is_renewed = any(other.title == claim.title and not other.is_end for other in claims)
+    return claim.is_end and is_renewed and claim.faults == (Fault.BAD_UPDATE,)
 
 
 def _taken_apart(claim: Claim) -> list[Claim]:

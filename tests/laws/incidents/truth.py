@@ -41,7 +41,7 @@ class Fault(Enum):
     FAILED_OVER = "was started from its replica"
     REBOOTS = "reboots from inside, which no task shows"
     LOST_NETWORK = "is cut off from qlop"
-    BAD_UPDATE = "has got an update that kills its application"
+    BAD_UPDATE = "has failed a check after its update, and has had no new attempt"
     SNAPSHOT = "has a snapshot"
     ROUND = "has had a patch round"
     GAP = "does not watch"
@@ -173,8 +173,6 @@ class Truth:
         node = self.world.nodes[guest.node]
         if not self.works(name) and name not in self.off_on_purpose:
             yield Fault.OUTAGE
-        if self._is_damaged(name):
-            yield Fault.BAD_UPDATE
         if guest.snapshots:
             yield Fault.SNAPSHOT
         if guest.run is None or guest.run.paused:

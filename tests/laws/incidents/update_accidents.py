@@ -3,7 +3,6 @@
 A watcher installs nothing, so a colleague takes the snapshots and runs apt there.
 """
 
-import re
 from collections.abc import Callable
 from datetime import UTC, datetime
 from functools import partial
@@ -24,6 +23,8 @@ _TURN_S = 8 * 60
 """The time in the window for one guest. It is enough for the grace of a check, and its failure."""
 _RETURN_S = 6 * 60
 """The window stays open for so long after the last turn, so that an update could return."""
+_QUESTION_S = 6 * 60
+"""A rollback changes the question about a new attempt. The person waits for the new one."""
 _BY_HAND = "before-apt"
 
 
@@ -131,10 +132,10 @@ def _clean_up(stage: Stage, name: str, earlier: set[str]) -> None:
         stage.do("guest {} app ok", name)
     files.remove(truth.world, guest, packages.DAMAGE)
     stage.wait(60)
-    question = stage.oracle.open.get((Fault.BAD_UPDATE, name))
-    if command := question and re.search(r"`(qlop approve [^`]+)`", question.text):
+    if (Fault.BAD_UPDATE, name) in stage.oracle.open:
+        stage.wait(_QUESTION_S)
         stage.oracle.updates.allow_again(name)
-        stage.type(command[1])
+        stage.type(f"qlop approve {name}")
         stage.wait(_TURN_S)
     for snapshot in sorted(guest.snapshots.keys() - earlier):
         stage.in_gui(name, "DELETE", f"/snapshot/{snapshot}")

@@ -9,7 +9,7 @@ from pvesim.guests import power
 from pvesim.shell import packages
 from qlop.render import pveum
 from tests.laws.incidents import applications
-from tests.laws.incidents.truth import SAMPLE_S, Truth
+from tests.laws.incidents.truth import SAMPLE_S, Fault, Truth
 
 KEPT_S = 3 * 86400
 """The manual keeps a snapshot for so long, if no check proves the application."""
@@ -54,6 +54,7 @@ class UpdateOracle:
         """Note that a person has approved a new attempt."""
         del self.round.installed[name]
         self.round.fatal.discard(name)
+        self._truth.stated.discard((Fault.BAD_UPDATE, name))
 
     def against_result(self, text: str) -> str:
         """Return what is false in the message at the end of a round."""
@@ -97,6 +98,7 @@ class UpdateOracle:
         self.round.installed[name] += 1
         if is_fatal:
             self.round.fatal.add(name)
+            self._truth.stated.add((Fault.BAD_UPDATE, name))
 
     def _was_deleted_by_qlop(self, name: str) -> bool:
         vmid = str(self._truth.vmids[name])
