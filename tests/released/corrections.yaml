@@ -49,6 +49,30 @@
     1.4.0:
       "restore / a temporary copy / GET /metrics: qlop_guests_wanted{}": 2
 
+- text: >-
+    A check that only reports no longer proves an application by a static page, by a redirect, or beside an unchecked database. qlop deleted
+    snapshots and showed "Applications checked" while the application was dead.
+
+- text: >-
+    `qlop discover` writes the status that it has seen: `200-299`, or one 3xx or 4xx. It wrote checks that a redirect to an error page
+    passed.
+
+- text: >-
+    `qlop failback` exits with 3, and keeps the old disks, if a check of the new guest fails or has no result. It deleted the old disks of a
+    guest that the status showed as down. Without a result, `--works` frees them.
+
+- text: >-
+    An update that breaks a check with `reportOnly` is `failed`, and a rolled-back update is not installed again in its round. qlop called
+    the first one `updated`, and overrode the rollback of a person.
+
+- text: >-
+    A guest that fails its checks is `unhealthy` also after a slow answer of PVE, a restart of qlop, a change of its checks, or during a
+    live backup by qlop. It was `unknown` or excused, although it had not booted. `since` is the first failed attempt.
+
+- text: >-
+    An address on a bridge, a bond or a VLAN inside a guest holds a new guest, and reveals twins. The restore of a node or a site also tries
+    the ports of checks that only report. qlop started guests beside a machine with the same address.
+
 # Two releases contradict each other.
 
 - text: >-
