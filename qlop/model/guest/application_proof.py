@@ -40,12 +40,13 @@ class ApplicationProof:
         """Return the checks that prove an application if they pass, by their last answers."""
         checks = (*self.deciding, *self.reporting)
         checked = {check.port for check in checks if isinstance(check, NetworkCheck)}
-        lacks_database = not checked.issuperset(self.databases)
+        fronts = [check for check in self.reporting if self._shows_only_web_server(check)]
+        # A side service says nothing of a database, or of an application behind a start page.
+        has_unchecked = bool(fronts) or not checked.issuperset(self.databases)
         reporting = (
             check
             for check in self.reporting
-            if not self._shows_only_web_server(check)
-            and (isinstance(check, HttpCheck) or not lacks_database)
+            if check not in fronts and (isinstance(check, HttpCheck) or not has_unchecked)
         )
         return [
             check

@@ -15,10 +15,13 @@ _TITLE_MAX = 100
 
 
 def is_file(headers: Mapping[bytes, bytes]) -> bool:
-    """Return whether the headers, in lower case, are those of a static file.
+    """Return whether the headers, in lower case, are those of a static file or an empty page.
 
-    Either one alone is not enough: wikis send a date, and caches offer ranges of each page.
+    A date or ranges alone are not enough: wikis send a date, and caches offer ranges of each page.
+    Caddy sends an empty page for a site that it does not know.
     """
+    if headers.get(b"content-length") == b"0":
+        return True
     return b"last-modified" in headers and headers.get(b"accept-ranges") == b"bytes"
 
 
