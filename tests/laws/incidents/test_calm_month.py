@@ -3,13 +3,13 @@
 The daemon is stopped between the days, so its notes about these gaps are not counted.
 """
 
+import json
 import re
 from dataclasses import dataclass, field
 
 import pytest
 
 from pvesim import cluster_spec
-from qlop.model.status.needs import Need
 from tests.inherited.examples import bench as benches
 from tests.inherited.examples import manual
 from tests.inherited.examples.bench import Bench
@@ -23,7 +23,6 @@ MESSAGES_MAX = 5
 NEEDS_MAX = 6
 """qlop 1.5.0 needed four approvals, an answer about a snapshot, and a look at a needless alarm."""
 
-_WINDOWS_REBOOT_S = 200
 _ANSWER = re.compile(r"qlop (?:approve [^`]+|snapshot [^`]+ --delete)(?=`)")
 
 
@@ -55,18 +54,18 @@ class Team:
         self.bench.site.type(f"qlop snapshot {name} --for 10m")
         self.attend(18)
 
-    def reboot_windows(self, name: str) -> None:
-        self.bench.accident(name, f"reboot {_WINDOWS_REBOOT_S}")
+    def reboot_windows(self, name: str, seconds: int) -> None:
+        self.bench.accident(name, f"reboot {seconds}")
         self.attend(7)
 
 
 def _needs(bench: Bench) -> set[str]:
     """Return the command that answers each question, and the title of each other problem."""
     needs = set()
-    for problem in bench.site.view().problems:
-        if problem.need is Need.PERSON:
-            command = _ANSWER.search(problem.remedy)
-            needs.add(command[0] if command else problem.title)
+    for problem in json.loads(bench.run("qlop status --json"))["problems"]:
+        if problem["need"] == "person" and not problem["part_of"]:
+            command = _ANSWER.search(problem["remedy"])
+            needs.add(command[0] if command else problem["title"])
     return needs
 
 
@@ -90,11 +89,12 @@ def test_calm_month_needs_a_person_at_most_six_times(tmp_path):
         site.type("git pull -q")
         bench.edit("cluster", manual.text_of("daily.md#patch-all-guests-each-month"))
         bench.grant_as_printed()
+        bench.skip_to("sun", 9)  # The weekly backup job has had its first run.
         site.sleep_through(900)
         team = Team(bench, _needs(bench))
         site.forget_messages()
 
-        bench.skip_to("wed", 9)
+        bench.skip_to("mon", 9)
         team.commit("erp-app", "memory: 6GiB")
         team.commit("wiki", "memory: 2GiB")
         team.commit("zabbix", "tags: [monitoring]")
@@ -104,7 +104,7 @@ def test_calm_month_needs_a_person_at_most_six_times(tmp_path):
         team.attend(40)
         bench.skip_to("wed", 3, 58)
         team.attend(4)
-        team.reboot_windows("dc1")
+        team.reboot_windows("dc1", 200)  # With updates, it is slow enough for an alarm.
 
         bench.skip_to("mon", 9)
         team.commit("mail", "cpu: {cores: 4}")
@@ -115,7 +115,7 @@ def test_calm_month_needs_a_person_at_most_six_times(tmp_path):
         bench.skip_to("thu", 9, week=4)
         team.commit("pharmacy", "cpu: {cores: 4}")
         team.commit("helpdesk", "cpu: {cores: 2}")
-        team.reboot_windows("dc2")
+        team.reboot_windows("dc2", 80)
 
         assert [bench.option("erp-app", "memory"), bench.option("mail", "cores")] == ["6144", "4"]
         assert all(is_patched(bench, name) for name in ("erp-app", "pharmacy", "zabbix", "lis"))
