@@ -24,7 +24,7 @@ from pathlib import Path
 from tests.laws.incidents import application_accidents, growth, work
 from tests.laws.incidents.accidents import ACCIDENTS
 from tests.laws.incidents.applications import Apps
-from tests.laws.incidents.stage import Stage, staged
+from tests.laws.incidents.stage import IN_VLAN_30, Stage, staged
 from tests.laws.incidents.truth import Fault
 
 MODES = ("watched", "adopted")
@@ -34,6 +34,7 @@ _BEFORE_BACKUPS_S = 25 * 60
 _WORKED_ON = ("erp-app", "pacs", "intranet", "pbx", "dns", "wiki", "print")
 """PVE can do each job on these guests. Others have a snapshot, a replica or a disk that prevents one."""
 _NEVER_SAVED = "unifi"
+_SMALL_VLANS = (IN_VLAN_30, ("pbx", "cctv"))
 _WITH_RESTART = (
     "restart-of-qlop",
     "blackout",
@@ -102,9 +103,9 @@ def simulate(
                 sizes.append(growth.sizes())
                 work.try_out_guests(stage, range(1000 + 10 * day, 1004 + 10 * day))
             _work(stage, next(jobs), draw.choice(_WORKED_ON))
-            _suffer(stage, next(accidents), draw.sample(guests, 3))
+            _suffer(stage, next(accidents), _victims(guests, draw, apps))
             if apps is not Apps.NONE:
-                _suffer(stage, next(of_applications), draw.sample(guests, 3))
+                _suffer(stage, next(of_applications), _victims(guests, draw, apps))
         gaps = stage.truth.during((Fault.GAP, "qlop"), began_at, stage.now)
         watched_s = stage.now - began_at - sum(gap.seconds() for gap in gaps)
     counts = stage.oracle.counts
@@ -119,6 +120,15 @@ def _shuffled(names: Iterable[str], draw: random.Random) -> Iterator[str]:
     deck = [*names]
     while True:
         yield from draw.sample(deck, len(deck))
+
+
+def _victims(guests: Sequence[str], draw: random.Random, apps: Apps) -> list[str]:
+    """Draw three guests, but no whole VLAN. To checks, its silence is a lost network."""
+    names = draw.sample(guests, 3)
+    if apps is Apps.NONE:
+        return names
+    spared = {vlan[-1] for vlan in _SMALL_VLANS if {*vlan} <= {*names}}
+    return [name for name in names if name not in spared]
 
 
 def _rest(stage: Stage, until: float, *, awake: bool) -> None:
