@@ -185,6 +185,17 @@ def test_second_run_notes_the_database_beside_an_old_check(tmp_path):
         assert json.loads(site.type("qlop discover --yes --json"))["proposals"] == []
 
 
+def test_note_of_a_database_follows_its_guest_to_a_new_vmid(tmp_path):
+    with adopted(tmp_path, spec=with_mail_server(apps("lis"), "lis")) as site:
+        site.type("qlop discover --yes")
+        site.push("Add health checks")
+        site.type("qlop restore lis --swap --yes --wait")
+        site.sleep_through(120)
+
+        assert site.cluster.world.guests[10000].is_running
+        assert "Applications checked: 0 of 1. Only the system: 1." in said(site, "qlop status")
+
+
 def test_port_finds_a_web_application_and_refuses_a_printer(tmp_path):
     with watched(tmp_path, spec=apps("dns")) as site:
         site.do("guest 120 unit web 3000/http 5000/other 7443/https 7080/http 7000/other")

@@ -103,3 +103,15 @@ def test_backup_by_qlop_excuses_no_dead_application(tmp_path):
 
         assert site.guest("erp-db").lock == "backup"
         assert site.told("erp-db is unhealthy"), site.messages
+
+
+def test_backup_by_qlop_excuses_the_silence_of_a_check_that_decides(tmp_path):
+    with adopted(tmp_path, spec=apps("erp-db")) as site:
+        site.add("erp-db", "health: [{protocol: postgres}]")
+        site.do("guest 103 backup stall", wait_s=40)
+        site.type("qlop backup erp-db --no-wait")
+        site.wait(30)
+        site.do("guest 103 hang-app", wait_s=240)
+
+        assert site.guest("erp-db").lock == "backup"
+        assert not site.told("erp-db is unhealthy")

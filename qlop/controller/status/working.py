@@ -8,7 +8,7 @@ from qlop.model.action.traits import RESTARTING_TASKS
 from qlop.model.action.verb import Verb
 from qlop.model.evidence import UNSEEN_MAX
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Check, CheckState, Condition, Health
+from qlop.model.guest.health import Check, Condition, Health
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import OBSERVATION_TIME_MAX
 from qlop.model.ids import GuestName, VmId
@@ -102,7 +102,7 @@ def reported_unhealthy(
         for guest in found
         if guest.vmid is not None
         and guest.health is not None
-        and not any(state.is_refused for state in _failed_in_live_backup(guest))
+        and not _refuses_in_live_backup(guest)
         and _is_excused(inputs, guest.vmid, guest.health, _checks(inputs, guest))
     }
     return unhealthy(found, before, starting(inputs, found) | excused)
@@ -141,16 +141,16 @@ def _is_excused(inputs: PlanInput, vmid: VmId, health: Health, checks: Sequence[
     )
 
 
-def _failed_in_live_backup(guest: SubjectStatus) -> list[CheckState]:
-    """Return the failed checks of a guest that qlop is backing up without stopping it.
+def _refuses_in_live_backup(guest: SubjectStatus) -> bool:
+    """Return whether a check is refused while qlop backs up the running guest.
 
     This backup can make the guest slow, but it stops no application.
     """
     if guest.inflight is None or guest.health is None or guest.power is not Power.RUNNING:
-        return []
+        return False
     action = guest.inflight.intended
     is_live = action.verb is Verb.BACK_UP and action.impact <= Impact.HOT
-    return guest.health.failed if is_live else []
+    return is_live and any(state.is_refused for state in guest.health.failed)
 
 
 def starting(inputs: PlanInput, found: Guests) -> frozenset[VmId]:
@@ -201,7 +201,7 @@ def unhealthy(
         subject.name
         for subject in found
         if (
-            (subject.is_unhealthy or _failed_in_live_backup(subject))
+            (subject.is_unhealthy or _refuses_in_live_backup(subject))
             and subject.vmid not in ignored
         )
         or (

@@ -83,7 +83,9 @@ class ApplicationProof:
 
 def pages_of(health: Health | None) -> dict[str, bool]:
     """Return ``ApplicationProof.pages`` from the results of the monitor."""
-    states = (state for state in (health.checks if health else ()) if state.only_reports)
+    if health is None:
+        return {}
+    states = (state for state in health.checks if state.only_reports)
     return {
         state.label: bool(state.is_of_web_server)
         for state in states

@@ -43,9 +43,16 @@ def guests_of(
 def unchecked_databases(
     entries: tuple[ChecksEntry, ...], guests: Mapping[VmId, ObservedGuest]
 ) -> dict[VmId, tuple[int, ...]]:
-    """Return the ports that ``qlop discover`` had to leave unchecked, also of managed guests."""
+    """Return the ports that ``qlop discover`` had to leave unchecked, also of managed guests.
+
+    A note also covers each guest of that name, because a successor may have another VMID and UUID.
+    """
     noted = tuple(entry for entry in entries if entry.databases)
-    found = guests_of(noted, guests) if noted else {}
+    if not noted:
+        return {}
+    by_name = {entry.name: entry for entry in noted if entry.name}
+    found = {vmid: by_name[guest.name] for vmid, guest in guests.items() if guest.name in by_name}
+    found |= guests_of(noted, guests)
     return {vmid: entry.databases for vmid, entry in found.items()}
 
 

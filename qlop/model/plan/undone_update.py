@@ -34,8 +34,10 @@ def in_last_window(
 
 def _last_opening(inputs: PlanInput, want: DesiredGuest) -> datetime | None:
     updates = inputs.desired.services[want.service].os_updates
+    if updates is None:
+        return None
     openings = []
-    for window in updates.windows if updates else ():
+    for window in updates.windows:
         last, _ = spans_around(window, inputs.desired.cluster.policy.blackouts, inputs.cluster_now)
         if last is not None:
             openings.append(last[0] - inputs.cluster_ahead)
