@@ -1,7 +1,7 @@
 """Get the results of all health checks of some guests, for a command that decides by them.
 
 The command runs each check itself, because the daemon shows a guest as healthy until a check has
-failed several times. If the guest gives no answer, the result of a running daemon is used.
+failed several times. A running daemon's no stands, and so does its yes if the command can't ask.
 """
 
 import asyncio
@@ -42,9 +42,7 @@ async def read(
     """Run the checks of these guests, and wait until each has been tried."""
     observed = await _after_checks(parts, inputs, vmids)
     own = {vmid: health for vmid in vmids if (health := observed.whole_health(vmid))}
-    of_daemon: Mapping[VmId, Sequence[Document]] = {}
-    if not all(health.is_good for health in own.values()):
-        of_daemon = await _states_of_daemon(parts)
+    of_daemon = await _states_of_daemon(parts) if own else {}
 
     healths = _hidden_by_invalid_file(parts, replace(inputs, observed=observed), vmids)
     for vmid, health in own.items():
@@ -78,10 +76,10 @@ def _result(own: CheckState, of_daemon: Document) -> CheckState:
     """Return the result of one check. The daemon's yes stands only if the command could not ask."""
     if own.is_refused:
         return replace(own, condition=Condition.UNHEALTHY, message=_reason(own))
-    if own.condition is not Condition.UNKNOWN and not own.has_missed:
-        return own
     if of_daemon.get("condition") == Condition.UNHEALTHY.value:
         return replace(own, condition=Condition.UNHEALTHY, message=str(of_daemon.get("message")))
+    if own.condition is not Condition.UNKNOWN and not own.has_missed:
+        return own
     if of_daemon.get("condition") == Condition.HEALTHY.value and not own.has_missed:
         return replace(own, condition=Condition.HEALTHY, message="")
     return replace(own, condition=Condition.UNKNOWN, message=_reason(own))

@@ -80,6 +80,17 @@ def test_old_disks_stay_until_the_application_answers(tmp_path, kind):
         assert "unknown" not in assert_freed(site)
 
 
+def test_one_good_answer_does_not_override_the_daemon(tmp_path):
+    with replaced(tmp_path, "reporting") as (site, vmid):
+        site.do(f"guest {vmid} app wrong", wait_s=305)
+        site.do(f"guest {vmid} recover")
+
+        assert "fails its health checks" in assert_kept(site)
+
+        site.sleep_through(90)
+        assert_freed(site)
+
+
 def test_silent_check_gets_the_result_of_the_daemon_or_needs_the_word_of_a_person(tmp_path):
     with replaced(tmp_path, "reporting") as (site, vmid):
         site.do(f"guest {vmid} hang-app", wait_s=400)

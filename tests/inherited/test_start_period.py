@@ -115,3 +115,14 @@ def test_backup_by_qlop_excuses_the_silence_of_a_check_that_decides(tmp_path):
 
         assert site.guest("erp-db").lock == "backup"
         assert not site.told("erp-db is unhealthy")
+
+
+def test_new_check_in_a_manifest_gets_its_start_period(tmp_path):
+    with adopted(tmp_path, spec=apps("erp-db")) as site:
+        site.do("guest 103 crash-app")
+        site.add("erp-db", "health: [{protocol: postgres, startPeriod: 10m}]")
+        site.sleep_through(540)
+        assert not site.told("erp-db is unhealthy")
+
+        site.sleep_through(240)
+        assert site.told("erp-db is unhealthy")

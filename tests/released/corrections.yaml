@@ -66,8 +66,8 @@
     the first one `updated`, and overrode the rollback of a person.
 
 - text: >-
-    A guest that fails its checks is `unhealthy` also after a slow answer of PVE, a restart of qlop, a change of its checks, or during a
-    live backup by qlop. It was `unknown` or excused, although it had not booted. `since` is the first failed attempt.
+    A guest that fails its checks is `unhealthy` also after a slow answer of PVE, a restart of qlop, or a refusal during a live
+    backup by qlop. It was `unknown` or excused, although it had not booted. `since` is the first failed attempt.
 
 - text: >-
     An address on a bridge, a bond or a VLAN inside a guest holds a new guest, and reveals twins. The restore of a node or a site also tries

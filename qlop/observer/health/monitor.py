@@ -155,8 +155,9 @@ class HealthMonitor:
             listed = listed_guests(self._listed, observed)
             wanted = listed | checked_guests(desired, observed, renames)
             self._remove_others(wanted, starts, is_same_wish=bool(before and before[0] is desired))
+            is_new_wish = before is not None and before[0] is not desired
             for checked in wanted.values():
-                self._update(checked, starts)
+                self._update(checked, starts, is_new_wish=is_new_wish)
             self._source = desired, observed.guests
             self._renames = renames
         self._follow(starts)
@@ -329,8 +330,8 @@ class HealthMonitor:
         for vmid in self._away.keys() - listed:
             del self._away[vmid]
 
-    def _update(self, checked: CheckedGuest, starts: Starts) -> None:
-        """Check a guest with its latest data. Other checks begin again, but are no start."""
+    def _update(self, checked: CheckedGuest, starts: Starts, *, is_new_wish: bool) -> None:
+        """Check a guest with its latest data. A new check in a manifest begins a start period."""
         vmid = checked.vmid
         now = self._clock.now()
         known = self._guests.get(vmid)
@@ -353,6 +354,9 @@ class HealthMonitor:
         earlier = self._away.pop(vmid, known)
         if earlier is not None and earlier.checks == checked.checks:
             checked.ever_passed = earlier.ever_passed
+        old_checks = earlier.checks if earlier is not None else ()
+        if is_new_wish and any(check not in old_checks for check in checked.checks):
+            checked.started_at = now  # The same commit may install the application.
         checked.since = self._may_have_worked_at[vmid] = now
         self._begin_unseen(checked, starts)
         self._guests[vmid] = checked
