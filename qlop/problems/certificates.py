@@ -12,10 +12,7 @@ from qlop.model.status.topic import Topic
 from qlop.model.times.local_time import utc_text
 
 CODE = "certificate-ends"
-TOLD_BEFORE = timedelta(days=14)
 TOLD_AGAIN_BEFORE = timedelta(days=2)
-SHORT_LIVED = timedelta(days=30)
-"""A certificate that is made for at most this time is renewed in its last two weeks."""
 
 
 def problems(status: Status, records: GuestRecords, now: datetime) -> Problems:
@@ -31,9 +28,7 @@ def problems(status: Status, records: GuestRecords, now: datetime) -> Problems:
 
 def ends_soon(certificate: Certificate, now: datetime) -> bool:
     """Return whether somebody has to renew a certificate."""
-    life = certificate.ends_at - certificate.begins_at
-    is_short_lived = life <= SHORT_LIVED and not certificate.is_of_issuer
-    return certificate.ends_at - now <= (timedelta() if is_short_lived else TOLD_BEFORE)
+    return now >= certificate.due_at
 
 
 def _problem(guest: GuestRecord, check: str, certificate: Certificate, now: datetime) -> Problem:

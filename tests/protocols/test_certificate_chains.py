@@ -83,6 +83,19 @@ def test_short_lived_chain_that_renews_itself_is_not_told(tmp_path, root):
     assert seen(tmp_path, Issued(HOST, 0.5, middle), middle) == (0, False)
 
 
+@pytest.mark.parametrize("days", [1, 3])
+def test_short_lived_certificate_hides_no_intermediate(tmp_path, root, days):
+    middle = Issued("intermediate", 3, root, age=1800)
+
+    assert seen(tmp_path, Issued(HOST, days, middle), middle) == (3, True)
+
+
+def test_old_copy_of_a_root_hides_no_certificate(tmp_path):
+    old = Issued("private", -100, age=3650)
+
+    assert seen(tmp_path, Issued(HOST, 5, old, age=360), old) == (5, True)
+
+
 def test_ended_certificates_that_no_client_needs_are_not_told(tmp_path, root):
     middle, old = Issued("intermediate", 900, root), Issued("old root", -5, age=900)
     cross_signed = Issued("root", -5, old, age=900, key=root.key)

@@ -158,7 +158,18 @@ class Certificate:
     begins_at: datetime
     ends_at: datetime
     is_of_issuer: bool = False
-    """These are the dates of a CA in its chain, which ends earlier."""
+    """These are the dates of a CA in its chain, which has to be renewed earlier."""
+
+    @property
+    def is_short_lived(self) -> bool:
+        """Return whether it is made for so short a time that a program renews it near its end."""
+        return self.ends_at - self.begins_at <= timedelta(days=30)
+
+    @property
+    def due_at(self) -> datetime:
+        """Return from when somebody has to renew it."""
+        renews_itself = self.is_short_lived and not self.is_of_issuer
+        return self.ends_at - timedelta(days=0 if renews_itself else 14)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

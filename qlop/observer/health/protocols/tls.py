@@ -2,7 +2,6 @@
 
 import ssl
 import warnings
-from dataclasses import replace
 from hashlib import sha256
 
 from qlop.model.guest.health import Certificate, HttpCheck, ProtocolCheck
@@ -42,7 +41,7 @@ class Tls:
         await self.handshake(connection, check.host or connection.address, verify=check.verify)
 
     async def handshake(self, connection: Connection, host: str, *, verify: bool) -> None:
-        """Encrypt a connection, and note the certificate of its chain that ends first."""
+        """Encrypt a connection, and note the certificate of its chain that is due first."""
         chain = await self._encrypt(connection, host, verify=verify)
         connection.certificate = self._certificate(chain) if chain else None
 
@@ -74,7 +73,7 @@ class Tls:
         if key not in self._certificates:
             if len(self._certificates) >= _REMEMBERED_MAX:
                 self._certificates.clear()
-            self._certificates[key] = _first_to_end(chain)
+            self._certificates[key] = _first_due(chain)
         return self._certificates[key]
 
 
@@ -99,14 +98,21 @@ def _lenient_context() -> ssl.SSLContext:
     return context
 
 
-def _first_to_end(chain: list[str]) -> Certificate | None:
-    own, *issuers = map(_parsed, chain)
-    dates = [own, *(replace(issuer, is_of_issuer=True) for issuer in issuers if issuer)]
-    return min(filter(None, dates), key=lambda found: found.ends_at, default=None)
+def _first_due(chain: list[str]) -> Certificate | None:
+    """Leave out a short-lived CA that outlasts the server's certificate: Caddy renews both."""
+    own = _parsed(chain[0], is_of_issuer=False)
+    dates = [own] if own else []
+    for issuer in filter(None, (_parsed(content, is_of_issuer=True) for content in chain[1:])):
+        if not (own and issuer.is_short_lived and issuer.ends_at >= own.ends_at):
+            dates.append(issuer)
+    return min(dates, key=lambda found: found.due_at, default=None)
 
 
-def _parsed(content: str) -> Certificate | None:
-    """Return the dates of a certificate, None if it is too malformed to read them."""
+def _parsed(content: str, *, is_of_issuer: bool) -> Certificate | None:
+    """Return the dates of a certificate. None if it is malformed, or that of a root CA.
+
+    Clients have their own copy of a root, which may be newer than the server's.
+    """
     from cryptography import x509  # noqa: PLC0415 - slow to import, and many sites never need it
 
     try:
@@ -114,6 +120,12 @@ def _parsed(content: str) -> Certificate | None:
             action="ignore"
         ):  # Appliances often have the serial number 0.
             found = x509.load_pem_x509_certificate(content.encode())
-        return Certificate(begins_at=found.not_valid_before_utc, ends_at=found.not_valid_after_utc)
+            if is_of_issuer and found.subject == found.issuer:
+                return None
+        return Certificate(
+            begins_at=found.not_valid_before_utc,
+            ends_at=found.not_valid_after_utc,
+            is_of_issuer=is_of_issuer,
+        )
     except (ValueError, x509.InvalidVersion):
         return None
