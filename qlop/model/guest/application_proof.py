@@ -42,12 +42,12 @@ class ApplicationProof:
         checked = {check.port for check in checks if isinstance(check, NetworkCheck)}
         fronts = [check for check in self.reporting if self._shows_only_web_server(check)]
         # A side service says nothing of a database, or of an application behind a start page.
-        has_unchecked = bool(fronts) or not checked.issuperset(self.databases)
-        reporting = (
-            check
-            for check in self.reporting
-            if check not in fronts and (isinstance(check, HttpCheck) or not has_unchecked)
-        )
+        reporting = [check for check in self.reporting if check not in fronts]
+        pages = [check for check in reporting if isinstance(check, HttpCheck)]
+        if not checked.issuperset(self.databases):  # Other ports may have its admin tool.
+            reporting = [check for check in pages if check.port in {80, 443}]
+        elif fronts:
+            reporting = [*pages]
         return [
             check
             for check in (*self.deciding, *reporting)
