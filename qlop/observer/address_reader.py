@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from typing import NoReturn
 
 from qlop.model.action.traits import RESTARTING_TASKS
-from qlop.model.addresses.reports import can_report, signatures
+from qlop.model.addresses.reports import can_report, covers, signatures
 from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, Upid, VmId
@@ -224,7 +224,8 @@ class AddressReader:
         for vmid, report in self._reports.items():
             other = self._turns[vmid]
             is_alike = any(one.address in addresses for one in report.addresses)
-            if is_alike and other is not turn and self._signatures(other) & own:
+            theirs = self._signatures(other) if is_alike and other is not turn else ()
+            if any(covers(a, b) or covers(b, a) for a in own for b in theirs):
                 for one in (turn, other):
                     one.due = min(one.due, (one.asked_at or one.due) + FRESH)
 

@@ -70,7 +70,10 @@ def observed(*pairs):
         ([""], f"ens18 net0 {SECOND}/24; ens18:1 net0 %s", {""}),
         ([""], f"ens18 net0 {SECOND}/24; ens18.30 net0; br1 x %s", {"30"}),
         ([""], f"ens18 net0 {SECOND}/24; ens18.30 net0; br1 net0 %s", {"30"}),
-        ([""], "vtnet0 net0; vlan01 net0 %s", {"*"}),
+        ([""], "vtnet0 net0; vlan01 net0 %s", {"", "*"}),
+        (["20"], "eth0.20 net0 %s", {"20"}),
+        ([""], "VLAN20 net0 %s", {"", "20"}),
+        ([""], "ens18 net0; macvlan1 x %s", {""}),
         (["99"], "ens18 net0; ens18.30 net0 %s", {"99.30"}),
     ],
 )
@@ -124,6 +127,7 @@ def test_address_of_a_pci_card_may_be_in_any_network():
         (f"ens18 net0 192.0.2.%d/24; ens19 net1 {SECOND}/32", False),
         (f"vtnet0 net0 192.0.2.%d/24; vtnet1 net1 {SECOND}/24", False),
         ("ens18 net0 192.0.2.%d/24; ens19 net1; vmbr1 y 10.10.10.1/24", False),
+        ("ens18 net0 192.0.2.%d/24; ens19 net1; vmbr1 y 10.10.10.254/24", False),
         ("ens18 net0; ens19 net1 2.0.0.1/32; br0 x 192.0.2.%d/24; br1 y 10.0.0.254/24", False),
     ],
 )
@@ -133,6 +137,30 @@ def test_twins_are_compared_by_card(text, are_twins):
     found = Twins(b.plan_input(b.desired(), state)).in_one_network()
 
     assert [one.vmids for one in found] == ([{101, 102}] if are_twins else [])
+
+
+@pytest.mark.parametrize(
+    ("tags", "text"),
+    [
+        ([""], "eth0 net0; ovs_eth0 net0 %s"),
+        ([""], "ens18 net0; ens18.30 net0; br0 net0 %s; br30 net0"),
+        (["", "30"], "ens18 net0; ens19 net1; br0 x %s"),
+    ],
+)
+@pytest.mark.parametrize(("tag", "twins"), [("", [{101, 102}]), ("99", [])])
+def test_bridge_with_several_possible_networks_meets_a_plain_vm(tags, text, tag, twins):
+    state = observed((vm(101, tags), text % f"{OWN}/24"), (vm(102, [tag]), f"ens18 net0 {OWN}/24"))
+
+    found = Twins(b.plan_input(b.desired(), state)).in_one_network()
+
+    assert [one.vmids for one in found] == twins
+
+
+def test_address_with_the_mac_of_a_card_comes_before_that_of_a_bridge():
+    guest = vm(tags=["", "20"])
+    reported = answer(guest, f"ens18 net0; ens19 net1 {OWN}/24; br0 x {SECOND}/24")
+
+    assert on_cards(cards_of(guest), reported) == (OWN, SECOND)
 
 
 def test_bridged_copy_in_another_vlan_is_no_twin():

@@ -108,18 +108,16 @@ def on_cards(
 
 
 def placed(cards: Sequence[Card], reported: Iterable[ReportedAddress]) -> list[Placed]:
-    """Return each reported address on each of these cards that it may use, in the same order.
+    """Return each reported address on each of these cards that it may use, in the order of choice.
 
     An interface with the MAC of a card uses that card. A bridge or a bond may have a MAC of its
-    own. Its ports have no address, so it uses a card without one.
+    own. Its ports have no address, so it uses a card without one. That is a guess, and comes later.
     """
     everyone = (cards[0].siblings or cards) if cards else ()
     macs = {card.mac for card in everyone}
     usable = [entry for entry in reported if may_be_probed(entry.address)]
     usable = [entry for entry in usable if entry.mac in macs or not entry.is_private]
-    plain = (
-        entry for entry in usable if entry.mac in macs and not (entry.is_stacked or entry.vlan)
-    )
+    plain = (entry for entry in usable if entry.mac in macs and not entry.is_stacked)
     taken = {(entry.mac, ":" in entry.address) for entry in plain}
     found = [place for entry in usable for place in _places(entry, everyone, taken)]
     # An unusual interface counts only for a guest that would have no address without it.
@@ -130,6 +128,7 @@ def placed(cards: Sequence[Card], reported: Iterable[ReportedAddress]) -> list[P
         (place for place in found if place.card is None or place.card.slot in rank),
         key=lambda place: (
             ":" in place.reported.address,
+            place.reported.mac not in macs,
             rank[place.card.slot] if place.card else 0,
             place.reported.is_single,
             bool(place.vlan),
@@ -144,18 +143,30 @@ _Taken = Collection[tuple[str, bool]]
 def _places(entry: ReportedAddress, cards: Sequence[Card], taken: _Taken) -> Iterator[Placed]:
     same = [card for card in cards if card.mac == entry.mac]
     if same and (entry.vlan or not entry.is_stacked):
-        yield Placed(reported=entry, card=same[0], vlan=entry.vlan)
+        for vlan in _tags(entry, same[0]):
+            yield Placed(reported=entry, card=same[0], vlan=vlan)
         return
     if not (same or entry.is_link or entry.is_host):
         return
     fixed = [card for card in cards if card.fixed == entry.address]
     under = same or fixed or cards
     ports = _ports(entry, under, taken)
-    is_own = bool(same or fixed) or (bool(ports) and entry.is_link and entry.is_host)
+    is_member = entry.is_host and not entry.is_last
+    is_own = bool(same or fixed) or (bool(ports) and entry.is_link and is_member)
     for card, vlan in ports or [(card, entry.vlan) for card in under]:
         yield Placed(reported=entry, card=card, vlan=vlan, is_own=is_own)
     if not cards:
         yield Placed(reported=entry, card=None, is_own=entry.is_host)
+
+
+def _tags(entry: ReportedAddress, card: Card) -> tuple[str, ...]:
+    """Return the tags that an interface with the MAC of a card may add. A name proves none.
+
+    The first such interface is the card itself, unless a team in Windows hides its parent.
+    """
+    if entry.is_stacked and entry.vlan != ANY:
+        return (entry.vlan,)
+    return ("", entry.vlan) if entry.vlan and card.is_trunk else ("",)
 
 
 def _ports(entry: ReportedAddress, cards: Sequence[Card], taken: _Taken) -> list[tuple[Card, str]]:

@@ -22,7 +22,7 @@ _LINK_NAME: Final = re.compile(
 )
 _CARD_NAME: Final = re.compile(r"(?:eth|en[opsx]|vtnet|vio|em|vmx)\w+")
 """All cards of a bond have one MAC."""
-_VLAN_NAME: Final = re.compile(r"(?:\.|vlan ?|br\d+v)([1-9]\d{0,3})$", re.IGNORECASE)
+_VLAN_NAME: Final = re.compile(r"(?:\.|(?<![a-z])vlan ?|br\d+v)([1-9]\d{0,3})$", re.IGNORECASE)
 """OPNsense counts its interfaces as ``vlan01`` and ``vlan02``, whatever their tags are."""
 _BSD_NAME: Final = re.compile(r"(?:vtnet|vio|em|vmx|lagg|vlan0)")
 
@@ -86,3 +86,11 @@ class ReportedAddress(Interface):
             return True
         given = ip_interface((self.address, self.prefix))
         return int(given.ip) - int(given.network.network_address) > 1
+
+    @property
+    def is_last(self) -> bool:
+        """Return whether it is the last host of its subnet, the other usual place of a gateway."""
+        if self.prefix is None:
+            return False
+        given = ip_interface((self.address, self.prefix))
+        return int(given.network.broadcast_address) - int(given.ip) == 1

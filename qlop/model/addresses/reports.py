@@ -14,6 +14,9 @@ from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known
 
+_Claim = tuple[str, *tuple[object, ...]]
+"""An address, and what names its network."""
+
 
 def can_report(guest: ObservedGuest, observed: Observed) -> bool:
     """Return whether a question can bring an address that PVE's configuration lacks."""
@@ -62,7 +65,7 @@ def possible_claims(guest: ObservedGuest, observed: Observed) -> Iterator[Addres
 
 
 def signatures(guest: ObservedGuest, report: AddressReport) -> set[frozenset[AddressClaim]]:
-    """Return groups of IPv4 addresses. Another guest that has exactly one such group is a twin.
+    """Return groups of IPv4 addresses. Two guests are twins if a group of one ``covers`` one of the other.
 
     Each card gives a group, because guests with a floating address also have their own there.
     A card that may have only floating addresses counts together with all others.
@@ -78,6 +81,15 @@ def signatures(guest: ObservedGuest, report: AddressReport) -> set[frozenset[Add
         *(group for group in _by_card(own) if not all(entry.may_float for entry in group)),
     ]
     return {frozenset(own[entry] for entry in group) for group in groups if group}
+
+
+def covers(wide: frozenset[_Claim], narrow: frozenset[_Claim]) -> bool:
+    """Return whether two signatures have the same addresses, in networks that ``wide`` may use.
+
+    A bridge may have several possible networks. A mere overlap is too little: a staging copy
+    often keeps the spare card of its original.
+    """
+    return narrow <= wide and {claim[0] for claim in wide} == {claim[0] for claim in narrow}
 
 
 def _by_card(addresses: Iterable[CardAddress]) -> Iterator[list[CardAddress]]:

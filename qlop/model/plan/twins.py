@@ -209,11 +209,17 @@ class Twins:
             for claims in reports.signatures(guest, report):
                 reported = frozenset((ip, self._network(guest, *where)) for ip, *where in claims)
                 groups.setdefault(reported, {})[vmid] = guest
-        alike = [
-            (min(key)[0], _by_vmid(group.values()))
-            for key, group in groups.items()
-            if len(group) > 1
-        ]
+        with_claim: dict[tuple[str, _Network], list[frozenset[tuple[str, _Network]]]] = {}
+        for key in groups:
+            for claim in key:
+                with_claim.setdefault(claim, []).append(key)
+        alike = []
+        for key in groups:
+            rarest = min((with_claim[claim] for claim in key), key=len)
+            wider = (groups[other] for other in rarest if reports.covers(other, key))
+            together = {vmid: guest for group in wider for vmid, guest in group.items()}
+            if len(together) > 1:
+                alike.append((min(key)[0], _by_vmid(together.values())))
         for shared, guests in sorted(
             alike, key=lambda found: (-len(found[1]), found[0], found[1][0].vmid)
         ):
