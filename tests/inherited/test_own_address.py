@@ -1,7 +1,10 @@
 """A check asks its own guest, also when an address moves to another one."""
 
+from dataclasses import replace
+
 import pytest
 
+from pvesim.guests import counters
 from tests.inherited.site import adopted, watched
 from tests.inherited.test_reported_checks import PATIENT, apps, checks_file, write_checks
 
@@ -11,6 +14,12 @@ FLOATING = "10.10.20.70"
 WEB = f"{{http: {{port: 80}}, {PATIENT}}}"
 PAIR = ("zabbix", "intranet")
 """Two VMs with agents in one network, which serve port 80. PVE does not know their addresses."""
+
+
+def with_option(key, value):
+    spec = apps("zabbix")
+    guests = [replace(guest, config={**guest.config, key: value}) for guest in spec.guests]
+    return replace(spec, guests=guests)
 
 
 @pytest.mark.parametrize("accident", ["hang", "crash-app"])
@@ -77,6 +86,16 @@ def test_working_vm_with_a_stopped_agent_is_no_outage(tmp_path):
 
         assert site.messages == []
         assert not site.view().status.seen.silent
+
+
+def test_still_counters_show_no_hang_of_a_vm_with_a_pci_card(tmp_path, monkeypatch):
+    with watched(tmp_path, spec=with_option("hostpci0", "0000:03:00.0")) as site:
+        write_checks(site, zabbix=WEB)
+        site.wait(120)
+        monkeypatch.setattr(counters, "totals", lambda *_: dict.fromkeys(counters.RATES, 5000))
+        site.do("guest 113 agent hang", wait_s=900)
+
+        assert not site.told("does not answer"), site.messages
 
 
 @pytest.mark.parametrize("claimed", ["node", "127.0.0.2"])

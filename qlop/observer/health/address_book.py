@@ -30,8 +30,17 @@ class OwnReport:
     """The guest may have other addresses now, so the next check asks it first."""
     floating: set[str] = field(default_factory=set)
     """The addresses that another guest has reported too."""
+    passed: dict[str, set[str]] = field(default_factory=dict)
+    """The addresses at which each check has passed, by its text. It prefers them to new ones."""
     of_nodes: frozenset[str] | None = None
     """The addresses of the nodes. They are read once for each answer, if a check needs them."""
+
+    def note_pass(self, check: str, address: str, cards: Sequence[Card]) -> None:
+        """Keep a check at an ordinary address of a card. One that comes later may be floating."""
+        passed = self.passed.setdefault(check, set())
+        if address not in passed and ":" not in address:
+            with_subnet = (entry for entry in self.addresses if not entry.is_single)
+            passed.update({address}.intersection(on_cards(cards, with_subnet)))
 
     def compare(self, cards: Sequence[Card], report: AddressReport) -> None:
         """Drop the addresses that are missing in a newer answer to another reader."""
@@ -77,7 +86,7 @@ class AddressBook:
         """Return whether a guest must be asked for its addresses before the next probe."""
         if own.is_doubted or any(at > own.asked_at for _, at in self._of_others(vmid, cards, own)):
             return True
-        may_move = own.asked_at == own.answered_at and _has_several(cards, own)
+        may_move = own.asked_at == own.answered_at and _may_float(cards, own)
         return abs(self.now() - own.asked_at) >= (RENEW_AFTER if may_move else RARELY)
 
     def usable(
@@ -119,6 +128,11 @@ def _claims(cards: Sequence[Card], own: OwnReport) -> list[AddressClaim]:
     ]
 
 
-def _has_several(cards: Sequence[Card], own: OwnReport) -> bool:
-    """Return whether a guest has several IPv4 addresses. Most guests have several for IPv6."""
-    return sum(":" not in address for address in on_cards(cards, own.addresses)) > 1
+def _may_float(cards: Sequence[Card], own: OwnReport) -> bool:
+    """Return whether a guest has several IPv4 addresses, or a floating one.
+
+    Most guests have several for IPv6. PVE 8 shows only the last address of a container.
+    """
+    found = {address for address in on_cards(cards, own.addresses) if ":" not in address}
+    floating = own.floating.union(entry.address for entry in own.addresses if entry.is_single)
+    return len(found) > 1 or not found.isdisjoint(floating)

@@ -23,6 +23,7 @@ from qlop.model.guest.health import (
     Reply,
     RunningCheck,
     TcpCheck,
+    check_text,
 )
 from qlop.model.reading import Known
 from qlop.model.secrets.masking import Masker
@@ -241,6 +242,8 @@ class CheckRunner:
         if isinstance(found, Answer):
             return found
         answer = await self._probe(checked, found.address, request)
+        if answer.reply is Reply.GOOD:
+            checked.report.note_pass(check_text(check), found.address, checked.cards)
         if found.is_old and _is_unexplained(answer, checked, check):
             text = f"{answer.text} (its last known address)"
             return replace(answer, text=text, is_at_last_address=True)
@@ -316,7 +319,9 @@ class CheckRunner:
         eligible = await self._eligible(checked, check, card)
         if isinstance(eligible, Answer):
             return failure or eligible
-        usable = self._book.usable(vmid, checked.cards, own, eligible)
+        passed = own.passed.get(check_text(check), ())
+        proven_first = sorted(eligible, key=lambda address: address not in passed)
+        usable = self._book.usable(vmid, checked.cards, own, proven_first)
         own.is_doubted = not usable
         if not usable and eligible:
             text = f"its last known address, {eligible[0]}, now belongs to another guest"

@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 
 from qlop.features.oversight.run.memory import Memory
 from qlop.features.oversight.run.stop_reads import TIMEOUT_S, run_state
+from qlop.model.addresses.cards import has_devices
 from qlop.model.guest import agent_limits
 from qlop.model.guest.agent_limits import HUNG_AFTER
 from qlop.model.guest.health import RUNNING, Health
@@ -214,7 +215,7 @@ class AgentWatch:
         idle_s = agent.activity.take([row], {guest.vmid}).get(guest.vmid, 0)
         if agent.silent_since is None:  # The first counters have nothing to be compared with.
             agent.silent_since = now
-        elif not idle_s:
+        elif not idle_s or has_devices(guest):  # PVE counts nothing on a device of the node.
             agent.is_idle = False
             agent.silent_since = now
         elif idle_s >= IDLE_MIN.total_seconds() and self._agents.get(guest.vmid) is agent:
