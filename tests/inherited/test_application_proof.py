@@ -79,6 +79,35 @@ def test_start_page_and_side_service_leave_the_snapshot_for_three_days(tmp_path,
         assert kept == ["pharmacy", "lis"]
 
 
+@pytest.mark.parametrize("header", ["", "add_header X-Cache-Status STALE;"])
+def test_update_fails_if_a_file_replaces_the_application(tmp_path, monkeypatch, header):
+    """A cached page keeps the snapshot too, but it shows no failure."""
+    config = (
+        "location / { proxy_pass http://application; error_page 502 =200 /index.php; }"
+        f" location = /index.php {{ {header} }}"
+    )
+    with (
+        nginx(tmp_path / "nginx", config) as proxy,
+        benches.opened(tmp_path, apps("pharmacy")) as bench,
+    ):
+        site = bench.site
+        (tmp_path / "nginx/index.php").write_text("<?php require 'config.php';")
+        lead_to(proxy, "10.10.20.109", monkeypatch)
+        site.type("qlop discover --yes")
+        site.push("Add health checks")
+        before = {*site.guest("pharmacy").snapshots}
+        ask_for_updates(bench, "pharmacy")
+        site.push("Patch the guest")
+        bench.grant_as_printed()
+        bench.skip_to("mon", 23)
+        bench.wait_until(lambda: is_patched(bench, "pharmacy"))
+        proxy.stop_application()
+        site.wait(1200)
+
+        assert bool(site.told("only the web server answers")) == (not header), site.messages
+        assert {*site.guest("pharmacy").snapshots} - before
+
+
 def test_old_check_is_judged_by_each_answer_and_a_path_makes_it_a_proof(tmp_path):
     with adopted(tmp_path, spec=apps("pharmacy")) as site:
         for check, count in (

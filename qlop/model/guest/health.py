@@ -189,13 +189,14 @@ class Answer:
     """The status of an HTTP answer."""
     is_file: bool = field(default=False, compare=False)
     """The HTTP answer has the headers of a static file."""
+    is_cached: bool = field(default=False, compare=False)
     title: str = field(default="", compare=False, repr=False)
     """The title of the page, if the check has searched it for ``TITLE_END``."""
 
     @property
     def is_of_web_server(self) -> bool:
         """Return whether a web server can give this answer without an application."""
-        return self.is_file or self.status >= 300
+        return self.is_file or self.is_cached or self.status >= 300
 
     @property
     def is_refusal(self) -> bool:
@@ -271,6 +272,8 @@ class CheckState:
     """The last certificate that the server has shown."""
     is_of_web_server: bool | None = None
     """``Answer.is_of_web_server`` of its last good answer. None before the first one."""
+    is_cached: bool = False
+    """That answer came from a cache, so it says nothing for or against the application."""
     host: str = ""
     """The name that a check which only reports asks for. One port can serve several sites."""
 

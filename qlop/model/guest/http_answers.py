@@ -16,17 +16,17 @@ _FROM_CACHE = re.compile(rb"(?<![a-z])(?:hit|stale|updating)(?![a-z-])")
 
 
 def is_file(headers: Mapping[bytes, bytes]) -> bool:
-    """Return whether the headers, in lower case, are those of a static, empty or cached page.
+    """Return whether the headers, in lower case, are those of a static file or an empty page.
 
     A date or ranges alone are not enough: wikis send a date, and caches offer ranges of each page.
     Caddy sends an empty page for a site that it does not know.
     """
-    if headers.get(b"content-length") == b"0" or _is_cached(headers):
+    if headers.get(b"content-length") == b"0":
         return True
     return b"last-modified" in headers and headers.get(b"accept-ranges") == b"bytes"
 
 
-def _is_cached(headers: Mapping[bytes, bytes]) -> bool:
+def is_cached(headers: Mapping[bytes, bytes]) -> bool:
     """Return whether a cache says that it has answered. It goes on when the application is dead."""
     states = (value for name, value in headers.items() if b"cache" in name)
     return bool(headers.get(b"age", b"").lstrip(b"0")) or any(map(_FROM_CACHE.search, states))

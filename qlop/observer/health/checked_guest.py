@@ -107,6 +107,7 @@ class CheckedGuest:
     certificates: dict[int, Certificate] = field(default_factory=dict)
     of_web_server: dict[int, bool] = field(default_factory=dict)
     """Whether a web server has given the last good answer to a check by itself."""
+    cached: dict[int, bool] = field(default_factory=dict)
     cut_off: dict[int, str] = field(default_factory=dict)
     """The checks whose last answer is from the time in which their network was lost."""
     still_silent: set[int] = field(default_factory=set)
@@ -233,6 +234,7 @@ class CheckedGuest:
             answer and (answer.reply, answer.is_refusal, answer.has_arrived),
             self.certificates.get(number),
             self.of_web_server.get(number),
+            self.cached.get(number),
             number in self.lasting,
             number in self.cut_off and progress.answered_at,
         )
@@ -250,6 +252,7 @@ class CheckedGuest:
             self.passed.add(number)
             self.ever_passed.add(number)
             self.of_web_server[number] = answer.is_of_web_server
+            self.cached[number] = answer.is_cached
         else:
             self.passed.discard(number)
 
@@ -299,6 +302,7 @@ class CheckedGuest:
             first_failed_at=self.failing_since.get(number) if has_failed else None,
             certificate=self.certificates.get(number),
             is_of_web_server=self.of_web_server.get(number),
+            is_cached=self.cached.get(number, False),
         )
 
     def _running(self, check: Check) -> CheckState:

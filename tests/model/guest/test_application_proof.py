@@ -4,7 +4,7 @@ import pytest
 
 from qlop.model.guest.application_proof import ApplicationProof
 from qlop.model.guest.health import HttpCheck, ProtocolCheck, check_label
-from qlop.model.guest.http_answers import is_file
+from qlop.model.guest.http_answers import is_cached, is_file
 from qlop.model.guest.protocols import Protocol
 
 PAGE = HttpCheck(port=80, path="/")
@@ -31,7 +31,7 @@ def test_empty_page_is_no_answer_of_an_application():
 
 
 @pytest.mark.parametrize(
-    ("name", "value", "is_cached"),
+    ("name", "value", "expected"),
     [
         (b"x-cache-status", b"stale", True),
         (b"x-cache", b"tcp_hit from proxy", True),
@@ -41,5 +41,5 @@ def test_empty_page_is_no_answer_of_an_application():
         (b"cache-control", b"max-age=0, stale-while-revalidate=60", False),
     ],
 )
-def test_page_from_a_cache_is_no_answer_of_an_application(name, value, is_cached):
-    assert is_file({name: value}) is is_cached
+def test_page_from_a_cache_is_no_answer_of_an_application(name, value, expected):
+    assert is_cached({name: value}) is expected

@@ -28,6 +28,11 @@ def with_passing(
     states = _states(builder, target)
     labels = {state.label for state in states}
     labels -= {state.label for state in states if not _passes(state)}
+    labels |= {
+        _of_application(state)
+        for state in states
+        if state.label in labels and state.is_of_web_server is False
+    }
     if is_repeated:
         labels |= _passed_before(builder, target)
     if not labels:
@@ -55,7 +60,30 @@ def _passed_before(builder: PlanBuilder, target: RunGuest) -> frozenset[str]:
 
 def _states(builder: PlanBuilder, target: RunGuest) -> list[CheckState]:
     health = builder.inputs.observed.whole_health(target.guest.vmid)
-    return [state for state in health.checks if state.only_reports] if health else []
+    states = [state for state in health.checks if state.only_reports] if health else []
+    return [_judged(state, builder, target) for state in states]
+
+
+def _judged(state: CheckState, builder: PlanBuilder, target: RunGuest) -> CheckState:
+    """Let a check fail if its application answered before the last update, and no longer does.
+
+    An update can make a web server send ``index.php`` as a file, or bring its start page back.
+    """
+    last = builder.inputs.history.installations.get(target.want.replica)
+    is_replaced = _passes(state) and state.is_of_web_server and not state.is_cached
+    if last is None or not is_replaced or _of_application(state) not in last.passed_checks:
+        return state
+    return replace(
+        state,
+        condition=Condition.UNHEALTHY,
+        failing_since=max(state.since, last.at),
+        message="only the web server answers, no longer the application",
+    )
+
+
+def _of_application(state: CheckState) -> str:
+    """Return what the journal records beside the label of a check that an application answers."""
+    return f"{state.label}, answered by an application"
 
 
 def _passes(state: CheckState) -> bool:

@@ -14,6 +14,7 @@ from qlop.model.guest.health import Answer, HttpCheck, Reply
 from qlop.model.guest.http_answers import (
     PAGE_MAX,
     TITLE_END,
+    is_cached,
     is_file,
     missing_text,
     title_in,
@@ -51,7 +52,9 @@ async def ask(connection: Connection, check: HttpCheck, request: bytes) -> Answe
     connection.bytes_left = _HEADERS_MAX
     connection.send(request)
     status, headers = await _read_head(connection)
-    answer = Answer(reply=Reply.GOOD, status=status, is_file=is_file(headers))
+    answer = Answer(
+        reply=Reply.GOOD, status=status, is_file=is_file(headers), is_cached=is_cached(headers)
+    )
     if text := wrong_status(check, status):
         return replace(answer, reply=Reply.WRONG, text=text)
     if not check.contains:
