@@ -7,6 +7,7 @@ import pytest
 from pvesim.guests import counters
 from tests.inherited.site import adopted, watched
 from tests.inherited.test_reported_checks import PATIENT, apps, checks_file, write_checks
+from tests.simulated.prober import SimProber
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -33,6 +34,22 @@ def test_discovered_guest_is_unhealthy_although_its_floating_address_answers(tmp
 
         assert site.told("Guest zabbix (113) is unhealthy"), site.messages
         assert not site.told("intranet")
+
+
+def test_check_stays_at_its_address_when_another_one_is_listed_first(tmp_path, monkeypatch):
+    asked, simulated = set(), SimProber.probe
+
+    async def probe(self, address, check):
+        asked.add(address)
+        return await simulated(self, address, check)
+
+    monkeypatch.setattr(SimProber, "probe", probe)
+    with watched(tmp_path, spec=apps("zabbix")) as site:
+        write_checks(site, zabbix=WEB)
+        site.do(f"guest 113 floating {FLOATING}/24", wait_s=400)
+
+        assert len(asked) == 1
+        assert FLOATING not in asked
 
 
 def test_address_is_dropped_when_its_guest_no_longer_reports_it(tmp_path):
