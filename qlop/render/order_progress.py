@@ -244,20 +244,33 @@ def _restart(
             remedy = "Use Stop and then Start in PVE. Stop also ends a QEMU process that does not answer."
         return OrderProgress(Stage.FAILED, message, remedy)
     found = _working(order, want, inputs, status)
-    if order.awaits_all_checks and want.power is Power.RUNNING:
-        return _with_all_checks(found, order, want, inputs, attempt[1].at)
+    if want.power is Power.RUNNING:
+        return _after_start_period(found, order, want, inputs, attempt[1].at)
     return found
 
 
-def _with_all_checks(
+def _ignores_reports(order: Followed) -> bool:
+    return isinstance(order, Restart) and order.awaits_all_checks is False
+
+
+def _after_start_period(
     found: OrderProgress, order: Restart, want: DesiredGuest, inputs: PlanInput, ended_at: datetime
 ) -> OrderProgress:
-    """Return the progress of a restart that is done only when each check has passed."""
+    """Return the progress of a restart, whose checks get their time to pass."""
+    service = inputs.desired.services[want.service]
     health = inputs.observed.whole_health(order.vmid)
-    if found.stage not in {Stage.DONE, Stage.FAILED} or (health is not None and health.is_good):
+    checks = service.all_checks
+    if _ignores_reports(order):
+        health = inputs.observed.health.get(order.vmid)
+        checks = service.checks
+    if order.awaits_all_checks:
+        is_open = found.stage in {Stage.DONE, Stage.FAILED} and not (health and health.is_good)
+    else:
+        has_failed = health is not None and health.condition is Condition.UNHEALTHY
+        is_open = found.stage is Stage.FAILED and has_failed
+    if not is_open:
         return found
     # A check that failed before the restart stays failed until it passes, so it gets this time too.
-    checks = inputs.desired.services[want.service].all_checks
     times = (check.start_period + check.interval * check.successes for check in checks)
     waiting = f"The health checks of {want.name} have not passed yet."
     if any(inputs.now < ended_at + time for time in times):
@@ -325,7 +338,10 @@ def _working(
         return _failure(order, want.name, inputs, guest, is_off=is_off) or _unfinished(guest)
     where = f"{want.name} is guest {guest.vmid} on {guest.node}"
     health = guest.health if want.power is Power.RUNNING else None
-    if health is not None and guest.is_unhealthy and guest.name in status.unhealthy:
+    if health is not None and guest.vmid is not None and _ignores_reports(order):
+        health = inputs.observed.health.get(guest.vmid)
+    is_reported = guest.is_unhealthy and guest.name in status.unhealthy
+    if is_reported and health is not None and health.condition is Condition.UNHEALTHY:
         return OrderProgress(
             Stage.FAILED,
             f"{where}, but it is not healthy: {health.message}",

@@ -52,3 +52,30 @@ def test_checks_show_the_boot_of_a_container(tmp_path):
         assert "Waiting 2m" in in_script
         assert "Waiting 2m" not in at_terminal
         assert [task.type for task in site.tasks("zabbix")] == ["qmreboot"] * 2
+
+
+def test_only_the_option_restarts_past_a_check_that_failed_before(tmp_path):
+    with adopted(tmp_path, "pharmacy", "zabbix") as site:
+        site.add("pharmacy", REPORTING)
+        site.wait(60)
+        site.do(f"guest {site.guest('pharmacy').vmid} app down", wait_s=200)
+
+        site.type("qlop restart pharmacy zabbix --yes", terminal=False, fails=True)
+        assert not is_restarted(site, "zabbix")
+
+        site.type("qlop restart pharmacy zabbix --yes --no-all-checks")
+        assert is_restarted(site, "zabbix")
+
+
+@pytest.mark.parametrize("checks", [REPORTING, "health: [{http: {port: 80}}]"])
+def test_failure_from_before_a_restart_is_not_its_result(tmp_path, checks):
+    with adopted(tmp_path, "pharmacy") as site:
+        site.add("pharmacy", checks)
+        site.wait(60)
+
+        for accident, option in (("hang", "--reset"), ("crash-app", "")):
+            site.do(f"guest {site.guest('pharmacy').vmid} {accident}", wait_s=240)
+            shown = site.type(f"qlop restart pharmacy --wait {option}", terminal=False)
+
+            assert site.exit_code == 0, shown
+            assert site.view().status.guest_named("pharmacy").health.is_good

@@ -312,7 +312,8 @@ class Restart(ReplicaOrder):
     is_in_turn: bool | None = None
     """The restart of another guest may follow, so this one is done only after the boot."""
     awaits_all_checks: bool | None = None
-    """It is done only when the checks that only report pass too."""
+    """It is done only when the checks that only report pass too. With False, their failure
+    does not even stop it."""
 
     @property
     def is_urgent(self) -> bool:

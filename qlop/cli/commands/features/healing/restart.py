@@ -95,9 +95,9 @@ def restart(
         raise typer.BadParameter("--reset, --no-wait and --json take only one name")
     if all_checks and (reset or wait is False):
         raise typer.BadParameter("--all-checks can't be combined with --reset or --no-wait")
-    if all_checks is None:
-        is_at_terminal = follow_order.should_wait(wait=None, as_json=as_json)
-        all_checks = is_at_terminal and not reset and wait is not False
+    is_at_terminal = follow_order.should_wait(wait=None, as_json=as_json)
+    if all_checks is None and is_at_terminal and not reset and wait is not False:
+        all_checks = True
     if not reset:
         fresh_manifests.refresh(options.socket_of(given.config, given.overrides))
     state = order_options.read_state(given)
@@ -118,12 +118,13 @@ def restart(
         if as_json:
             raise typer.BadParameter("--all-checks with --json takes only one guest")
         return _restart_in_turn([name], state, given, yes=True, all_checks=True)
-    orders = _orders(_chosen(name, state, reset=reset), given, reset=reset, reporting=reporting)
+    chosen = _chosen(name, state, reset=reset)
+    orders = _orders(chosen, state, given, reset=reset, all_checks=all_checks)
     return follow_order.give(orders, given, wait=all_checks or wait, as_json=as_json)
 
 
 def _restart_waiting(
-    state: State, given: OrderOptions, *, yes: bool, all_checks: bool = False
+    state: State, given: OrderOptions, *, yes: bool, all_checks: bool | None = None
 ) -> int:
     if not state.known or state.awaiting_boot is None:
         raise CommandError("qlop does not know which guests wait for a boot.", "see `qlop status`")
@@ -168,7 +169,7 @@ def _restart_in_turn(
     given: OrderOptions,
     *,
     yes: bool,
-    all_checks: bool,
+    all_checks: bool | None,
     only_as_shown: bool = False,
 ) -> int:
     """Order each restart only after the guest before it is back, so that no order stays behind."""
@@ -194,7 +195,7 @@ def _restart_in_turn(
             code = options.HELD
             break
         guest = left.pop(0)
-        [order] = _orders({guest: chosen[guest]}, given, reset=False, reporting=reporting)
+        [order] = _orders({guest: chosen[guest]}, state, given, reset=False, all_checks=all_checks)
         assert order.until is not None, "a restart has an end"
         order = replace(order, is_in_turn=True, until=order.until + AGENT_PATIENCE)
         code = follow_order.give([order], given, wait=True, as_json=False)
@@ -202,8 +203,8 @@ def _restart_in_turn(
             code = _pause(guest, poll)
     if left:
         again = "--waiting" if only_as_shown else " ".join(left)
-        if reporting.intersection(left):
-            again += " --all-checks"
+        if all_checks is not None and state.with_reporting_checks.intersection(left):
+            again += " --all-checks" if all_checks else " --no-all-checks"
         rest = options.command_text(f"restart {again}", given.config)
         terminal.show_note(f"Not restarted: {', '.join(left)}. To go on: {rest}")
     return code
@@ -259,9 +260,8 @@ def _chosen(name: str, state: State, *, reset: bool) -> Chosen:
 
 
 def _orders(
-    chosen: Chosen, given: OrderOptions, *, reset: bool, reporting: frozenset[str]
+    chosen: Chosen, state: State, given: OrderOptions, *, reset: bool, all_checks: bool | None
 ) -> list[Restart]:
-    """Return the orders. Those of the guests in ``reporting`` wait for all checks."""
     return [
         Restart(
             **order_options.head(given, default=RESTART_WITHIN * len(chosen)),
@@ -270,7 +270,7 @@ def _orders(
             name=GuestName(guest),
             vmid=VmId(vmid),
             reset=reset,
-            awaits_all_checks=guest in reporting or None,
+            awaits_all_checks=all_checks if guest in state.with_reporting_checks else None,
         )
         for guest, (service, index, vmid) in chosen.items()
     ]
