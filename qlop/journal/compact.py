@@ -240,6 +240,8 @@ def _guest_entries(attempt: _Attempt, intended: Intended) -> Iterator[tuple[obje
     yield from (("empty disk", *effect) for effect in empty_disks.effects(intended))
     if expect.MOUNTED.is_in(intended):
         yield ("mounted", intended.vmid)
+    if intended.verb is Verb.ROLLBACK:
+        yield ("rolled back", replica, intended.role)
     if is_creation:
         yield ("created", replica)
     if is_creation or intended.verb in {Verb.DESTROY, Verb.DELETE_COPY}:

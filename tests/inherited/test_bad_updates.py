@@ -144,6 +144,84 @@ def test_checks_that_only_report_fail_updates_and_stop_the_round(tmp_path):
         assert len(site.guest("booking").snapshots) == 2
 
 
+def test_failed_update_that_a_person_rolled_back_waits_for_its_id_or_the_next_round(tmp_path):
+    with benches.opened(tmp_path, part("pharmacy")) as bench:
+        site = bench.site
+        bench.paste(REPORTING, "pharmacy")
+        bench.accident("pharmacy", "bad-update down")
+        begin_round(bench)
+        site.sleep_through(300)
+        roll_back(bench, "pharmacy")
+
+        bench.edit("pharmacy", "memory: 1GiB")
+        site.wait(60)
+        site.type("qlop approve pharmacy --yes", terminal=False)
+        site.sleep_through(120)
+        assert bench.option("pharmacy", "memory") == "1024"
+        assert not is_patched(bench, "pharmacy")
+        assert not site.view().status.awaiting_approval
+
+        approve_as_printed(bench, rows(bench)["pharmacy"]["remedy"])
+        site.sleep_through(300)
+        assert is_patched(bench, "pharmacy")
+        snapshot = [*site.guest("pharmacy").snapshots][-1]
+        site.in_gui("pharmacy", "POST", f"/snapshot/{snapshot}/rollback", start="1")
+        bench.skip_to("wed", 5)
+        site.wait(60)
+        assert not is_patched(bench, "pharmacy")
+        bench.skip_to("tue", 22, week=2)
+        bench.wait_until(lambda: is_patched(bench, "pharmacy"))
+
+
+@pytest.mark.parametrize("by_qlop", [True, False], ids=["by-qlop", "by-person"])
+def test_name_approves_a_new_attempt_only_after_qlops_own_rollback(tmp_path, by_qlop):
+    with benches.opened(tmp_path, part("pharmacy")) as bench:
+        site, mode = bench.site, ", rollback: auto" if by_qlop else ""
+        bench.paste(
+            'policy: {windows: [{name: own, days: [tue], start: "20:00", end: "23:00"}]}',
+            "cluster",
+        )
+        bench.edit("pharmacy", "health: [{http: {port: 80}}]")
+        bench.edit("pharmacy", f"osUpdates: {{window: own{mode}}}")
+        bench.accident("pharmacy", "bad-update down")
+        bench.grant_as_printed()
+        bench.skip_to("tue", 20)
+        site.sleep_through(420)
+        if by_qlop:  # It asks first, because the guest was in use.
+            approve_as_printed(bench, bench.status())
+            site.sleep_through(120)
+        else:
+            roll_back(bench, "pharmacy")
+        assert not is_patched(bench, "pharmacy")
+        assert bool(site.view().status.awaiting_approval) == by_qlop
+
+        if by_qlop:
+            site.type("qlop approve pharmacy --yes", terminal=False)
+        else:
+            approve_as_printed(bench, bench.status())
+        bench.wait_until(lambda: is_patched(bench, "pharmacy"))
+
+
+def test_outage_in_the_watch_is_no_lasting_failure_of_the_update(tmp_path):
+    with benches.opened(tmp_path, part("pharmacy")) as bench:
+        site = bench.site
+        bench.paste("health: [{http: {port: 80}, startPeriod: 5m, reportOnly: true}]", "pharmacy")
+        begin_round(bench)
+        bench.wait_until(lambda: is_patched(bench, "pharmacy"))
+        site.sleep_through(100)
+
+        bench.accident("pharmacy", "app wrong")  # As while its database reboots.
+        site.sleep_through(200)
+        assert rows(bench)["pharmacy"]["state"] == "running"
+        site.sleep_through(180)
+        assert rows(bench)["pharmacy"]["state"] == "failed"
+
+        bench.accident("pharmacy", "recover")
+        site.sleep_through(400)
+        assert rows(bench)["pharmacy"]["state"] == "updated"
+        assert not site.view().status.awaiting_approval
+
+
 def test_check_that_failed_before_fails_no_update_but_keeps_the_snapshot(tmp_path):
     with benches.opened(tmp_path, part("pharmacy", "zabbix")) as bench:
         for name in ("pharmacy", "zabbix"):
@@ -184,4 +262,5 @@ def test_snapshot_before_a_change_stays_when_the_broken_guest_is_switched_off(tm
         bench.wait_until(lambda: not site.guest("pharmacy").is_running)
         site.sleep_through(120)
 
-        assert site.guest("pharmacy").snapshots
+        (snapshot,) = site.guest("pharmacy").snapshots
+        assert f"{snapshot} is kept" in " ".join(bench.run("qlop status --all").split())

@@ -16,3 +16,4 @@ class Installation:
     """The id under which the guest has recorded the update."""
     passed_checks: frozenset[str] = frozenset()
     """The labels of the checks that only report, and have passed before the update."""
+    is_undone_by_qlop: bool = False

@@ -197,6 +197,11 @@ def note(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: G
     leftovers = builder.inputs.history.leftovers.get(want.replica, frozenset())
     stuck = undeletable_with_tpm(builder, want, guest, have)
     notes += [why for name, why in stuck.items() if name in leftovers]
+    if want.power is not Power.RUNNING and _may_be_broken(builder, want, have):
+        notes += [
+            f"snapshot {snapshot.name} is kept until the guest runs and works"
+            for snapshot in finished(builder, want, guest, have)
+        ]
     if rollback.mode is RollbackMode.NONE or not isinstance(guest.snapshots, Known):
         return "; ".join(notes)
     needed_room = builder.capacity.was_used

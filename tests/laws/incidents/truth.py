@@ -41,7 +41,7 @@ class Fault(Enum):
     FAILED_OVER = "was started from its replica"
     REBOOTS = "reboots from inside, which no task shows"
     LOST_NETWORK = "is cut off from qlop"
-    BAD_UPDATE = "has failed a check after its update, and has had no new attempt"
+    BAD_UPDATE = "has failed a check after its update, and has had no rollback or new attempt"
     SNAPSHOT = "has a snapshot"
     ROUND = "has had a patch round"
     GAP = "does not watch"

@@ -23,8 +23,6 @@ _TURN_S = 8 * 60
 """The time in the window for one guest. It is enough for the grace of a check, and its failure."""
 _RETURN_S = 6 * 60
 """The window stays open for so long after the last turn, so that an update could return."""
-_QUESTION_S = 6 * 60
-"""A rollback changes the question about a new attempt. The person waits for the new one."""
 _BY_HAND = "before-apt"
 
 
@@ -118,6 +116,7 @@ def _is_noticed(stage: Stage, name: str) -> bool:
 def _roll_back(stage: Stage, name: str, earlier: set[str]) -> None:
     for snapshot in sorted(stage.truth.guest(name).snapshots.keys() - earlier)[:1]:
         stage.in_gui(name, "POST", f"/snapshot/{snapshot}/rollback", start="1")
+        stage.truth.stated.discard((Fault.BAD_UPDATE, name))
         stage.oracle.counts["rollbacks"] += 1
         stage.await_tasks()
 
@@ -132,8 +131,7 @@ def _clean_up(stage: Stage, name: str, earlier: set[str]) -> None:
         stage.do("guest {} app ok", name)
     files.remove(truth.world, guest, packages.DAMAGE)
     stage.wait(60)
-    if (Fault.BAD_UPDATE, name) in stage.oracle.open:
-        stage.wait(_QUESTION_S)
+    if (Fault.BAD_UPDATE, name) in {*stage.oracle.open} & truth.stated:
         stage.oracle.updates.allow_again(name)
         stage.type(f"qlop approve {name}")
         stage.wait(_TURN_S)

@@ -80,10 +80,14 @@ def await_reports(builder: PlanBuilder, target: RunGuest, trial: Trial) -> Propo
             return None  # Nothing shows a failure. The snapshot stays until the checks pass.
         builder.replan_at(limit)
     elif failed := [state for state in states if state.failing_since]:
-        verdict_at = _verdict_time(builder, target, trial)
+        # A failure may begin late, when the round reboots the database of this application.
+        began = min(state.failing_since for state in failed if state.failing_since)
+        verdict_at = max(
+            _verdict_time(builder, target, trial), began + reporting_checks.start_period(target)
+        )
         if builder.inputs.now >= verdict_at:
             why = "; ".join(f"{state.label}: {state.message}" for state in failed)
-            reason = f"a check that passed before the update fails now ({why})"
+            reason = f"{reporting_checks.FAILS_NOW} ({why})"
             # With both results in one plan, no later plan sees a trial that it could undo.
             trials.judge(builder, target.want, trial, TrialResult.BAD, reason)
             trials.judge(builder, target.want, trial, TrialResult.LOST, f"not undone: {reason}")

@@ -3,10 +3,12 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from qlop.features.software.plan import reporting_checks
 from qlop.features.software.plan.run_steps import RunGuest, snapshots_before_failure
 from qlop.model.action.action import UpdatePackages
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.guest_run import RunKind, RunState, run_fingerprint
+from qlop.model.history.trial import TrialJudged
 from qlop.model.ids import GuestName
 from qlop.model.messages.text import sentence
 from qlop.model.orders.orders import approval_id
@@ -16,6 +18,7 @@ from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal
 from qlop.rules.config import allowed_changes
+from qlop.rules.rollback import bad_revision
 
 Failures = Mapping[GuestName, str]
 """The guests of a service on which a run has failed, each with a sentence about it."""
@@ -50,6 +53,31 @@ def failures(builder: PlanBuilder, guests: Sequence[RunGuest], kind: RunKind) ->
         if kind is RunKind.UPDATE and name in texts and target.is_rolled_back(builder):
             texts[name] += " The guest was rolled back or restored, and lacks the update."
     return texts
+
+
+def end_past_failure(builder: PlanBuilder, target: RunGuest) -> None:
+    """End the failure of an update that is over. The next plan acts on it."""
+    fingerprint = run_fingerprint(RunKind.UPDATE)
+    for judged in builder.inputs.history.bad.get(target.service.name, ()):
+        is_own = (judged.replica, judged.fingerprint) == (target.want.replica, fingerprint)
+        if is_own and (why := _why_over(builder, target, judged)):
+            bad_revision.forget(builder, target.want, fingerprint, why)
+
+
+def _why_over(builder: PlanBuilder, target: RunGuest, judged: TrialJudged) -> str:
+    """Return why a failed update needs no approval any more, empty if it does."""
+    if target.unread or builder.trial(target.want, target.guest) is not None:
+        return ""
+    if target.is_rolled_back(builder):
+        updates = target.service.os_updates
+        is_next_round = (
+            updates and updates.is_in_round and not target.undone_in_last_window(builder)
+        )
+        is_over = is_next_round and target.is_rolled_back_by_person(builder)
+        return "the failed update was rolled back, and a new round has begun" if is_over else ""
+    is_by_checks = judged.reason.startswith(reporting_checks.FAILS_NOW)
+    is_over = is_by_checks and reporting_checks.have_recovered(builder, target)
+    return "the checks pass again with the update" if is_over else ""
 
 
 def second_attempt(

@@ -18,7 +18,6 @@ from qlop.model.guest.health import Condition
 from qlop.model.history.trial import TrialRole
 from qlop.model.messages.text import not_ready_text, sentence
 from qlop.model.orders.orders import approval_id
-from qlop.model.plan import undone_update
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import counted
@@ -51,9 +50,9 @@ def plan_update(
     updates, check = one.service.os_updates, one.runs.get(RunKind.UPDATE_CHECK)
     assert updates is not None, "only services with updates get here"
     if failure := failed.get(one.want.name):
-        step = run_step(
-            one, RunKind.UPDATE, "the last attempt failed", basis=check.id if check else ""
-        )
+        if one.is_rolled_back_by_person(builder):
+            return _after_failure_and_rollback(builder, one, updates, failure)
+        step = _new_installation(one, "the last attempt failed")
         return _second_attempt(builder, one, updates, step, failure)
     if failed:
         return Proposal(held=failed_runs.hold_of_others(failed))
@@ -89,24 +88,52 @@ def plan_after_rollback(builder: PlanBuilder, target: RunGuest) -> Proposal | No
 
     A person has decided that, so nobody is asked. qlop only offers a new installation.
     """
-    inputs = builder.inputs
     updates = target.service.os_updates
-    undone = undone_update.in_last_window(inputs, target.want, target.runs.get(RunKind.UPDATE))
+    undone = target.undone_in_last_window(builder)
     if undone is None or updates is None:
         return None
     lead = f"The guest was rolled back or restored, and lacks its update of {utc_text(undone.at)}."
+    if approved := _offer(builder, target, updates):
+        return replace(approved, note=f"{lead} A new installation is approved.")
+    return Proposal(note=f"{lead} {next_installation(target)}")
+
+
+def next_installation(target: RunGuest) -> str:
+    """Return when a guest gets the update again that a person has rolled back."""
+    return f"qlop installs it again in the next window, or at once after `{_approve(target)}`."
+
+
+def _approve(target: RunGuest) -> str:
+    return f"qlop approve {approval_id(approval_key(_new_installation(target).action))}"
+
+
+def _new_installation(
+    target: RunGuest, reason: str = "the last update was rolled back"
+) -> ProposedAction:
     check = target.runs.get(RunKind.UPDATE_CHECK)
-    reason = "the last update was rolled back"
-    step = run_step(target, RunKind.UPDATE, reason, basis=check.id if check else "")
+    return run_step(target, RunKind.UPDATE, reason, basis=check.id if check else "")
+
+
+def _offer(builder: PlanBuilder, target: RunGuest, updates: OsUpdates) -> Proposal | None:
+    """Return a new installation if it is approved. Else offer it: only its id approves it."""
+    inputs = builder.inputs
+    step = _new_installation(target)
     if approvals.is_approved(builder.orders, inputs.history, step.action, inputs.now):
-        proposal = _as_trial(builder, target, updates, step)
-        return replace(proposal, note=f"{lead} A new installation is approved.")
+        return _as_trial(builder, target, updates, step)
     builder.offers.extend(in_sequence([step], *target.want.replica))
-    key = approval_id(approval_key(step.action))
-    return Proposal(
-        note=f"{lead} qlop installs it again in the next window, or at once after"
-        f" `qlop approve {key}`."
-    )
+    return None
+
+
+def _after_failure_and_rollback(
+    builder: PlanBuilder, target: RunGuest, updates: OsUpdates, failure: str
+) -> Proposal:
+    """Return the same offer. The failure stays, so that no other replica gets the update."""
+    if approved := _offer(builder, target, updates):
+        return approved
+    if updates.is_in_round and target.undone_in_last_window(builder):
+        return Proposal(note=f"{failure} {next_installation(target)}")
+    remedy = f"Correct the cause. To try again: `{_approve(target)}`."
+    return Proposal.hold(Hold.RUN_FAILED, message=failure, remedy=remedy)
 
 
 def _second_attempt(

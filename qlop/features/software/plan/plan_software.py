@@ -108,6 +108,7 @@ class SoftwarePlan:
             failed = failed_runs.failures(builder, guests, RunKind.UPDATE)
             for one in guests:
                 with builder.planning(one.want.name):
+                    failed_runs.end_past_failure(builder, one)
                     self._plan_update(one, guests, failed)
 
     def hold_blocked(self) -> None:

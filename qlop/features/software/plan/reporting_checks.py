@@ -4,12 +4,16 @@ A check that passed before and fails afterwards makes the update fail. It causes
 """
 
 from dataclasses import replace
+from datetime import timedelta
 
 from qlop.features.software.plan.run_steps import RunGuest
 from qlop.model.action import expect
 from qlop.model.guest.health import CheckState, Condition
 from qlop.model.plan.plan import ProposedAction
 from qlop.rules.builder.plan_builder import PlanBuilder
+
+FAILS_NOW = "a check that passed before the update fails now"
+"""The beginning of such a verdict. The journal stores it."""
 
 
 def without_result(builder: PlanBuilder, target: RunGuest) -> list[str]:
@@ -40,6 +44,24 @@ def not_back(builder: PlanBuilder, target: RunGuest) -> list[CheckState]:
     labels = _passed_before(builder, target)
     states = _states(builder, target)
     return [state for state in states if state.label in labels and not _passes(state)]
+
+
+def have_recovered(builder: PlanBuilder, target: RunGuest) -> bool:
+    """Return whether the checks from before the last update have passed for a whole watch."""
+    labels = _passed_before(builder, target)
+    states = [state for state in _states(builder, target) if state.label in labels]
+    if not states or not all(map(_passes, states)):
+        return False
+    watched_at = max(state.since for state in states) + target.service.rollback.watch
+    if builder.inputs.now < watched_at:
+        builder.replan_at(watched_at)
+    return builder.inputs.now >= watched_at
+
+
+def start_period(target: RunGuest) -> timedelta:
+    """Return the longest time that one of these checks gets after a start."""
+    periods = (check.start_period for check in target.service.reported_checks)
+    return max(periods, default=timedelta())
 
 
 def is_cut_off(builder: PlanBuilder, target: RunGuest) -> bool:

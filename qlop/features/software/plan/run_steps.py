@@ -19,6 +19,7 @@ from qlop.model.features.software import UPDATE_TIMEOUT
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.guest_run import GuestRuns, RunKind, RunPlace, RunState
 from qlop.model.guest.impact import Impact
+from qlop.model.history.installation import Installation
 from qlop.model.history.trial import TrialRole
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan import undone_update
@@ -65,6 +66,16 @@ class RunGuest:
         """Return whether the guest is known to lack the last update that it has got."""
         last = self.runs.get(RunKind.UPDATE)
         return not self.unread and bool(undone_update.lacked_by(builder.inputs, self.want, last))
+
+    def is_rolled_back_by_person(self, builder: PlanBuilder) -> bool:
+        """Return the same, unless qlop's own rollback has removed the update."""
+        last = builder.inputs.history.installations.get(self.want.replica)
+        return last is not None and not last.is_undone_by_qlop and self.is_rolled_back(builder)
+
+    def undone_in_last_window(self, builder: PlanBuilder) -> Installation | None:
+        """Return the update of the last window, if the guest lacks it."""
+        last = self.runs.get(RunKind.UPDATE)
+        return undone_update.in_last_window(builder.inputs, self.want, last)
 
     def unapproved(self, builder: PlanBuilder) -> list[str]:
         """Return the pending options that a reboot for updates must not apply."""

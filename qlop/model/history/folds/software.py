@@ -1,5 +1,6 @@
 """Build the history of runs: which guests are new, and what each replica got last."""
 
+from dataclasses import replace
 from datetime import datetime
 from hashlib import sha256
 
@@ -9,6 +10,7 @@ from qlop.model.action.verb import Verb
 from qlop.model.guest.guest_run import RunKind, RunPlace, run_fingerprint
 from qlop.model.history.installation import Installation
 from qlop.model.history.records import Finished, Inflight, Intended, Outcome
+from qlop.model.history.trial import TrialRole
 from qlop.model.ids import ReplicaId, VmId
 
 CHANGING_RUNS = frozenset({Verb.PROVISION, Verb.UPDATE_PACKAGES})
@@ -42,6 +44,9 @@ class RunFold:
             self.unprovisioned.pop(intended.vmid, None)
         if intended.verb is Verb.PROVISION:
             self.provisioned[intended.replica] = expect.BASIS.get(intended) or ""
+        is_undo = intended.verb is Verb.ROLLBACK and intended.role is TrialRole.UNDO
+        if is_undo and (last := self.installations.get(intended.replica)):
+            self.installations[intended.replica] = replace(last, is_undone_by_qlop=True)
 
 
 def run_id(intended: Intended) -> str:
