@@ -92,7 +92,7 @@ def boot_proof(status: Status, guest: GuestRecord) -> BootProof | None:
     services = status.desired.services if status.desired is not None else {}
     service = services.get(guest.declared.service) if guest.declared is not None else None
     if service is not None and any(
-        not isinstance(check, RunningCheck) for check in service.all_checks
+        not isinstance(check, RunningCheck) for check in service.checks
     ):
         return BootProof.CHECKS
     if _has_watched_agent(status, guest) and guest.vmid not in status.seen.unanswered:
