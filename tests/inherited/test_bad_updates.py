@@ -9,6 +9,7 @@ from pvesim.guests import units
 from tests.inherited.examples import bench as benches
 from tests.inherited.examples.bench import Bench
 from tests.inherited.site import part
+from tests.inherited.test_discover import apps
 from tests.inherited.test_patching import commit_entry, message_after_window, rows, tasks
 from tests.inherited.test_updates import is_patched
 
@@ -200,6 +201,27 @@ def test_name_approves_a_new_attempt_only_after_qlops_own_rollback(tmp_path, by_
         else:
             approve_as_printed(bench, bench.status())
         bench.wait_until(lambda: is_patched(bench, "pharmacy"))
+
+
+def test_static_page_in_place_of_the_application_fails_the_update(tmp_path):
+    with benches.opened(tmp_path, apps("intranet")) as bench:
+        site = bench.site
+        site.type("qlop discover --yes")
+        site.push("Add the checks")
+        site.wait(60)
+        begin_round(bench)
+        bench.wait_until(lambda: is_patched(bench, "intranet"))
+        site.wait(20)
+
+        bench.accident("intranet", "unit docker 80/http/app")
+        site.sleep_through(480)
+
+        row = rows(bench)["intranet"]
+        assert (row["state"], "only the web server" in row["reason"]) == ("failed", True)
+        bench.skip_to("sat", 9)
+        site.sleep_through(120)
+        assert site.guest("intranet").snapshots
+        assert site.view().status.awaiting_approval
 
 
 def test_outage_in_the_watch_is_no_lasting_failure_of_the_update(tmp_path):

@@ -116,6 +116,8 @@ MACS = Key[Sequence[str]]("macs", str.split, " ".join)
 TIMEOUT = Key("timeout-s", int)
 PASSED_CHECKS = Key[Sequence[str]]("passed-checks", json.loads, json.dumps)
 """The checks that only report, and must pass again after an update."""
+PROVING_CHECKS = Key[Sequence[str]]("proving-checks", json.loads, json.dumps)
+"""Those of them that the application has answered, and not only its web server."""
 
 COPY_REASON = Key("run", str)
 """Why a temporary guest was made: an order, a schedule or a build. It has no ``RUN_KIND``."""

@@ -16,4 +16,6 @@ class Installation:
     """The id under which the guest has recorded the update."""
     passed_checks: frozenset[str] = frozenset()
     """The labels of the checks that only report, and have passed before the update."""
+    proving_checks: frozenset[str] = frozenset()
+    """Those of them that the application has answered, and not only its web server."""
     is_undone_by_qlop: bool = False

@@ -74,14 +74,17 @@ def await_reports(builder: PlanBuilder, target: RunGuest, trial: Trial) -> Propo
     if not states or condition_of(builder, target.want)[0] is not Condition.HEALTHY:
         return None
     is_cut_off = reporting_checks.is_cut_off(builder, target)
+    failed = [state for state in states if state.failing_since]
+    failed += reporting_checks.without_application(builder, target)
     if is_cut_off or all(state.is_unasked for state in states):
         limit = _answer_limit(builder, target, trial)
         if builder.inputs.now >= limit:
             return None  # Nothing shows a failure. The snapshot stays until the checks pass.
         builder.replan_at(limit)
-    elif failed := [state for state in states if state.failing_since]:
+    elif failed:
+        assert trial.applied_at is not None
         # A failure may begin late, when the round reboots the database of this application.
-        began = min(state.failing_since for state in failed if state.failing_since)
+        began = min(state.failing_since or trial.applied_at + LASTING for state in failed)
         verdict_at = max(
             _verdict_time(builder, target, trial), began + reporting_checks.start_period(target)
         )

@@ -32,25 +32,39 @@ def with_passing(
     states = _states(builder, target)
     labels = {state.label for state in states}
     labels -= {state.label for state in states if not _passes(state)}
+    proving = labels - {state.label for state in states if state.is_of_web_server is not False}
     if is_repeated:
         labels |= _passed_before(builder, target)
+        proving |= _proved_before(builder, target)
     if not labels:
         return update
-    return replace(update, expects={**update.expects, **expect.PASSED_CHECKS.of(sorted(labels))})
+    expects = expect.PASSED_CHECKS.of(sorted(labels)) | expect.PROVING_CHECKS.of(sorted(proving))
+    return replace(update, expects={**update.expects, **expects})
 
 
 def not_back(builder: PlanBuilder, target: RunGuest) -> list[CheckState]:
     """Return the checks that have passed before the last update, and do not pass now."""
     labels = _passed_before(builder, target)
     states = _states(builder, target)
-    return [state for state in states if state.label in labels and not _passes(state)]
+    failing = [state for state in states if state.label in labels and not _passes(state)]
+    return [*failing, *without_application(builder, target)]
+
+
+def without_application(builder: PlanBuilder, target: RunGuest) -> list[CheckState]:
+    """Return the checks that the application has answered before, and now only its web server."""
+    labels = _proved_before(builder, target)
+    return [
+        replace(state, message="only the web server answers, with a static file or a redirect")
+        for state in _states(builder, target)
+        if state.label in labels and _passes(state) and state.is_of_web_server
+    ]
 
 
 def have_recovered(builder: PlanBuilder, target: RunGuest) -> bool:
     """Return whether the checks from before the last update have passed for a whole watch."""
     labels = _passed_before(builder, target)
     states = [state for state in _states(builder, target) if state.label in labels]
-    if not states or not all(map(_passes, states)):
+    if not states or not_back(builder, target):
         return False
     watched_at = max(state.since for state in states) + target.service.rollback.watch
     if builder.inputs.now < watched_at:
@@ -73,6 +87,11 @@ def is_cut_off(builder: PlanBuilder, target: RunGuest) -> bool:
 def _passed_before(builder: PlanBuilder, target: RunGuest) -> frozenset[str]:
     installation = builder.inputs.history.installations.get(target.want.replica)
     return installation.passed_checks if installation else frozenset()
+
+
+def _proved_before(builder: PlanBuilder, target: RunGuest) -> frozenset[str]:
+    installation = builder.inputs.history.installations.get(target.want.replica)
+    return installation.proving_checks if installation else frozenset()
 
 
 def _states(builder: PlanBuilder, target: RunGuest) -> list[CheckState]:

@@ -33,6 +33,7 @@ class RunFold:
                 at=intended.at,
                 run_id=run_id(intended),
                 passed_checks=frozenset(expect.PASSED_CHECKS.get(intended) or ()),
+                proving_checks=frozenset(expect.PROVING_CHECKS.get(intended) or ()),
             )
 
     def succeed(self, intended: Intended) -> None:
