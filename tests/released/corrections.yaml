@@ -50,12 +50,15 @@
       "restore / a temporary copy / GET /metrics: qlop_guests_wanted{}": 2
 
 - text: >-
-    A check that only reports no longer proves an application by a static page, by a redirect, or beside an unchecked database. qlop deleted
+    A check that only reports no longer proves an application by a static or cached page, by a redirect, or beside an unchecked database. qlop deleted
     snapshots and showed "Applications checked" while the application was dead.
 
 - text: >-
     `qlop discover` writes the status that it has seen: `200-299`, or one 3xx or 4xx. It wrote checks that a redirect to an error page
     passed.
+
+- text: >-
+    `qlop restart` exits with 0 if the restart repairs an unhealthy guest. It failed because of a check from before the restart.
 
 - text: >-
     `qlop failback` exits with 3, and keeps the old disks, if a check of the new guest fails or has no result. It deleted the old disks of a
@@ -64,6 +67,7 @@
 - text: >-
     An update that breaks a check with `reportOnly` is `failed`, and a rolled-back update is not installed again in its round. qlop called
     the first one `updated`, and overrode the rollback of a person.
+    `qlop approve NAME` does not install it either: that needs its ID.
 
 - text: >-
     A guest that fails its checks is `unhealthy` also after a slow answer of PVE, a restart of qlop, or a refusal during a live

@@ -4,12 +4,16 @@ A check that passed before and fails afterwards makes the update fail. It causes
 """
 
 from dataclasses import replace
+from datetime import timedelta
 
 from qlop.features.software.plan.run_steps import RunGuest
 from qlop.model.action import expect
 from qlop.model.guest.health import CheckState, Condition
 from qlop.model.plan.plan import ProposedAction
 from qlop.rules.builder.plan_builder import PlanBuilder
+
+FAILS_NOW = "a check that passed before the update fails now"
+"""The beginning of such a verdict. The journal stores it."""
 
 
 def without_result(builder: PlanBuilder, target: RunGuest) -> list[str]:
@@ -28,23 +32,51 @@ def with_passing(
     states = _states(builder, target)
     labels = {state.label for state in states}
     labels -= {state.label for state in states if not _passes(state)}
-    labels |= {
-        _of_application(state)
-        for state in states
-        if state.label in labels and state.is_of_web_server is False
-    }
+    proving = labels - {state.label for state in states if state.is_of_web_server is not False}
     if is_repeated:
         labels |= _passed_before(builder, target)
+        proving |= _proved_before(builder, target)
     if not labels:
         return update
-    return replace(update, expects={**update.expects, **expect.PASSED_CHECKS.of(sorted(labels))})
+    expects = expect.PASSED_CHECKS.of(sorted(labels)) | expect.PROVING_CHECKS.of(sorted(proving))
+    return replace(update, expects={**update.expects, **expects})
 
 
 def not_back(builder: PlanBuilder, target: RunGuest) -> list[CheckState]:
     """Return the checks that have passed before the last update, and do not pass now."""
     labels = _passed_before(builder, target)
     states = _states(builder, target)
-    return [state for state in states if state.label in labels and not _passes(state)]
+    failing = [state for state in states if state.label in labels and not _passes(state)]
+    return [*failing, *without_application(builder, target)]
+
+
+def without_application(builder: PlanBuilder, target: RunGuest) -> list[CheckState]:
+    """Return the checks that the application has answered before, and now only its web server."""
+    labels = _proved_before(builder, target)
+    return [
+        replace(state, message="only the web server answers, with a static file or a redirect")
+        for state in _states(builder, target)
+        if state.label in labels and _passes(state)
+        if state.is_of_web_server and not state.is_cached
+    ]
+
+
+def have_recovered(builder: PlanBuilder, target: RunGuest) -> bool:
+    """Return whether the checks from before the last update have passed for a whole watch."""
+    labels = _passed_before(builder, target)
+    states = [state for state in _states(builder, target) if state.label in labels]
+    if not states or not_back(builder, target):
+        return False
+    watched_at = max(state.since for state in states) + target.service.rollback.watch
+    if builder.inputs.now < watched_at:
+        builder.replan_at(watched_at)
+    return builder.inputs.now >= watched_at
+
+
+def start_period(target: RunGuest) -> timedelta:
+    """Return the longest time that one of these checks gets after a start."""
+    periods = (check.start_period for check in target.service.reported_checks)
+    return max(periods, default=timedelta())
 
 
 def is_cut_off(builder: PlanBuilder, target: RunGuest) -> bool:
@@ -58,32 +90,14 @@ def _passed_before(builder: PlanBuilder, target: RunGuest) -> frozenset[str]:
     return installation.passed_checks if installation else frozenset()
 
 
+def _proved_before(builder: PlanBuilder, target: RunGuest) -> frozenset[str]:
+    installation = builder.inputs.history.installations.get(target.want.replica)
+    return installation.proving_checks if installation else frozenset()
+
+
 def _states(builder: PlanBuilder, target: RunGuest) -> list[CheckState]:
     health = builder.inputs.observed.whole_health(target.guest.vmid)
-    states = [state for state in health.checks if state.only_reports] if health else []
-    return [_judged(state, builder, target) for state in states]
-
-
-def _judged(state: CheckState, builder: PlanBuilder, target: RunGuest) -> CheckState:
-    """Let a check fail if its application answered before the last update, and no longer does.
-
-    An update can make a web server send ``index.php`` as a file, or bring its start page back.
-    """
-    last = builder.inputs.history.installations.get(target.want.replica)
-    is_replaced = _passes(state) and state.is_of_web_server and not state.is_cached
-    if last is None or not is_replaced or _of_application(state) not in last.passed_checks:
-        return state
-    return replace(
-        state,
-        condition=Condition.UNHEALTHY,
-        failing_since=max(state.since, last.at),
-        message="only the web server answers, no longer the application",
-    )
-
-
-def _of_application(state: CheckState) -> str:
-    """Return what the journal records beside the label of a check that an application answers."""
-    return f"{state.label}, answered by an application"
+    return [state for state in health.checks if state.only_reports] if health else []
 
 
 def _passes(state: CheckState) -> bool:
