@@ -97,7 +97,8 @@ async def _states_of_daemon(parts: Components) -> dict[VmId, Sequence[Document]]
         return {}
     states: dict[VmId, Sequence[Document]] = {}
     for guest in documents_in(reply.document.get("all_guests")):
-        vmid, health = guest.get("vmid"), guest.get("health")
+        vmid = guest.get("vmid")
+        health = guest.get("health")
         if isinstance(vmid, int) and isinstance(health, dict):
             states[VmId(vmid)] = documents_in(health.get("checks"))
     return states

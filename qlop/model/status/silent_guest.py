@@ -83,7 +83,8 @@ def _stated_addresses(status: Status, vmid: VmId) -> tuple[dict[str, str], str]:
     """Return the stated address for each ``card`` of a check, and where a person has written it."""
     if entry := status.listed_checks.get(vmid):
         return ({"": entry.address} if entry.address else {}), entry.origin.file
-    declared, guest = _declared(status, vmid), status.guests.get(vmid)
+    declared = _declared(status, vmid)
+    guest = status.guests.get(vmid)
     want = status.desired.guests.get(declared.name) if status.desired and declared else None
     if want is None or guest is None:
         return {}, ""
@@ -103,7 +104,8 @@ def _failed(status: Status, vmid: VmId, health: Health) -> Iterator[tuple[Check,
 def _checks(status: Status, vmid: VmId) -> Sequence[Check]:
     if entry := status.listed_checks.get(vmid):
         return entry.checks
-    declared, desired = _declared(status, vmid), status.desired
+    declared = _declared(status, vmid)
+    desired = status.desired
     service = desired.services.get(declared.service) if desired and declared else None
     return service.all_checks if service else ()
 

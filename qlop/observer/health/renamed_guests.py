@@ -44,7 +44,7 @@ def _probable_manifests(desired: Desired, observed: Observed) -> dict[VmId, Desi
         return {}
     existing = {replicas[vmid] for vmid in own}
     missing = [want for replica, want in wanted.items() if replica not in existing]
-    return {one.guest.vmid: one.want for one in probable(removed, missing).values()}
+    return {rename.guest.vmid: rename.want for rename in probable(removed, missing).values()}
 
 
 def _marks(observed: Observed) -> dict[VmId, OwnerMark]:

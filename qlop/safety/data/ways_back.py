@@ -44,7 +44,8 @@ def _is_unordered_way_back(
 
 
 def _has_failing_successor(inputs: PlanInput, planned: PlannedAction) -> bool:
-    vmid, replica = planned.action.vmid, (planned.service, planned.index)
+    vmid = planned.action.vmid
+    replica = (planned.service, planned.index)
     wanted = (want for want in inputs.desired.guests.values() if want.replica == replica)
     if not any(want.power is Power.RUNNING for want in wanted) or not is_predecessor(inputs, vmid):
         return False

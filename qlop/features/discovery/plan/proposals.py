@@ -155,7 +155,8 @@ def _remedy(target: Target, check: NetworkCheck, answer: Answer) -> str:
 
 
 def _with_host(target: Target) -> str:
-    return f"qlop discover {target.word} --host HOSTNAME"
+    ports = "".join(f" --port {port}" for port in target.more_ports)
+    return f"qlop discover {target.word} --host HOSTNAME{ports}"
 
 
 def _of_mysql(target: Target) -> Remark:

@@ -8,7 +8,7 @@ from qlop.model.guest.health import Answer, HttpCheck, NetworkCheck
 
 BANNED_STATUSES: Final = frozenset({400, 403})
 """fail2ban counts them in its jails ``nginx-bad-request`` and ``apache-auth``."""
-_OF_SERVER = range(300, 500)
+_OF_SERVER = frozenset(range(300, 500)) - {408, 429}  # These two end by themselves.
 
 
 def for_page(check: HttpCheck) -> HttpCheck:
