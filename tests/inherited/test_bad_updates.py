@@ -145,7 +145,7 @@ def test_checks_that_only_report_fail_updates_and_stop_the_round(tmp_path):
         assert len(site.guest("booking").snapshots) == 2
 
 
-def test_failed_update_that_a_person_rolled_back_waits_for_its_id_or_the_next_round(tmp_path):
+def test_failed_update_that_a_person_rolled_back_waits_for_its_id(tmp_path):
     with benches.opened(tmp_path, part("pharmacy")) as bench:
         site = bench.site
         bench.paste(REPORTING, "pharmacy")
@@ -169,8 +169,13 @@ def test_failed_update_that_a_person_rolled_back_waits_for_its_id_or_the_next_ro
         site.in_gui("pharmacy", "POST", f"/snapshot/{snapshot}/rollback", start="1")
         bench.skip_to("wed", 5)
         site.wait(60)
-        assert not is_patched(bench, "pharmacy")
+        site.forget_messages()
         bench.skip_to("tue", 22, week=2)
+        site.sleep_through(900)
+        assert not is_patched(bench, "pharmacy")
+
+        (message,) = site.told("The update of packages failed on pharmacy")
+        approve_as_printed(bench, " ".join(message.split()))
         bench.wait_until(lambda: is_patched(bench, "pharmacy"))
 
 
@@ -240,8 +245,33 @@ def test_outage_in_the_watch_is_no_lasting_failure_of_the_update(tmp_path):
 
         bench.accident("pharmacy", "recover")
         site.sleep_through(400)
+        assert rows(bench)["pharmacy"]["state"] == "failed"  # It may have been repaired by hand.
+        bench.skip_to("wed", 5)
+        site.sleep_through(420)
         assert rows(bench)["pharmacy"]["state"] == "updated"
         assert not site.view().status.awaiting_approval
+
+        site.sleep_through(900)
+        (snapshot,) = site.guest("pharmacy").snapshots
+        assert site.told(f"{snapshot}, from before the failed update"), site.messages
+
+
+def test_crash_loop_fails_the_update_and_keeps_the_snapshot(tmp_path):
+    with benches.opened(tmp_path, part("pharmacy")) as bench:
+        site = bench.site
+        bench.paste("health: [{http: {port: 80}, startPeriod: 5m, reportOnly: true}]", "pharmacy")
+        begin_round(bench)
+        bench.wait_until(lambda: is_patched(bench, "pharmacy"))
+        site.sleep_through(70)
+
+        for _ in range(3):
+            bench.accident("pharmacy", "app down")
+            site.sleep_through(230)
+            bench.accident("pharmacy", "recover")
+            site.sleep_through(75)
+            assert site.guest("pharmacy").snapshots
+
+        assert rows(bench)["pharmacy"]["state"] == "failed"
 
 
 def test_check_that_failed_before_fails_no_update_but_keeps_the_snapshot(tmp_path):

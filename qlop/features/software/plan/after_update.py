@@ -70,8 +70,12 @@ def await_reports(builder: PlanBuilder, target: RunGuest, trial: Trial) -> Propo
 
     The checks that decide come first, because only they can cause a rollback.
     """
+    if condition_of(builder, target.want)[0] is not Condition.HEALTHY:
+        return None
     states = reporting_checks.not_back(builder, target)
-    if not states or condition_of(builder, target.want)[0] is not Condition.HEALTHY:
+    if not states:
+        if reporting_checks.have_just_returned(builder, target):
+            return trials.verifying("The guest was updated, and its checks must keep passing.")
         return None
     is_cut_off = reporting_checks.is_cut_off(builder, target)
     failed = [state for state in states if state.failing_since]
@@ -85,6 +89,7 @@ def await_reports(builder: PlanBuilder, target: RunGuest, trial: Trial) -> Propo
         assert trial.applied_at is not None
         # A failure may begin late, when the round reboots the database of this application.
         began = min(state.failing_since or trial.applied_at + LASTING for state in failed)
+        began = min(began, trial.applied_at + target.service.rollback.watch)  # In a crash loop.
         verdict_at = max(
             _verdict_time(builder, target, trial), began + reporting_checks.start_period(target)
         )

@@ -8,7 +8,6 @@ from qlop.features.software.plan.run_steps import RunGuest, snapshots_before_fai
 from qlop.model.action.action import UpdatePackages
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.guest_run import RunKind, RunState, run_fingerprint
-from qlop.model.history.trial import TrialJudged
 from qlop.model.ids import GuestName
 from qlop.model.messages.text import sentence
 from qlop.model.orders.orders import approval_id
@@ -56,28 +55,29 @@ def failures(builder: PlanBuilder, guests: Sequence[RunGuest], kind: RunKind) ->
 
 
 def end_past_failure(builder: PlanBuilder, target: RunGuest) -> None:
-    """End the failure of an update that is over. The next plan acts on it."""
+    """End a failure by checks that only report, if they pass again. The next plan acts on it.
+
+    A person may have repaired the guest. So the end must send the update to no other guest: the
+    failure stays while the window is open, and in a service with several replicas.
+    """
+    updates = target.service.os_updates
+    if updates is None or target.unread or builder.trial(target.want, target.guest) is not None:
+        return
+    has_others = any(
+        want.service == target.want.service and want.name != target.want.name
+        for want in builder.wanted.values()
+    )
+    if has_others or builder.window(updates.windows)[0]:
+        return
     fingerprint = run_fingerprint(RunKind.UPDATE)
     for judged in builder.inputs.history.bad.get(target.service.name, ()):
         is_own = (judged.replica, judged.fingerprint) == (target.want.replica, fingerprint)
-        if is_own and (why := _why_over(builder, target, judged)):
-            bad_revision.forget(builder, target.want, fingerprint, why)
-
-
-def _why_over(builder: PlanBuilder, target: RunGuest, judged: TrialJudged) -> str:
-    """Return why a failed update needs no approval any more, empty if it does."""
-    if target.unread or builder.trial(target.want, target.guest) is not None:
-        return ""
-    if target.is_rolled_back(builder):
-        updates = target.service.os_updates
-        is_next_round = (
-            updates and updates.is_in_round and not target.undone_in_last_window(builder)
-        )
-        is_over = is_next_round and target.is_rolled_back_by_person(builder)
-        return "the failed update was rolled back, and a new round has begun" if is_over else ""
-    is_by_checks = judged.reason.startswith(reporting_checks.FAILS_NOW)
-    is_over = is_by_checks and reporting_checks.have_recovered(builder, target)
-    return "the checks pass again with the update" if is_over else ""
+        is_by_checks = is_own and judged.reason.startswith(reporting_checks.FAILS_NOW)
+        if not is_by_checks or target.is_rolled_back(builder):
+            continue
+        if reporting_checks.have_recovered(builder, target):
+            reason = "the checks pass again with the update"
+            bad_revision.forget(builder, target.want, fingerprint, reason)
 
 
 def second_attempt(

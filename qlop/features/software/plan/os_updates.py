@@ -95,12 +95,13 @@ def plan_after_rollback(builder: PlanBuilder, target: RunGuest) -> Proposal | No
     lead = f"The guest was rolled back or restored, and lacks its update of {utc_text(undone.at)}."
     if approved := _offer(builder, target, updates):
         return replace(approved, note=f"{lead} A new installation is approved.")
-    return Proposal(note=f"{lead} {next_installation(target)}")
+    again = f"qlop installs it again in the next window, or at once after `{_approve(target)}`."
+    return Proposal(note=f"{lead} {again}")
 
 
-def next_installation(target: RunGuest) -> str:
-    """Return when a guest gets the update again that a person has rolled back."""
-    return f"qlop installs it again in the next window, or at once after `{_approve(target)}`."
+def retry_remedy(target: RunGuest) -> str:
+    """Return the way to a failed update that a person has rolled back."""
+    return f"Correct the cause. To try again: `{_approve(target)}`."
 
 
 def _approve(target: RunGuest) -> str:
@@ -127,13 +128,15 @@ def _offer(builder: PlanBuilder, target: RunGuest, updates: OsUpdates) -> Propos
 def _after_failure_and_rollback(
     builder: PlanBuilder, target: RunGuest, updates: OsUpdates, failure: str
 ) -> Proposal:
-    """Return the same offer. The failure stays, so that no other replica gets the update."""
+    """Return the same offer. The failure stays, so that no other replica gets the update.
+
+    The person who rolled back needs no message. The next round tells that it leaves the guest out.
+    """
     if approved := _offer(builder, target, updates):
         return approved
     if updates.is_in_round and target.undone_in_last_window(builder):
-        return Proposal(note=f"{failure} {next_installation(target)}")
-    remedy = f"Correct the cause. To try again: `{_approve(target)}`."
-    return Proposal.hold(Hold.RUN_FAILED, message=failure, remedy=remedy)
+        return Proposal(note=f"{failure} {retry_remedy(target)}")
+    return Proposal.hold(Hold.RUN_FAILED, message=failure, remedy=retry_remedy(target))
 
 
 def _second_attempt(

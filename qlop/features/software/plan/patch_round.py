@@ -60,10 +60,8 @@ class RoundPlan:
             remedy = "Correct the cause, and approve a new attempt."
             if after_update.is_silent(target) or _is_still_broken(builder, target):
                 remedy = after_update.way_back(builder, target)
-            elif target.is_rolled_back_by_person(builder) and target.undone_in_last_window(
-                builder
-            ):
-                remedy = os_updates.next_installation(target)
+            elif target.is_rolled_back_by_person(builder):
+                remedy = os_updates.retry_remedy(target)
             row = replace(row, state=PatchState.FAILED, reason=failed[name], remedy=remedy)
         elif os_updates.is_updating(builder, target):
             row = replace(row, state=PatchState.RUNNING)

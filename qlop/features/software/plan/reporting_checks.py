@@ -64,13 +64,21 @@ def without_application(builder: PlanBuilder, target: RunGuest) -> list[CheckSta
 def have_recovered(builder: PlanBuilder, target: RunGuest) -> bool:
     """Return whether the checks from before the last update have passed for a whole watch."""
     labels = _passed_before(builder, target)
-    states = [state for state in _states(builder, target) if state.label in labels]
-    if not states or not_back(builder, target):
+    has_checks = any(state.label in labels for state in _states(builder, target))
+    return has_checks and not (not_back(builder, target) or have_just_returned(builder, target))
+
+
+def have_just_returned(builder: PlanBuilder, target: RunGuest) -> bool:
+    """Return whether one of these checks has passed for less than a watch, as in a crash loop."""
+    labels = _passed_before(builder, target)
+    times = [state.since for state in _states(builder, target) if state.label in labels]
+    if not times:
         return False
-    watched_at = max(state.since for state in states) + target.service.rollback.watch
-    if builder.inputs.now < watched_at:
-        builder.replan_at(watched_at)
-    return builder.inputs.now >= watched_at
+    watched_at = max(times) + target.service.rollback.watch
+    if builder.inputs.now >= watched_at:
+        return False
+    builder.replan_at(watched_at)
+    return True
 
 
 def start_period(target: RunGuest) -> timedelta:

@@ -204,7 +204,8 @@ def _restart_in_turn(
     if left:
         again = "--waiting" if only_as_shown else " ".join(left)
         if all_checks is not None and state.with_reporting_checks.intersection(left):
-            again += " --all-checks" if all_checks else " --no-all-checks"
+            flag = "--all-checks" if all_checks else "--no-all-checks"
+            again = f"{again} {flag}"
         rest = options.command_text(f"restart {again}", given.config)
         terminal.show_note(f"Not restarted: {', '.join(left)}. To go on: {rest}")
     return code

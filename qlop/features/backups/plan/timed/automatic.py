@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest_run import RunKind, run_fingerprint
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.orders.timed_snapshot import BEFORE_CHANGE, BEFORE_UPDATE, KeepSnapshot
 from qlop.model.plan.questions import Questions
@@ -86,6 +87,16 @@ def has_failed(builder: PlanBuilder, order: KeepSnapshot) -> bool:
     return builder.inputs.history.update_snapshots.get(order.replica, {}).get(
         order.snapshot, False
     )
+
+
+def has_outlived_failure(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> bool:
+    """Return whether the snapshot was kept for a failed update that has ended without a new attempt."""
+    history = builder.inputs.history
+    is_kept = order.snapshot in history.kept_snapshots.get(order.replica, ())
+    failures = (judged.fingerprint for judged in history.bad.get(want.service, ()))
+    is_over = run_fingerprint(RunKind.UPDATE) not in failures
+    guest = builder.ownership.owned[order.replica]
+    return order.is_before_update and is_kept and is_over and builder.trial(want, guest) is None
 
 
 def why_suspect(builder: PlanBuilder, order: KeepSnapshot) -> str:

@@ -70,6 +70,10 @@ def _plan_complete(
     if order.is_before_update:
         kind = "failed update" if automatic.has_failed(builder, order) else "update"
         name += f", from before the {kind} of {utc_text(order.first_at)},"
+    if builder.inputs.now >= order.ends_at and automatic.has_outlived_failure(
+        builder, want, order
+    ):
+        return SnapshotState.ASKING, f"{name} exists. The checks pass again with the update."
     if order.is_automatic and (why := automatic.why_needed(builder, want, order)):
         return SnapshotState.KEPT, f"{name} exists. {why}"
 
