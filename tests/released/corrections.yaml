@@ -59,6 +59,7 @@
 
 - text: >-
     `qlop restart` exits with 0 if the restart repairs an unhealthy guest. It failed because of a check from before the restart.
+    If the guest stays unhealthy, the command fails only after the `startPeriod`.
 
 - text: >-
     `qlop failback` exits with 3, and keeps the old disks, if a check of the new guest fails or has no result. It deleted the old disks of a
