@@ -14,6 +14,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(240)]  # s
 
 OFFER = "Look for applications to check?"
 HINT = "To check whether the applications in your guests answer: qlop discover"
+TAKEN = (("To write the checks", "all"), ("Require these titles", "n"))
 
 
 def test_setup_probes_only_after_yes(tmp_path):
@@ -44,7 +45,7 @@ def test_setup_probes_only_after_yes(tmp_path):
                     terminal.paste("\n")
                 for question, answer in answers:
                     terminal.wait_for(question)
-                    assert not truth.connections or "write the checks" in question
+                    assert not truth.connections or question in dict(TAKEN)
                     terminal.type(f"{answer}\n")
                 assert terminal.exit_code() == 0, terminal.text
             return terminal.text
@@ -56,7 +57,7 @@ def test_setup_probes_only_after_yes(tmp_path):
             assert HINT in script.stdout + script.stderr
             assert not truth.connections
 
-            set_up_again((OFFER, "y"), ("To connect", "yes"), ("To write the checks", "all"))
+            set_up_again((OFFER, "y"), ("To connect", "y"), *TAKEN)
 
         assert {vmid for vmid, _ in truth.connections} == {114}
         assert not truth.other_connections

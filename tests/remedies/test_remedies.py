@@ -459,6 +459,7 @@ ON_THE_INHERITED_SITE = (
     "rollback/undo: qm disabled",
     "rollback/undo: qm started",
     "software/growth: qlop approve",
+    "software/os_updates: commands",
     "outcomes/mounts: qlop approve",
 )
 """The tests in ``tests/inherited`` run them. The states are those of HA."""

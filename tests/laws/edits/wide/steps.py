@@ -13,6 +13,7 @@ from pvesim.ha.requests import is_managed
 from qlop.command_rules import managed_guest, snapshotting
 from qlop.model.messages.command_error import CommandError
 from qlop.model.orders.orders import Head
+from qlop.model.orders.timed_snapshot import AtEnd
 from qlop.model.status.guest_names import Named
 from tests.laws.edits import manifests
 from tests.laws.edits.adopted import WITH_AGENT
@@ -304,7 +305,7 @@ async def snapshot(site: Site, name: str) -> None:
     try:
         target = managed_guest.target_of(seen.inputs, seen.status, Named(name=name), in_pve="")
         span = timedelta(seconds=SNAPSHOT_KEPT_S)
-        order = snapshotting.take(target, seen.status, book.orders(), head, span)
+        order = snapshotting.take(target, seen.status, book.orders(), head, span, at_end=AtEnd.ASK)
     except CommandError as refusal:
         site.log.append(f"  refused: {refusal}")
         return
