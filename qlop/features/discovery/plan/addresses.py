@@ -124,6 +124,10 @@ class SiteAddresses:
             if candidate.takes_address:
                 remedy = f"Correct the address inside the VM, or run: {_with_address(candidate)}"
             return Remark(label=label, reason=reason, remedy=remedy)
+        inner = [own.address for own in reported if own.is_private and not own.is_host]
+        if address in inner and address not in has:  # qlop's own machine may have it too.
+            reason = f"The address {address} belongs to Docker or a VPN inside the guest."
+            return Remark(label=label, reason=reason)
         if is_reported and has and address not in has and not is_stated:
             reason = f"The address {address} is on no network card that PVE gives the guest."
             remedy = f"If users reach it there, run: {_with_address(candidate)}"
