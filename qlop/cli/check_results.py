@@ -86,8 +86,8 @@ def _result(own: CheckState, of_daemon: Document) -> CheckState:
 
 
 def _reason(state: CheckState) -> str:
-    """Return why a check has not passed. Only the checks are new, so the guest is not starting."""
-    return state.message.removeprefix("starting: ") or "its last attempt has failed"
+    """Return why a check has not passed."""
+    return state.message or "its last attempt has failed"
 
 
 async def _states_of_daemon(parts: Components) -> dict[VmId, Sequence[Document]]:

@@ -62,7 +62,9 @@ def test_watcher_doubts_the_address_in_the_file_of_checks(tmp_path):
         assert site.told("checks.yaml may be outdated")
 
 
-@pytest.mark.parametrize("check", [REPORTS, DECIDES], ids=["reports", "decides"])
+@pytest.mark.parametrize(
+    "check", [REPORTS, DECIDES, "{agent: true}"], ids=["reports", "decides", "agent"]
+)
 def test_slow_reboot_gets_no_reset_and_a_hang_does(tmp_path, check):
     with adopted(tmp_path, spec=apps("erp-app")) as site:
         site.add("erp-app", f"health: [{check}]")

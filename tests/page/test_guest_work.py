@@ -88,7 +88,12 @@ def test_snapshot_is_taken_extended_and_deleted_and_a_hung_vm_is_reset(tmp_path)
 
             site.do("guest 10000 hang")
             page.goto(f"http://qlop.test:{daemon.port}/#/")
-            press("Reset: web", page.locator(".summary"))
+            summary = page.locator(".summary")
+            expect(summary).to_contain_text("web fails its health checks", timeout=WAIT_MS)
+            # The outage gets its own button only after five minutes of silence.
+            expect(summary.get_by_role("button", name="Reset: web")).to_have_count(0)
+            page.goto(f"http://qlop.test:{daemon.port}/#/guest/web")
+            press("Reset: web")
             expect(dialog).to_contain_text("not written yet is lost")
             dialog.get_by_label("Reason").fill("hangs")
             press("Reset", dialog)

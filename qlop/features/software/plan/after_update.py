@@ -95,7 +95,7 @@ def await_reports(builder: PlanBuilder, target: RunGuest, trial: Trial) -> Propo
         )
         if builder.inputs.now >= verdict_at:
             why = "; ".join(f"{state.label}: {state.message}" for state in failed)
-            reason = f"{reporting_checks.FAILS_NOW} ({why})"
+            reason = f"a check that passed before the update fails now ({why})"
             # With both results in one plan, no later plan sees a trial that it could undo.
             trials.judge(builder, target.want, trial, TrialResult.BAD, reason)
             trials.judge(builder, target.want, trial, TrialResult.LOST, f"not undone: {reason}")

@@ -55,7 +55,7 @@ def failures(builder: PlanBuilder, guests: Sequence[RunGuest], kind: RunKind) ->
 
 
 def end_past_failure(builder: PlanBuilder, target: RunGuest) -> None:
-    """End a failure by checks that only report, if they pass again. The next plan acts on it.
+    """End the failed update of a guest whose checks all only report, if they pass again.
 
     A person may have repaired the guest. So the end must send the update to no other guest: the
     failure stays while the window is open, and in a service with several replicas.
@@ -67,13 +67,12 @@ def end_past_failure(builder: PlanBuilder, target: RunGuest) -> None:
         want.service == target.want.service and want.name != target.want.name
         for want in builder.wanted.values()
     )
-    if has_others or builder.window(updates.windows)[0]:
+    if has_others or target.service.checks or builder.window(updates.windows)[0]:
         return
     fingerprint = run_fingerprint(RunKind.UPDATE)
     for judged in builder.inputs.history.bad.get(target.service.name, ()):
         is_own = (judged.replica, judged.fingerprint) == (target.want.replica, fingerprint)
-        is_by_checks = is_own and judged.reason.startswith(reporting_checks.FAILS_NOW)
-        if not is_by_checks or target.is_rolled_back(builder):
+        if not is_own or target.is_rolled_back(builder):
             continue
         if reporting_checks.have_recovered(builder, target):
             reason = "the checks pass again with the update"

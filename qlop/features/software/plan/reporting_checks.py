@@ -12,9 +12,6 @@ from qlop.model.guest.health import CheckState, Condition
 from qlop.model.plan.plan import ProposedAction
 from qlop.rules.builder.plan_builder import PlanBuilder
 
-FAILS_NOW = "a check that passed before the update fails now"
-"""The beginning of such a verdict. The journal stores it."""
-
 
 def without_result(builder: PlanBuilder, target: RunGuest) -> list[str]:
     """Return the checks that will pass or fail soon. An update needs their result from before it."""
