@@ -41,7 +41,7 @@ async def read_report(api: PveApi, clock: Clock, guest: ObservedGuest) -> Addres
 def report_of(
     guest: ObservedGuest, found: Iterable[ReportedAddress], now: datetime
 ) -> AddressReport:
-    """Return those of the reported addresses that may use a card of the guest."""
+    """Return the reported addresses that may belong to a network card of the guest."""
     kept = [*_limited(placed(cards_of(guest), found))][:PER_GUEST_MAX]
     possible = [_on_card(place) for place in kept if not place.is_own]
     if has_devices(guest):

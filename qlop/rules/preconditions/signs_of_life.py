@@ -52,7 +52,7 @@ def checks_application(builder: PlanBuilder, want: DesiredGuest) -> bool:
 
 
 def application_proof(builder: PlanBuilder, want: DesiredGuest) -> ApplicationProof:
-    """Return the checks of a guest, with all that decides what they prove."""
+    """Return the checks of a guest, with their last answers and its unchecked databases."""
     guest = builder.ownership.owned.get(want.replica)
     observed = builder.inputs.observed
     service = builder.inputs.desired.services[want.service]
