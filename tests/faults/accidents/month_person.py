@@ -14,6 +14,7 @@ from typing import Any
 
 from typing_extensions import override
 
+from qlop.cli import check_results
 from qlop.cli.recovery.follow_site import ORDERED_FOR
 from qlop.cycle.command_rules.answers import is_answered
 from qlop.cycle.controller import ended_acceptance
@@ -26,6 +27,7 @@ from qlop.cycle.controller.site_restore import refusals, review, root_work, site
 from qlop.cycle.controller.site_restore.node_plan import NodePlan
 from qlop.cycle.controller.site_restore.shown_work import ShownWork
 from qlop.cycle.controller.site_restore.site_plan import Wishes
+from qlop.cycle.observer.health.monitor import HealthMonitor
 from qlop.cycle.observer.observer import Observer
 from qlop.model.action.action_id import approval_key
 from qlop.model.history.folds.fold import fold
@@ -111,7 +113,7 @@ class RunWithPerson(StoryRun):
                     self._script.line("> person", f"is refused: {error}")
 
     @asynccontextmanager
-    async def _reader(self) -> AsyncIterator[CycleRunner]:
+    async def _reader(self, monitor: HealthMonitor | None) -> AsyncIterator[CycleRunner]:
         """Yield what a command uses to read the cluster."""
         around, history = self._environment, fold(self._disk.records)
         observer = Observer(around.api, around.clock)
@@ -126,14 +128,19 @@ class RunWithPerson(StoryRun):
                 is_leading=lambda: True,
                 on_event=lambda _: None,
                 order_watch=OrderWatch(around.book.orders),
-                input_builder=InputBuilder(caller=around.caller),
+                input_builder=InputBuilder(caller=around.caller, health_monitor=monitor),
             )
         finally:
             await observer.close()
 
-    async def _read(self, questions: Callable[[CycleResult], Questions]) -> CycleResult:
-        """Read the cluster until a command knows all that it asks."""
-        async with self._reader() as runner:
+    async def _read(
+        self, questions: Callable[[CycleResult], Questions], monitor: HealthMonitor | None = None
+    ) -> CycleResult:
+        """Read the cluster until a command knows all that it asks, and the results of its checks."""
+        async with self._reader(monitor) as runner:
+            if monitor is not None:
+                await runner.cycle(read_manifests=True, act=False)
+                await monitor.wait_until_known(check_results.WAIT_MAX)
             while True:
                 seen = await runner.cycle(read_manifests=True, act=False)
                 if problem := problem_of(seen):
@@ -224,7 +231,9 @@ class RunWithPerson(StoryRun):
         return any(order.node == node for order in away)
 
     async def _fail_back(self, wishes: failback_plan.Wishes) -> None:
-        seen = await self._read(lambda seen: failback_plan.questions(seen.inputs, wishes))
+        around = self._environment
+        monitor = HealthMonitor(around.api, around.prober, around.clock)
+        seen = await self._read(lambda seen: failback_plan.questions(seen.inputs, wishes), monitor)
         if refusal := failback_plan.refusal(seen.inputs, wishes):
             raise CommandError(*refusal)
         plan = failback_plan.plan(seen.inputs, wishes)
