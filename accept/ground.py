@@ -73,7 +73,9 @@ class Ground:
     def file(self, kind: Kind, version: int = 1) -> str:
         """Return the volume from which a tiny guest is created. All versions are equal."""
         content, file = ("import", build.DISK) if kind is Kind.VM else ("vztmpl", build.ARCHIVE)
-        name = f"{self.record.run}-{version}-{file}"
+        # Like the templates of PVE, the archive names its system. pvesim goes by that name.
+        label = file if kind is Kind.VM else f"alpine-{file}"
+        name = f"{self.record.run}-{version}-{label}"
         if name not in self._uploaded:
             self.api.upload(
                 f"/nodes/{self.cluster.home}/storage/{NAME}", content, name, self.tiny / file
