@@ -5,6 +5,7 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.model.guest.health import Condition, Health
 from qlop.model.orders.orders import EVERYTHING, Scope, ScopeKind, Silence
 from qlop.model.status.outage import Cause
 from qlop.model.status.silences import Silences
@@ -57,3 +58,46 @@ def test_only_a_silence_of_everything_covers_a_lost_quorum():
     node = silence(Scope(kind=ScopeKind.NODE, name="pve1"))
     assert covering(Cause.NO_QUORUM.value, "cluster", silence(EVERYTHING))
     assert not covering(Cause.NO_QUORUM.value, "cluster", node)
+
+
+def test_node_is_covered_only_by_its_own_silence():
+    first = silence(Scope(kind=ScopeKind.NODE, name="pve1"))
+
+    assert covering(Cause.NODE_OFFLINE.value, "node/pve1", first) == first
+    assert not covering(Cause.NODE_OFFLINE.value, "node/pve2", first)
+
+
+@pytest.mark.parametrize(
+    ("scope", "is_covered"),
+    [
+        (Scope(kind=ScopeKind.SERVICE, name="lab"), True),
+        (Scope(kind=ScopeKind.SERVICE, name="gate"), False),
+        (Scope(kind=ScopeKind.NODE, name=SUBJECTS[1].node), True),
+        (Scope(kind=ScopeKind.NODE, name="pve9"), False),
+    ],
+)
+def test_guest_is_covered_with_its_service_and_with_its_node(scope, is_covered):
+    assert bool(covering(Cause.HUNG.value, "lab-1", silence(scope))) == is_covered
+
+
+@pytest.mark.parametrize(
+    ("cause", "subject", "sign"),
+    [
+        (Cause.NETWORK_LOST, "network vmbr1", {"lost_network": "vmbr1"}),
+        (Cause.NO_GUEST_ANSWERS, "cluster", {"no_guest_answers": True}),
+    ],
+)
+def test_silent_network_is_covered_until_the_first_silence_of_its_guests_ends(
+    cause, subject, sign
+):
+    health = Health(condition=Condition.UNKNOWN, since=STATUS.at, **sign)
+    gate, *labs = (replace(known, health=health) for known in SUBJECTS)
+    status = replace(STATUS, subjects=(replace(gate, health=None), *labs))
+    orders = guest("lab-1", 3), guest("lab-2", 1)
+
+    def covered_by(*silences):
+        known = Silences(replace(status, silences=silences))
+        return known.covering(cause.value, (subject,), STATUS.at)
+
+    assert covered_by(*orders) == orders[1]
+    assert covered_by(orders[0]) is None

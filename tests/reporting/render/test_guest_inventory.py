@@ -3,42 +3,20 @@
 import json
 import os
 import subprocess
-from dataclasses import fields, replace
-from datetime import UTC, datetime
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
+import yaml
 
 from qlop.model.addresses.own_addresses import GuestAddress, Source
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.messages.command_error import CommandError
 from qlop.reporting.render.status.guest_inventory import inventory
 from qlop.reporting.render.status.guest_rows import GuestRow, GuestTable
+from tests.reporting.render.rows import row, table
 
 NOWHERE = "no-address.invalid"
-
-
-def row(name: str, vmid: int, *addresses: str, **values: object) -> GuestRow:
-    usual = {
-        "name": name,
-        "label": name,
-        "subject": name if "service" in values else f"{name} ({vmid})",
-        "vmid": vmid,
-        "kind": GuestKind.VM,
-        "node": "pve-1",
-        "power": Power.RUNNING,
-        "os_type": "l26",
-        "tags": (),
-        "addresses": tuple(
-            GuestAddress(address=address, card="net0", source=Source.GUEST)
-            for address in addresses
-        ),
-    }
-    return GuestRow(**dict.fromkeys(field.name for field in fields(GuestRow)) | usual | values)
-
-
-def table(*rows: GuestRow) -> GuestTable:
-    return GuestTable(at=datetime(2027, 1, 4, tzinfo=UTC), problem="", nodes=(), guests=rows)
 
 
 def ansible(directory: Path, guests: GuestTable, *command: str) -> str:
@@ -167,3 +145,51 @@ def test_outdated_table_gives_no_inventory() -> None:
 
     with pytest.raises(CommandError, match="no quorum"):
         inventory(guests, guests.guests)
+
+
+def read(*rows: GuestRow) -> tuple[dict, dict, str]:
+    """Return the address of each host, the hosts of each group, and the notes."""
+    found = inventory(table(*rows), rows)
+    written = yaml.load(found.text, Loader=yaml.BaseLoader)["all"]
+    hosts = {host: values["ansible_host"] for host, values in written["hosts"].items()}
+    groups = {name: [*group["hosts"]] for name, group in written["children"].items()}
+    return hosts, groups, " ".join(found.notes)
+
+
+@pytest.mark.parametrize(
+    ("guest", "address"),
+    [
+        (row("web", 100, "192.0.2.1", "192.0.2.2"), "192.0.2.1"),
+        (row("web", 100, "fe80::1", "2001:db8::1"), "2001:db8::1"),
+        (row("web", 100, "-oPort=1", "2001:db8::2%eth0", "127.0.0.2"), NOWHERE),
+        (row("web", 100, "192.0.2.1", power=Power.STOPPED), NOWHERE),
+    ],
+)
+def test_host_gets_only_an_address_at_which_it_answers(guest: GuestRow, address: str) -> None:
+    hosts, groups, _ = read(guest)
+
+    assert hosts == {"web": address}
+    assert bool(groups["no_address"]) == (address == NOWHERE)
+
+
+def test_shared_name_stays_with_the_guest_of_the_manifests() -> None:
+    hosts, groups, notes = read(
+        row("web", 100, service="web"), row("web", 101), row("web-101", 102)
+    )
+
+    assert [*hosts] == ["web", "web-101-101", "web-101"]
+    assert groups["service_web"] == ["web"]
+    assert "Guest web (101) is the host web-101-101" in notes
+
+
+def test_notes_name_the_hosts_that_a_group_may_miss() -> None:
+    _, groups, notes = read(
+        row("ad", 100, os_type="win11", power=Power.STOPPED),
+        row("bsd", 101, os_type="other"),
+        row("dark", 102, tags=None),
+    )
+
+    assert (groups["os_windows"], groups["os_linux"]) == (["ad"], ["dark"])
+    assert groups["not_running"] == ["ad"]
+    assert "neither os_linux nor os_windows: bsd." in notes
+    assert "in no group of a tag: dark." in notes

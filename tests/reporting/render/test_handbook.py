@@ -9,14 +9,19 @@ import pytest
 from qlop.model.archives.archives import Archives
 from qlop.model.features.backups import BackupPolicy, BackupState, BackupStatus
 from qlop.model.features.restore_tests import DesiredRestoreTest, RestoreTested, TestResult
+from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import History
 from qlop.model.ids import ServiceName, StorageId
+from qlop.model.observed.account import Account
+from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.reading import Known, Unknown
+from qlop.model.status.guest_record import GuestRecords
 from qlop.model.times.schedule import parse_schedule
 from qlop.reporting.render.handbook import book
 from qlop.reporting.render.handbook.facts import Facts
 from tests import builders
 from tests.builders import NOW, WEB
+from tests.reporting.problems.statuses import with_file_systems
 
 WANT, HAVE = builders.desired_guest(), replace(builders.guest(), tags="patient-data")
 FACTS = Facts(
@@ -127,3 +132,64 @@ def test_strictest_objective_is_shown() -> None:
     page = book.files(replace(FACTS, desired=desired))["recovery.md"]
 
     assert "| 6h | 1h | 02:30 to nas; keeps all | 02:30 |" in page
+
+
+def page_with(name, *guests):
+    return book.files(replace(FACTS, observed=builders.observed(*guests)))[name]
+
+
+def test_network_page_lists_the_cards_of_each_vlan():
+    options = {"ipconfig0": {"ip": "10.0.7.5/24", "gw": "10.0.7.1"}}
+    cards = [builders.nic(tag="7"), builders.nic("net1")]
+    vm = builders.guest(config=builders.config(builders.mark(), options=options, nics=cards))
+    config = builders.config(nics=[builders.container_nic(tag="7", ip="dhcp")])
+    container = builders.guest(101, name="dns", kind=GuestKind.CONTAINER, config=config)
+    unread = builders.guest(102, name="lab", config=Unknown("no answer"))
+
+    _, untagged, tagged, unknown = page_with("network.md", vm, container, unread).split("\n## ")
+
+    assert "| web (10000) | net1 | *not set in PVE* |" in untagged
+    assert tagged.startswith("vmbr0, VLAN 7")
+    assert "| web (10000) | net0 | 10.0.7.5/24 | 10.0.7.1 |" in tagged
+    assert "| dns (101) | net0 | dhcp |" in tagged
+    assert "could not be read: lab (102)." in unknown
+
+
+def test_patient_data_outside_the_services_has_no_proof():
+    unread = builders.guest(102, name="lab", config=Unknown("no answer"))
+
+    page = page_with("patient-data.md", HAVE, replace(unread, tags="patient-data"))
+
+    assert "| lab (102) | pve1 | *unknown* | *unknown* |" in page
+    assert "no proof for guests outside its services: lab (102)." in page
+
+
+def test_rights_on_patient_data_are_in_plain_words():
+    rights = {
+        Account(name="ani@pve"): {"VM.Console", "VM.Config.Disk", "VM.Future"},
+        Account(name="budi@pve", is_enabled=False): {"VM.Audit"},
+        Account(name="vendor@pve", expires_at=NOW): {"VM.Backup"},
+        Account(name="guard@pve"): {"Sys.Audit"},
+    }
+    privileges = {account: {HAVE.vmid: frozenset(names)} for account, names in rights.items()}
+    facts = replace(FACTS, privileges=Known(privileges), operators=Known({"ani": "operate"}))
+
+    page = book.files(facts)["patient-data.md"]
+
+    assert "| ani@pve | web (10000) | open the console, change, VM.Future |" in page
+    assert "| budi@pve (disabled) | web (10000) | see settings |" in page
+    assert "| vendor@pve (until 2026-11-24) | web (10000) | copy disks |" in page
+    assert "guard@pve" not in page
+    assert "| ani | operate |" in page
+
+
+def test_inventory_shows_full_file_systems_and_the_snapshots_of_people():
+    by_hand = ObservedSnapshot(name="before", taken_at=NOW, ours=False, with_memory=False)
+    snapshots = {HAVE.vmid: (by_hand, replace(by_hand, name="hourly", ours=True))}
+    status = replace(with_file_systems({"/": 50, "/srv": 95}), snapshots=snapshots)
+
+    page = book.files(replace(FACTS, records=[*GuestRecords(status)]))["inventory.md"]
+
+    assert "/: 100.00 GiB; /srv: 100.00 GiB (**over 90% used**)" in page
+    assert "| before (2026-11-24) |" in page
+    assert "hourly" not in page

@@ -14,8 +14,11 @@ from qlop.model.guest.health import AgentCheck, Condition, Health
 from qlop.model.guest.purpose import Purpose
 from qlop.model.history.records import Failure, Finished, History, Inflight, JournalRecord, Outcome
 from qlop.model.ids import ActionId, GuestName, OrderId, ServiceName, VmId
+from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.orders.active_orders import fold
 from qlop.model.orders.orders import BackUp, DeleteCopy, Head, MakeCopy, Restart, Restore
+from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState, TimedSnapshot
+from qlop.model.reading import Known, Unknown
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, SubjectStatus
 from qlop.model.verdict import Act, Converged, Held, Hold
 from qlop.reporting.render.order_progress import Followed, OrderProgress, Stage, end_word, progress
@@ -227,3 +230,49 @@ def test_failed_or_expired_restart_is_followed_until_its_guest_runs_again():
 
     for one in (order, replace(order, until=b.NOW)):
         assert found(one, off, history, (intended, finished)).stage is Stage.WORKING
+
+
+SNAPSHOT = KeepSnapshot(
+    **HEAD,
+    service=b.WEB,
+    index=1,
+    vmid=b.WEB_VMID,
+    hardware_id="",
+    snapshot="before",
+    ends_at=b.NOW + timedelta(days=1),
+    first=HEAD["id"],
+    first_at=b.NOW,
+)
+LISTED = ObservedSnapshot(name="before", taken_at=b.NOW, ours=False, with_memory=False)
+
+
+@pytest.mark.parametrize(
+    ("state", "deletes", "stage"),
+    [
+        (SnapshotState.TAKING, False, Stage.WORKING),
+        (SnapshotState.KEPT, False, Stage.DONE),
+        (SnapshotState.FAILED, False, Stage.FAILED),
+        (SnapshotState.UNKNOWN, False, Stage.UNSURE),
+        (SnapshotState.KEPT, True, Stage.UNSURE),
+    ],
+)
+def test_order_of_a_snapshot_follows_its_state(state, deletes, stage):
+    order = replace(SNAPSHOT, deletes=deletes)
+    timed = TimedSnapshot(order=order, guest=GUEST.name, state=state, message="")
+
+    assert found(order, timed_snapshots=(timed,)).stage is stage
+
+
+@pytest.mark.parametrize(
+    ("listed", "deletes", "stage"),
+    [
+        (Known(()), True, Stage.DONE),
+        (Known(()), False, Stage.FAILED),
+        (Known((LISTED,)), True, Stage.FAILED),
+        (Unknown("no answer"), True, Stage.FAILED),
+    ],
+)
+def test_snapshot_is_deleted_only_if_pve_no_longer_lists_it(listed, deletes, stage):
+    guests = {b.WEB_VMID: b.guest(snapshots=listed)}
+
+    assert found(replace(SNAPSHOT, deletes=deletes), guests=guests).stage is stage
