@@ -65,7 +65,11 @@ class Site:
             "interval": "5s",
             "defaults": {"pool": NAME},
             # The survey has looked at the memory that is really free.
-            "policy": {"memoryOvercommit": "400%", "timezone": self.clock()["timezone"]},
+            "policy": {
+                "memoryOvercommit": "400%",
+                "timezone": self.clock()["timezone"],
+                "mountPoints": "warn",
+            },
         }
         self._show = show
         self._number = next(
@@ -106,7 +110,7 @@ class Site:
                 self.qlop.confirm_new_guests()
             if approves:
                 for one in self.questions() - approved:
-                    self.qlop.run("approve", one)
+                    self.qlop.run("approve", one, "--pass-fuse")
                     approved.add(one)
             try:
                 return look()

@@ -69,8 +69,6 @@ spec:
       servers: [10.10.10.2, 10.10.10.3]
       search: [queenlatifa.lan]
     shutdown: {timeout: 3m}
-    # If a key is removed from a manifest, the guest gets its earlier value back.
-    changes: {removed: restore}
 
   # Copies of guests run here: for restore tests, `qlop restore` and `qlop test-copy`. The bridge
   # has no physical port, so the copies can't reach the guests in use. VM 800 belongs on pve2: copies

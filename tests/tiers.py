@@ -31,6 +31,7 @@ ALWAYS = (
     "laws/availability/test_stops.py",
     "laws/incidents/test_checks.py::test_pinned_plays_keep_the_law[watched]",
     "laws/incidents/test_untidy_guests.py::test_pinned_",
+    "laws/kept_data/test_kept_data.py::test_pinned_",
     "laws/bugs/test_bugs.py::test_pinned_bugs_keep_the_law",
     "laws/outcomes/test_outcomes.py::test_each_key_of_a_service_has_a_case",
     "laws/blindness/test_commands.py::test_each_recovery_command_is_tried",

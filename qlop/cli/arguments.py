@@ -123,9 +123,11 @@ def parse_time(
     """
     today = datetime.now(UTC) if takes_days else None
     try:
-        return local_time.parse_typed(text, _zone, next_after=next_after, today=today)
+        at = local_time.parse_typed(text, _zone, next_after=next_after, today=today)
     except ValueError as error:
         raise typer.BadParameter(f"{option} {text}: {error}") from None
+    terminal.note_typed_time(option, at)
+    return at
 
 
 def _zone() -> ZoneInfo | None:

@@ -32,7 +32,8 @@ def with_site_zone(command: Callable[..., int]) -> Callable[..., int]:
 def _find(directory: Path | None, config: Path | None, overrides: list[str] | None) -> str | None:
     """Return the name of the zone, None if neither a daemon nor the manifests have it."""
     match daemon_client.ask(options.socket_of(config, overrides), "time-zone"):
-        case DaemonReply(document={"zone": str() as zone}):
+        case DaemonReply(document={"zone": str() as zone, **rest}):
+            SITE_ZONE.of_nodes = str(rest.get("zone_of_nodes", ""))
             return zone
         case _:
             return _in_manifests(directory, config, overrides)

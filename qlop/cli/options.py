@@ -72,6 +72,14 @@ Markdown = Annotated[
     bool, typer.Option("--markdown", help="Write Markdown, for a comment in a pull request.")
 ]
 Json = Annotated[bool, typer.Option("--json", help="Write JSON instead of text.")]
+Notes = Annotated[
+    bool,
+    typer.Option(
+        "--notes",
+        help="Also write the notes into the manifest. They often contain passwords, which would"
+        " stay in the history of git.",
+    ),
+]
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask. For scripts.")]
 Fresh = Annotated[
     bool, typer.Option("--fresh", help="Read the cluster now, even if a daemon is running.")

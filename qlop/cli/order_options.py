@@ -22,12 +22,12 @@ from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.cycle.command_rules.waiting import Request, WaitingFuse, fuses_in, requests_in
 from qlop.daemon.web import local_socket
 from qlop.model import units
-from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import LONG_COPIES
 from qlop.model.bugs import handled_by
 from qlop.model.guest.guest import Power
-from qlop.model.ids import ActionId, OrderId
+from qlop.model.ids import OrderId
 from qlop.model.messages.labels import NO_LABELS, Label, Labels
+from qlop.model.orders import limits
 from qlop.model.orders.active_orders import Orders, in_force, orders_of
 from qlop.model.orders.orders import (
     BreakGlass,
@@ -209,17 +209,7 @@ def give(orders: Iterable[Order], given: OrderOptions, *, as_json: bool) -> int:
     return show(deliver(orders, given), given, as_json=as_json)
 
 
-def show_warning(text: str) -> None:
-    """Show a warning of the daemon about an order."""
-    terminal.show_on_stderr([line(f"Warning: {text}")])
-
-
-def request(
-    route: str,
-    form: Mapping[str, str],
-    given: OrderOptions,
-    warn: Callable[[str], None] = show_warning,
-) -> tuple[Order, ...] | None:
+def request(route: str, form: Mapping[str, str], given: OrderOptions) -> tuple[Order, ...] | None:
     """Let the daemon give the orders of a button of the page. None if no daemon has this route.
 
     Raises:
@@ -232,8 +222,6 @@ def request(
         return None
     if isinstance(answer, Refusal):
         raise terminal.CommandError(answer.message)
-    if isinstance(answer.document, dict) and (warning := answer.document.get("warning")):
-        warn(str(warning))
     return _stored_orders(answer, daemon)
 
 
@@ -280,9 +268,15 @@ def deliver(
     delivery of a command says that no daemon answers.
 
     Raises:
+        typer.BadParameter: if one exceeds a limit.
+        CommandError: if approvals for later lack the answer to a fuse.
         PortError: if they were not recorded.
     """
     orders = tuple(orders)
+    try:
+        limits.check(orders, datetime.now(UTC))
+    except terminal.CommandError as error:
+        raise typer.BadParameter(f"{error} {error.remedy}".strip()) from None
     daemon = options.socket_of(given.config, given.overrides)
     answer = daemon_client.send(
         daemon, {"orders": [order_json.encode(order) for order in orders]}, "orders"
@@ -292,6 +286,8 @@ def deliver(
     if options.path_of("standby.peer", given.config, given.overrides):
         message = "No daemon answers here. Give the order on the machine of the active daemon."
         raise PortError(ErrorKind.DENIED, message)
+    if limits.unconfirmed_for_later(orders):
+        _check_fuse_without_daemon(orders, given)
     file = options.orders_of(given.config, given.overrides)
     if is_first:
         terminal.show_note(
@@ -303,6 +299,14 @@ def deliver(
     syslog = options.path_of("log.audit_socket", given.config, given.overrides)
     Trail(syslog or paths.SYSLOG).write_orders(signed)
     return signed
+
+
+def _check_fuse_without_daemon(orders: Sequence[Order], given: OrderOptions) -> None:
+    from qlop.cli import read_cluster
+    from qlop.cycle.command_rules import fuse_check
+
+    result, _ = read_cluster.read(options.settings_of(given.config, given.overrides))
+    fuse_check.check(result.inputs, result.plan, orders)
 
 
 def _stored_orders(answer: DaemonReply | Refusal, daemon: Path) -> tuple[Order, ...]:
@@ -363,13 +367,8 @@ class State:
     """The guests with a running disk move or migration, each with its hold and the remedy."""
     boot_proofs: Mapping[str, Plain] = field(default_factory=dict)
     """The value of the ``BootProof`` of each guest, None if nothing shows its boot."""
-    with_reporting_checks: frozenset[str] = frozenset()
-    """The guests with a check that only reports."""
     awaiting_boot: Sequence[str] | None = None
     """The running guests with keys that wait for a boot, None if the status does not say."""
-    fuse_limit: int | None = None
-    approved_for_later: frozenset[str] = frozenset()
-    """The subjects of the approvals that have a beginning."""
     commit: str = ""
     """The id of the commit in force. Empty without git."""
     foresee: Callable[[Sequence[Order]], Mapping[str, Plain]] = lambda _: {}
@@ -487,17 +486,8 @@ def parse_state(document: Plain) -> State:
     return State(
         known=bool(guests),
         boot_proofs={str(guest.get("name")): guest.get("boot_proof") for guest in guests},
-        with_reporting_checks=frozenset(
-            str(guest.get("name")) for guest in guests if guest.get("has_reporting_checks")
-        ),
         awaiting_boot=[*map(str, awaiting_boot)] if isinstance(awaiting_boot, list) else None,
         commit=str(commit["id"]) if isinstance(commit := status.get("commit"), dict) else "",
-        approved_for_later=frozenset(
-            action_name(ActionId(str(order["action"]))).subject
-            for order in documents_in(status.get("orders"))
-            if order.get("kind") == "approve" and order.get("since")
-        ),
-        fuse_limit=limit if isinstance(limit := status.get("fuse_limit"), int) else None,
         guests={str(guest.get("name")): str(guest.get("service")) for guest in guests},
         running=_replicas([guest for guest in guests if guest.get("power") == "running"]),
         waiting=_replicas([guest for guest in guests if _waits_for_its_start(guest)]),

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from qlop.adapters.pve.reads.limits import WantedReads
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import commit_in_force, earlier_manifests, status_line
+from qlop.cli import commit_in_force, earlier_manifests, status_line, terminal
 from qlop.cli.site_zone import SITE_ZONE
 from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules.answers import is_answered
@@ -202,6 +202,8 @@ async def observe(parts: Components) -> CycleResult:
     result = await parts.cycle_runner.cycle(read_manifests=True, act=False)
     if result.status.revision is not None:
         SITE_ZONE.use(result.status.zone)
+        SITE_ZONE.of_nodes = result.status.zone_of_nodes
+        terminal.show_typed_times()
     if result.plan is None:
         return result
     uncertain = [
@@ -245,6 +247,7 @@ async def read_site(
     wanted = WantedReads(
         cluster=desired.cluster.name if desired is not None else ClusterName(""),
         snapshots_of=frozenset(),
+        node_zones=desired is None,
         questions=Questions(
             site=True, files=frozenset(filter(None, files)), mappings=kinds, node_limits=offers
         ),

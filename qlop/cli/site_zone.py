@@ -17,6 +17,10 @@ class SiteZone:
 
     def __init__(self) -> None:
         self._look_up: Callable[[], str | None] = lambda: None
+        self.of_nodes = ""
+        """As ``Status.zone_of_nodes``. Without a daemon, it is known once the cluster was read."""
+        self.typed: list[tuple[str, datetime]] = []
+        """The options with a time that were not shown in both zones yet."""
 
     def look_up_with(self, look_up: Callable[[], str | None]) -> None:
         """Call ``look_up`` once, when the zone is needed. If it fails, the zone is unknown."""
@@ -28,6 +32,8 @@ class SiteZone:
             return None
 
         self._look_up = zone_if_possible
+        self.of_nodes = ""
+        self.typed = []
 
     def use(self, zone: str | None) -> None:
         """Use a zone that is known already."""

@@ -8,6 +8,7 @@ import signal
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from datetime import datetime
 from typing import TYPE_CHECKING, TextIO
 
 from qlop.cli import output
@@ -16,6 +17,7 @@ from qlop.model.messages.command_error import CommandError as CommandError  # no
 from qlop.model.text.ansi import ansi
 from qlop.model.text.json_value import Plain
 from qlop.model.text.line import Line, Span, Tone, line, plain
+from qlop.model.times.local_time import local_text, utc_text
 
 if TYPE_CHECKING:  # rich is slow to import, and only progress bars and live views need it.
     from rich.console import Console
@@ -65,6 +67,23 @@ def say(*parts: str | Span) -> None:
 def show_on_stderr(lines: Iterable[Line]) -> None:
     """Write lines to standard error: everything that is not the result of the command."""
     _write_lines(sys.stderr, lines)
+
+
+def note_typed_time(option: str, at: datetime) -> None:
+    """Show a typed time in both zones, as soon as the site is known to lack the zone of its nodes."""
+    SITE_ZONE.name()  # The daemon tells both zones in one answer.
+    SITE_ZONE.typed.append((option, at))
+    show_typed_times()
+
+
+def show_typed_times() -> None:
+    """Show the times that ``note_typed_time`` has kept."""
+    while SITE_ZONE.of_nodes and SITE_ZONE.typed:
+        option, at = SITE_ZONE.typed.pop(0)
+        show_note(
+            f"{option} is {utc_text(at)}, which is {local_text(at, SITE_ZONE.of_nodes)} on the"
+            " nodes. The Cluster document has no policy.timezone."
+        )
 
 
 def show_note(text: str) -> None:

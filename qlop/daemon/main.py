@@ -18,7 +18,7 @@ from qlop.adapters.journal.orderbook import SqliteOrderBook
 from qlop.adapters.secrets.rotation import Rotation
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.state.store import StateStore
-from qlop.cycle.command_rules import guest_forms
+from qlop.cycle.command_rules import fuse_check, guest_forms
 from qlop.cycle.controller import restore_orders
 from qlop.cycle.controller.background import RESTART_PAUSE_S, Task, Tasks
 from qlop.cycle.controller.cycle import CycleResult
@@ -69,6 +69,7 @@ from qlop.model.messages.command_error import CommandError
 from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
+from qlop.model.orders import limits
 from qlop.model.orders.orders import Head, Order
 from qlop.model.plan.preview import Preview, Review
 from qlop.model.reading import Known, Unknown
@@ -78,7 +79,7 @@ from qlop.model.status.green_words import unknown_where_unproven
 from qlop.model.status.problem import Problem
 from qlop.model.status.service_uptime import ServiceUptime
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
-from qlop.model.status.view import GuestOrders, OfferedRestore, View
+from qlop.model.status.view import OfferedRestore, View
 from qlop.ports import ErrorKind, PortError
 from qlop.reporting.audit_trail.writer import Trail
 from qlop.reporting.notify.notifier import Notifier
@@ -162,6 +163,8 @@ class Daemon:
         self.edits = requests_for(self._trail, self.keeper, lambda: self._parts)
         self.ownership = ownership_for(self.edits, lambda: self._parts, self.give, self._clock)
         self._planning = asyncio.Lock()
+        self._giving = asyncio.Lock()
+        """Of two approvals at the same moment, the second must see the first."""
         self._last: CycleResult | None = None
         self._events: deque[Event] = deque(maxlen=EVENTS_KEPT)
         self._started_at = self._clock.now()
@@ -476,20 +479,28 @@ class Daemon:
             self._comments.request()
 
     async def give(self, orders: Sequence[Order]) -> None:
-        """Store all ``orders`` and request a cycle."""
+        """Check and store all ``orders``, and request a cycle."""
         if self._watch:
             watcher.check_orders(orders, self._book)
         if self._waits_for and (self._is_past_file_lease or self._settings.standby):
             # The active daemon is on another machine, and would not see them.
             message = f"Send orders to the active daemon. This one waits for {self._waits_for}"
             raise PortError(ErrorKind.CONFLICT, message)
-        await asyncio.to_thread(self._book.extend, orders)
+        limits.check(orders, self._clock.now())
+        async with self._giving:
+            if limits.unconfirmed_for_later(orders):
+                view = self.view()
+                inputs = await asyncio.to_thread(view.with_stored_orders)
+                fuse_check.check(inputs, view.plan, orders)
+            await asyncio.to_thread(self._book.extend, orders)
         self._trail.write_orders(orders)
         if self._parts is not None:
             self._parts.triggers.request_cycle("new order")
         await self._standby.confirm_orders()
 
-    def guest_orders(self, form: Mapping[str, str], new_head: Callable[[], Head]) -> GuestOrders:
+    def guest_orders(
+        self, form: Mapping[str, str], new_head: Callable[[], Head]
+    ) -> tuple[Order, ...]:
         """Return the orders for a snapshot or a reset."""
         return guest_forms.orders_of(self.view(), form, new_head)
 

@@ -178,6 +178,7 @@ def _policy(part: PolicyPart) -> Policy:
         windows=maintenance_windows.convert_windows(part.windows or (), zone),
         blackouts=tuple(maintenance_windows.convert_blackouts(part.blackouts or (), zone)),
         timezone=zone,
+        has_timezone=part.timezone is not None,
         rebalance=Rebalancing(
             **(part.rebalance.model_dump(exclude_none=True) if part.rebalance else {})
         ),

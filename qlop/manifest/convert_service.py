@@ -231,7 +231,8 @@ def _change_policy(part: Changes) -> ChangePolicy:
     return ChangePolicy(
         **{name: ChangeMode(mode) for name, mode in by_impact.items()},
         fields={name: ChangeMode(mode) for name, mode in sorted((part.fields or {}).items())},
-        restores_removed=part.removed == "restore",
+        restores_removed=part.removed != "keep",
+        has_baseline=part.removed != "restore",
         asks_by_hand=part.by_hand in {"ask", "keep"},
         keeps_by_hand=part.by_hand == "keep",
         writes_ahead=bool(part.write_ahead),

@@ -114,7 +114,7 @@ class Vm:
         )
         await self._ensure(
             "backup",
-            action_calls.without_pruning(call),
+            call,
             lambda: self.backup(storage, notes),
         )
 

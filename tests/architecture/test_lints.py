@@ -103,7 +103,6 @@ def test_every_hold_is_used():
 
 ONLY_GENERAL_RULES = {
     "RegenerateCloudInit": "it only applies options that were checked before",
-    "ProtectBackup": "the deletion of a backup has its own rule",
 }
 
 

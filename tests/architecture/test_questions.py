@@ -139,6 +139,7 @@ FILLED_IN_OTHER_TESTS = {
     "logged_at": "it needs a line in the cluster log",
     "edits": "it needs a line in the cluster log",
     "job_defaults": "it needs a backup job",
+    "node_zones": "only a site without a time zone reads it",
     "is_sparse": "it needs ZFS",
     "zfs_pools": "it needs ZFS",
     "skipped": "it needs an invalid answer",

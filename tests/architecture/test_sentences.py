@@ -50,7 +50,7 @@ FOREIGN = {
     "adapters/pve/reads/failed_reads.py": 1,
     "adapters/pve/reads/vnets.py": 2,
     "adapters/remote/tcp_probe.py": 1,
-    "rules/builder/backoff.py": 2,
+    "rules/builder/backoff.py": 3,
     "rules/builder/missing_privilege.py": 3,
     "rules/changes/leftovers.py": 1,
     "rules/config/disk_growth.py": 1,

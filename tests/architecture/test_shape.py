@@ -39,9 +39,12 @@ OF_THE_CORE = {
     "model/archives/backup_failure",
     "cycle/observer/plan_questions/opened_backups",
     "rules/removal/backup_check",
+    "rules/removal/backup_protection",
     "cycle/observer/plan_questions/backup_contents",
     "cycle/observer/plan_questions/backup_search",
     "cli/recovery/chosen_backup",
+    # A new volume is in the backups, whoever makes them.
+    "rules/config/mount_backups",
     # Each new guest has a source.
     "rules/creation/source_images",
     "rules/ownership/built_templates",

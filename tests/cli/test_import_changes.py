@@ -132,7 +132,7 @@ def test_waiting_commit_stays_until_it_is_forced(site):
     site.qlop("apply", 3)
     site.notes("Call Budi")
 
-    said = site.qlop("import erp-app")
+    said = site.qlop("import erp-app --notes")
 
     assert site.file.read_text() == ERP.replace("cores: 2", "cores: 4").replace("ERP", "Call Budi")
     site.follow(said, "import erp-app --force", "")
@@ -155,7 +155,7 @@ def test_undone_change_is_named_and_comes_back(tmp_path):
     site.notes("ERP\nno: {really}")
     site.qlop("apply")
 
-    site.follow(site.qlop("import erp-app"), "import erp-app --undone", "")
+    site.follow(site.qlop("import erp-app"), "import erp-app --undone --notes", "")
     site.qlop("apply")
 
     assert "  description: |-\n    ERP\n    no: {really}\n  disks:" in site.file.read_text()
@@ -187,9 +187,8 @@ def test_pending_value_and_shutdown_are_kept(site):
 def test_password_in_the_notes_reaches_no_file_and_no_output(site):
     site.notes("root password: hunter2")
 
-    said = site.qlop("import erp-app --force", 3)
+    said = site.qlop("import erp-app --force")
 
-    assert "looks like a secret" in said
     assert ("hunter2" in said, site.file.read_text()) == (False, ERP)
 
 
@@ -210,12 +209,12 @@ def test_replica_that_differs_is_named_and_nothing_is_written(tmp_path):
     site = Site(tmp_path, text := ERP + "  replicas: 2\n")
     site.notes("Slow")
 
-    said = site.qlop("import erp-app", 1)
+    said = site.qlop("import erp-app-2 --notes", 1)
 
     assert "erp-app-1 differs from erp-app-2 in description" in said
     assert said.endswith("description: Slow")
     assert site.file.read_text() == text
-    site.follow(said, "import erp-app-2 --all-replicas", "")
+    site.follow(said, "import erp-app-2 --all-replicas --notes", "")
     assert site.file.read_text() == text.replace("ERP", "Slow")
 
 

@@ -164,17 +164,18 @@ def test_approval_for_a_time_of_day_begins_at_the_next_one(tmp_path: Path) -> No
     assert order.until - order.since == timedelta(hours=1)
 
 
-@pytest.mark.parametrize(("limit", "answer", "approvals"), [(0, "n", 0), (0, "y", 1), (1, "n", 1)])
+@pytest.mark.parametrize(
+    ("fuses", "answer", "approvals"), [((LOST,), "n", 0), ((LOST,), "y", 1), ((), "n", 1)]
+)
 def test_fuse_asks_at_once_about_approvals_for_later(
-    tmp_path, monkeypatch, limit, answer, approvals
+    tmp_path, monkeypatch, fuses, answer, approvals
 ):
     typed = io.StringIO(f"{answer}\n")
     typed.isatty = lambda: True
     monkeypatch.setattr("sys.stdin", typed)
+    monkeypatch.setattr(View, "foresight", lambda *_: Foresight(expected_fuses=fuses))
 
-    code = run(
-        tmp_path, ["approve", "db", "--from", "23:00"], status=replace(STATUS, fuse_limit=limit)
-    )
+    code = run(tmp_path, ["approve", "db", "--from", "23:00"])
 
     assert (code == 0, len(recorded(tmp_path))) == (bool(approvals), approvals)
     assert all(bool(one.passes_fuse) == (answer == "y") for one in recorded(tmp_path))
@@ -304,7 +305,7 @@ def test_suspension_applies_to_the_chosen_guest_service_or_node(
         ),
         pytest.param(
             ["break-glass", "--all", "--for", "1h", "--reason", " "],
-            "--reason is missing",
+            "needs a reason",
             id="break-glass-with-blank-reason",
         ),
         pytest.param(
@@ -455,10 +456,23 @@ def test_orders_file_is_identified_through_links_before_it_exists(tmp_path: Path
     assert orderbook.identity(tmp_path / "no" / "orders.sqlite3").startswith(str(tmp_path))
 
 
-def test_approval_of_all_also_answers_the_fuse(tmp_path):
-    code = run(tmp_path, ["approve", "--all", "--yes"], status=replace(STATUS, fuse_limit=0))
+@pytest.mark.parametrize(
+    ("words", "answers"),
+    [
+        ("db", set()),
+        ("db --from 23:00", set()),
+        ("db --from 23:00 --yes", {True}),
+        ("db --from 23:00 --pass-fuse", {True}),
+        ("--all --yes", {None}),
+    ],
+)
+def test_script_answers_a_fuse_by_an_option_or_stops(tmp_path, monkeypatch, words, answers):
+    monkeypatch.setattr(View, "foresight", lambda *_: Foresight(expected_fuses=(LOST,)))
 
-    assert (code, {one.passes_fuse for one in recorded(tmp_path)}) == (0, {True})
+    code = run(tmp_path, ["approve", *words.split()])
+
+    assert code == (0 if answers else 1)
+    assert {order.passes_fuse for order in recorded(tmp_path)} == answers
 
 
 @pytest.mark.parametrize(

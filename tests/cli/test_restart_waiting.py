@@ -41,21 +41,3 @@ def test_guest_is_restarted_only_for_the_shown_changes(monkeypatch, now, code):
 
     assert restart._restart_waiting(SHOWN, OrderOptions(), yes=False) == code  # noqa: SLF001
     assert bool(sent) == (code == CONVERGED)
-
-
-@pytest.mark.parametrize(("all_checks", "ordered"), [(True, ["dc-1"]), (False, ["dc-1", "dc-2"])])
-def test_all_checks_stop_before_the_next_guest_of_a_service(monkeypatch, all_checks, ordered):
-    usual = {"service": "dc", "power": "running", "has_reporting_checks": True}
-    guests = [usual | {"name": f"dc-{n}", "index": n, "vmid": 100 + n} for n in (1, 2)]
-    sent = []
-    monkeypatch.setattr(restart.fresh_manifests, "refresh", lambda _: True)
-    monkeypatch.setattr(
-        order_options, "read_state", lambda _: order_options.parse_state({"guests": guests})
-    )
-    monkeypatch.setattr(DaemonPoll, "has_daemon", lambda _: True)
-    monkeypatch.setattr(follow_order, "give", lambda orders, *_, **__: sent.extend(orders) or HELD)
-
-    restart.restart(["dc"], all_checks=all_checks, given=OrderOptions())
-
-    assert [order.name for order in sent] == ordered
-    assert {bool(order.awaits_all_checks) for order in sent} == {all_checks}

@@ -55,6 +55,7 @@ def test_new_guest_is_adopted_and_its_deletion_is_kept(site):
         )
         wait_until(lambda: site.do("wait 0") or not site.running_tasks())
         run(site, "adopt 108 --dry-run")
+        assert "hunter2" in site.qlop("adopt", "108", "--dry-run", "--notes").stderr
         assert git(server, "log", "--format=%s") == "first\n"
 
         run(site, "adopt All")

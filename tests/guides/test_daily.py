@@ -77,8 +77,8 @@ def desk(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Desk]:
     with desk.opened():
         desk.type("qlop import --all --cluster hospital --out .")
         cluster_file = desk.clone / "cluster.yaml"
-        policy = "policy:\n    timezone: Asia/Jakarta\n"
-        cluster_file.write_text(cluster_file.read_text().replace("policy:\n", policy))
+        text = cluster_file.read_text()
+        cluster_file.write_text(text.replace("timezone: UTC", "timezone: Asia/Jakarta"))
         with desk.with_daemon(writes=True):
             desk.type("qlop adopt --all")
             desk.wait(60)

@@ -42,7 +42,6 @@ metadata: {name: hospital}
 spec:
   nodes: [pve1, pve2, pve3]
   policy: {timezone: Asia/Jakarta}
-  defaults: {changes: {removed: restore}}
 """
 FILE = "recipe.yaml"
 WEB, WIKI = "a-web-server-with-packages", "a-container-with-snapshots"

@@ -153,6 +153,11 @@ class InheritedSite(Office):
         colleague.act(self.cluster, "budi@pve", [step])
         self.wait(10)
 
+    def in_api(self, method: str, path: str, /, **params: str) -> None:
+        """Let root make any call: ``in_api("PUT", "/storage/nas", disable="1")``."""
+        colleague.act(self.cluster, "root@pam", [Step(method=method, path=path, params=params)])
+        self.sleep_through(60)
+
     def manifest(self, name: str) -> Path:
         """Return the file of a service, or of the ``cluster``, in the clone."""
         return self.clone / f"{name}.yaml"

@@ -51,7 +51,7 @@ def with_mail_server(spec, name: str):
     return replace(spec, guests=tuple(guests))
 
 
-def test_start_page_and_side_service_leave_the_snapshot_for_three_days(tmp_path, monkeypatch):
+def test_snapshot_of_an_update_stays_whatever_the_checks_prove(tmp_path, monkeypatch):
     names = ("pharmacy", "lis", "zabbix")
     with (
         nginx(tmp_path / "nginx", START_PAGE) as proxy,
@@ -76,7 +76,23 @@ def test_start_page_and_side_service_leave_the_snapshot_for_three_days(tmp_path,
         site.do("guest 106 crash-app", wait_s=1200)
 
         kept = [name for name in names if {*site.guest(name).snapshots} - before[name]]
-        assert kept == ["pharmacy", "lis"]
+        assert kept == [*names]
+
+
+def test_start_page_with_a_deciding_check_does_not_end_the_snapshot_of_an_update(tmp_path):
+    with benches.opened(tmp_path, apps("pharmacy")) as bench:
+        site = bench.site
+        site.add("pharmacy", "health: [{http: {port: 80}}]")
+        site.do("guest 109 bad-update down")
+        ask_for_updates(bench, "pharmacy")
+        site.push("Patch the guest")
+        bench.grant_as_printed()
+        bench.skip_to("mon", 23)
+        bench.wait_until(lambda: is_patched(bench, "pharmacy"))
+        site.wait(1200)
+
+        assert len(site.guest("pharmacy").snapshots) == 1
+        assert "is kept until" in said(site, "qlop explain pharmacy")
 
 
 @pytest.mark.parametrize("header", ["", "add_header X-Cache-Status STALE;"])
@@ -118,15 +134,6 @@ def test_old_check_is_judged_by_each_answer_and_a_path_makes_it_a_proof(tmp_path
             site.add("pharmacy", f"health: [{check}]")
             site.wait(60)
             assert f"Applications checked: {count} of 1." in said(site, "qlop status")
-
-
-def test_start_page_ends_the_snapshot_of_a_script_but_not_that_of_a_person(tmp_path):
-    with adopted(tmp_path, spec=apps("pharmacy")) as site:
-        site.add("pharmacy", "health: [{http: {port: 80}, reportOnly: true}]")
-        for is_person in (False, True):
-            site.type("qlop snapshot pharmacy --for 1h --yes", terminal=is_person)
-            site.sleep_through(2 * 3600)
-            assert len(site.guest("pharmacy").snapshots) == is_person
 
 
 def test_redirect_to_an_error_page_is_an_outage(tmp_path, monkeypatch):

@@ -78,6 +78,25 @@ def test_rollback_by_a_person_stands_until_a_new_installation_is_approved(tmp_pa
         assert rows(bench)["pharmacy"]["state"] == "updated"
 
 
+def test_new_attempt_keeps_the_extended_snapshot_of_the_first(tmp_path):
+    with benches.opened(tmp_path, part("pharmacy")) as bench:
+        site = bench.site
+        begin_round(bench)
+        site.sleep_through(480)
+        ((first, taken),) = site.guest("pharmacy").snapshots.items()
+        bench.run(f"qlop snapshot pharmacy {first} --extend 14d")
+        roll_back(bench, "pharmacy")
+        bench.skip_to("tue", 23, 30)
+        site.sleep_through(120)
+
+        approve_as_printed(bench, rows(bench)["pharmacy"]["reason"])
+        site.sleep_through(480)
+
+        snapshots = site.guest("pharmacy").snapshots
+        assert is_patched(bench, "pharmacy")
+        assert (len(snapshots), snapshots[first]["snaptime"]) == (2, taken["snaptime"])
+
+
 def test_swapped_guest_is_not_updated_again_before_the_next_round(tmp_path):
     with benches.opened(tmp_path, part("pharmacy")) as bench:
         site, old = bench.site, bench.site.guest("pharmacy")
@@ -251,6 +270,7 @@ def test_outage_in_the_watch_is_no_lasting_failure_of_the_update(tmp_path):
         assert rows(bench)["pharmacy"]["state"] == "updated"
         assert not site.view().status.awaiting_approval
 
+        bench.skip_to("fri", 23)
         site.sleep_through(900)
         (snapshot,) = site.guest("pharmacy").snapshots
         assert site.told(f"{snapshot}, from before the failed update"), site.messages

@@ -22,25 +22,17 @@ def break_successor(site):
     return has_started, lambda: site.do("guest 10000 app wrong")
 
 
-def test_restore_is_not_done_while_a_reporting_check_has_not_passed(tmp_path):
+@pytest.mark.parametrize("terminal", [True, False], ids=["person", "script"])
+def test_restore_is_not_done_while_a_reporting_check_has_not_passed(tmp_path, terminal):
     with adopted(tmp_path, APP) as site:
         site.add(APP, f"health: [{REPORTING}]")
         site.wait(60)
         with meanwhile(site, break_successor(site)):
-            said = site.type(f"qlop restore {APP} --swap --yes --wait", fails=True)
+            said = site.type(
+                f"qlop restore {APP} --swap --yes --wait", terminal=terminal, fails=True
+            )
 
         assert "but it is not healthy: http :80" in flat(said)
-
-
-def test_restore_of_a_script_waits_for_no_reporting_check_and_says_so(tmp_path):
-    with adopted(tmp_path, APP) as site:
-        site.add(APP, f"health: [{REPORTING}]")
-        site.wait(60)
-        with meanwhile(site, break_successor(site)):
-            said = site.type(f"qlop restore {APP} --swap --yes --wait", terminal=False)
-
-        assert site.exit_code == 0
-        assert "Its health checks have not all passed yet." in flat(said)
 
 
 def test_failing_check_delays_the_first_backup_of_a_guest_from_a_dead_node(tmp_path):
@@ -49,10 +41,12 @@ def test_failing_check_delays_the_first_backup_of_a_guest_from_a_dead_node(tmp_p
         site.wait(60)
         lose_node(site, "pve2")
         with meanwhile(site, break_successor(site)):
-            said = site.type("qlop restore --node pve2 --node-is-off --wait", terminal=False)
-        site.sleep_through(600)
+            said = site.type(
+                "qlop restore --node pve2 --node-is-off --wait", terminal=False, fails=True
+            )
+        site.sleep_through(300)
 
-        assert "Its health checks have not passed yet." in flat(said)
+        assert "but it is not healthy: http :80" in flat(said)
         assert backups_of(site, 10000) == []
 
         site.do("guest 10000 recover", wait_s=240)
@@ -70,6 +64,6 @@ def test_maintenance_stops_if_a_moved_unmanaged_guest_fails_its_check(tmp_path):
 
         with meanwhile(site, crash):
             command = "qlop maintain pve2 --yes --include-unmanaged"
-            said = site.type(command, "pve2", fails=True)
+            said = site.type(command, "pve2", terminal=False, fails=True)
 
         assert "no longer work: erp-app (104)." in flat(said)

@@ -23,7 +23,7 @@ def run_on_node(site, line):
 
 def hide_and_revert(site):
     """Return the report of a commit that hides the web site, after the revert of that commit."""
-    site.add("cluster", "policy: null")
+    site.add("cluster", "policy: {mountPoints: warn}")
     site.add("wiki", MOUNT % SITE)
     site.sleep_through(60)
     report = said(site, "qlop report HEAD")

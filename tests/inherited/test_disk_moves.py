@@ -135,16 +135,21 @@ def test_script_that_passes_a_fuse_moves_only_the_disk_of_a_guest_without_other_
         assert site.guest("wiki").config["rootfs"].startswith("tank:")
 
 
-def test_person_who_answers_in_advance_approves_the_move_too(tmp_path):
+@pytest.mark.parametrize(
+    ("flags", "answer", "storage"),
+    [("--yes", "y", "local-lvm"), ("", "n", "local-lvm"), ("", "y", "tank")],
+)
+def test_person_is_asked_about_the_move_beside_a_change(tmp_path, flags, answer, storage):
     with adopted(tmp_path, "erp-app") as site:
         move_to(site, "erp-app", "tank")
         site.add("erp-app", "memory: 6GiB")
 
-        site.type("qlop approve erp-app --yes")
+        shown = site.type(f"qlop approve erp-app {flags}", answer)
         site.sleep_through(360)
 
         config = site.guest("erp-app").config
-        assert (config["memory"], config["scsi0"].partition(":")[0]) == ("6144", "tank")
+        assert (config["memory"], config["scsi0"].partition(":")[0]) == ("6144", storage)
+        assert shown.count("[y/N]") == (0 if flags else 1)
 
 
 def test_approval_of_all_changes_moves_no_disk(tmp_path):

@@ -1,5 +1,7 @@
 """No bad answer is not a good answer: qlop names what it has not checked, and resolves nothing."""
 
+from datetime import timedelta
+
 import pytest
 
 from pvesim.qemu import agent
@@ -72,7 +74,8 @@ def test_missing_backup_is_resolved_by_the_first_backup_and_not_by_the_commit(tm
         site.wait(150)
         assert site.told("unifi: No recent backup")
         site.do("guest 125 backup stall")
-        site.add("unifi", "backup: {schedule: '01:15', storage: nas, keep: {daily: 7}}")
+        soon = f"{site.now() + timedelta(minutes=2):%H:%M}"
+        site.add("unifi", f"backup: {{schedule: '{soon}', storage: nas, keep: {{daily: 7}}}}")
         site.wait(180)
         assert not site.told("Resolved"), site.messages
 

@@ -13,6 +13,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtu
 
 SITE = "/var/www/html"
 MOUNT = "mountPoints: [{slot: mp0, path: %s, storage: local-lvm, size: 8GiB, backup: true}]"
+WARN = "policy: {mountPoints: warn}"
 HIDES = f"hides all files that the container has in {SITE}"
 WINDOW = "changes: {impact: {hot: window}}\n  windows: [{name: late, cron: '0 22 * * sat', duration: 1h}]"
 
@@ -32,7 +33,7 @@ def shows_its_site(site):
 
 def test_new_mount_point_is_told_everywhere_and_its_way_back_works(tmp_path):
     with adopted(tmp_path, "wiki") as site:
-        site.add("cluster", "policy: null")
+        site.add("cluster", WARN)
         write(site, "wiki", MOUNT % SITE)
         for flags in ("", "--markdown", "--strict --json", "--fresh"):
             assert HIDES in said(site, f"qlop plan . {flags}"), flags
@@ -40,7 +41,7 @@ def test_new_mount_point_is_told_everywhere_and_its_way_back_works(tmp_path):
         site.push("Give the site a volume")
         site.wait(60)
 
-        assert not shows_its_site(site), "without the option, nobody is asked"
+        assert not shows_its_site(site), "with warn, nobody is asked"
         volume = site.guest("wiki").config["mp0"].partition(",")[0]
         told = [said(site, line) for line in ("qlop report HEAD", "qlop explain wiki")]
         assert all(HIDES in text for text in told), told
@@ -68,12 +69,10 @@ def test_new_mount_point_is_told_everywhere_and_its_way_back_works(tmp_path):
         ("", SITE, "{}"),
         ("", SITE, "changes: {impact: {downtime: do}}"),
         ("", SITE, "power: stopped"),
-        ("policy: null", "/var/www", "{}"),
+        (WARN, "/var/www", "{}"),
     ],
 )
-def test_new_site_asks_for_each_mount_point_and_an_old_one_for_system_folders(
-    tmp_path, policy, path, more
-):
+def test_each_mount_point_asks_and_with_warn_only_a_system_folder(tmp_path, policy, path, more):
     with adopted(tmp_path, "wiki") as site:
         if policy:
             site.add("cluster", policy)
@@ -90,26 +89,23 @@ def test_new_site_asks_for_each_mount_point_and_an_old_one_for_system_folders(
         assert not shows_its_site(site)
 
 
-@pytest.mark.parametrize(
-    ("how", "asks"), [("setup", True), ("terminal", True), ("script", False), ("again", False)]
-)
-def test_only_a_first_cluster_document_of_setup_or_a_person_has_the_option(tmp_path, how, asks):
-    line = "qlop import --all --cluster hospital --out ."
+@pytest.mark.parametrize("how", ["setup", "terminal", "script"])
+def test_first_cluster_document_repeats_no_default(tmp_path, how):
     with set_up(tmp_path, part("wiki")) as site:
         if how == "setup":
             import_.import_for_setup(tmp_path / "qlop.yaml", site.clone, "hospital")
         else:
-            site.type(line, terminal=how == "terminal")
-        if how == "again":
-            site.manifest("wiki").unlink()
-            site.type(f"{line} --set desired_state={site.clone}")
+            site.type("qlop import --all --cluster hospital --out .", terminal=how == "terminal")
 
-        assert ("mountPoints: ask" in site.manifest("cluster").read_text()) == asks
+        text = site.manifest("cluster").read_text()
+        assert "byHand: ask" in text
+        assert "mountPoints" not in text
+        assert "removed" not in text
 
 
 def test_mount_point_that_waits_for_a_window_is_told(tmp_path):
     with adopted(tmp_path, "wiki") as site:
-        site.add("cluster", "policy: null")
+        site.add("cluster", WARN)
         site.add("wiki", WINDOW.replace("\n  ", "\n"))
         write(site, "wiki", MOUNT % SITE)
         assert HIDES in said(site, "qlop plan .")
@@ -128,7 +124,7 @@ def approve_write_and_reboot(site):
 
 def test_other_path_is_told_and_the_old_path_is_the_way_back(tmp_path):
     with adopted(tmp_path, "wiki") as site:
-        site.add("cluster", "policy: null")
+        site.add("cluster", WARN)
         site.add("wiki", MOUNT % "/srv/new")
         site.wait(60)
         manifest = site.manifest("wiki")
@@ -158,9 +154,12 @@ def test_mount_point_that_the_container_has_already_is_not_told(tmp_path):
 def test_swap_keeps_the_warning_of_a_mount_point_in_no_backup(tmp_path):
     unsaved = "that qlop has created are in no backup"
     with adopted(tmp_path, "wiki") as site:
-        site.add("cluster", "policy: null")
+        site.add("cluster", WARN)
         site.add("wiki", (MOUNT % "/srv/data").replace(", backup: true", ""))
-        site.sleep_through(900)
+        site.sleep_through(60)
+        config = site.guest("wiki").config
+        config["mp0"] = config["mp0"].replace(",backup=1", "")  # As release 1.6 has created it.
+        site.sleep_through(1800)
         assert site.told(unsaved)
         site.type("qlop backup wiki --wait")
 

@@ -13,7 +13,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtu
 
 KEPT_S = 260
 """Longer than qlop needs to notice an edit, and to wait for more."""
-LOGIN = "login: admin / Hunter2"
+LOGIN = "erpadmin / Hunter2"
 ANI, BUDI, VENDOR = (
     f"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI{'A' * 42}{name[0].upper()} {name}"
     for name in ("ani", "budi", "vendor")
@@ -96,41 +96,47 @@ def test_slow_worker_loses_no_value(tmp_path, monkeypatch):
         assert spec_in_git(site, "erp-app")["startup"] == {"order": 4}
 
 
-def test_login_reaches_git_only_after_its_own_question(tmp_path):
+def test_notes_reach_git_only_with_their_option(tmp_path):
     with adopted(tmp_path, "lis", keeps=True) as site:
+        assert "description" not in spec_in_git(site, "lis")
         add_note(site, "lis", LOGIN)
-        site.in_gui("lis", "POST", "/status/shutdown")
-        site.wait(60)
-        question = said(site, "qlop status")
-        assert "A start or a stop" in question
-        assert "The notes may contain a password" in question
-
-        assert "seem to contain a login" in said(site, "qlop import lis --dry-run")
-        assert "It would stay in the history of git" in said(site, "qlop keep lis")
-        assert spec_in_git(site, "lis")["power"] == "stopped"
-        assert "seem to contain a login" in said(site, "qlop keep lis --yes")
+        configure(site, "lis", startup="order=4")
         site.wait(KEPT_S)
-        assert "Hunter2" not in git_log(site, "-p")
-        assert LOGIN in site.guest("lis").config["description"]
+        assert spec_in_git(site, "lis")["startup"] == {"order": 4}
 
-        site.type("qlop keep lis", "notes")
+        for command in ("qlop keep lis", "qlop keep lis --yes --force"):
+            site.type(command)
+            assert site.exit_code == 0
+        assert "Hunter2" not in git_log(site, "-p")
+
+        site.type("qlop keep lis --notes")
         assert LOGIN in spec_in_git(site, "lis")["description"]
 
-        configure(site, "lis", description=f"Room 12\n{site.guest('lis').config['description']}")
+        add_note(site, "lis", "Room 12")
         site.wait(KEPT_S)
+        site.type("qlop keep lis --force")
+        assert "Room 12" not in git_log(site, "-p")
+        assert "Room 12" in site.guest("lis").config["description"]
+        assert not site.told("description")
+
+        site.type("qlop keep lis --notes")
         assert "Room 12" in spec_in_git(site, "lis")["description"]
 
 
-def test_import_leaves_out_notes_with_a_login(tmp_path):
+def test_import_writes_notes_only_with_their_option(tmp_path):
     with set_up(tmp_path, part("lis", "wiki")) as site:
         configure(site, "wiki", description=LOGIN)
 
         shown = said(site, "qlop import --all --cluster hospital --out .")
 
-        assert "left out: the notes of wiki, which seem to contain a login" in shown
+        assert "stay in PVE, because notes often contain passwords" in shown
         assert "2 guests can be adopted without a change" in shown
         assert "Hunter2" not in site.manifest("wiki").read_text()
-        assert "Call the vendor" in site.manifest("lis").read_text()
+        assert "Call the vendor" not in site.manifest("lis").read_text()
+
+        site.manifest("wiki").unlink()
+        site.type("qlop import --all --out . --notes")
+        assert "Hunter2" in site.manifest("wiki").read_text()
 
 
 def test_guest_returns_to_the_list_of_ssh_keys_of_its_team(tmp_path):
@@ -213,4 +219,4 @@ def test_login_in_the_notes_keeps_no_later_change_out_of_git(tmp_path):
         assert spec_in_git(site, "lis")["cpu"]["units"] == 200
         assert "Hunter2" not in git_log(site, "-p")
         assert "Hunter2" in site.guest("lis").config["description"]
-        assert "may contain a password" in said(site, "qlop status")
+        assert "NEEDS YOU (0)" in said(site, "qlop status")

@@ -120,15 +120,25 @@ def test_unmounted_disk_holds_only_what_would_write_into_its_folder(tmp_path):
         assert "/srv/data/a" in installed(site).files
 
 
-def test_commit_for_a_disk_mounts_it_too(tmp_path):
+@pytest.mark.parametrize("change", ["growth", "move"])
+def test_change_of_an_unmounted_disk_does_not_mount_it(tmp_path, change):
     with with_disk(tmp_path) as site:
         site.do("guest 114 umount /srv/data", wait_s=180)
 
-        edit(site, "size: 2GiB", "size: 3GiB")
-        site.add("intranet", "growFilesystems: true")
-        site.sleep_through(120)
+        if change == "growth":
+            edit(site, "size: 2GiB", "size: 3GiB")
+            site.add("intranet", "growFilesystems: true")
+        else:
+            site.in_gui("intranet", "POST", "/move_disk", disk="scsi5", storage="nas", delete="1")
+        site.sleep_through(600)
 
-        assert "Complete at" in said(site, "qlop report HEAD --wait 10m")
+        assert not is_mounted(site)
+        assert MISSING in said(site, "qlop status --all")
+        assert not site.told("Resolved: Approval"), site.messages
+
+        asked = re.search(r"(\w{8}) mount the existing", said(site, "qlop plan"))[1]
+        said(site, f"qlop approve {asked} --yes")
+        site.sleep_through(120)
         assert is_mounted(site)
 
 

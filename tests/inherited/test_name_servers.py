@@ -51,7 +51,6 @@ def test_container_that_may_keep_the_file_of_pve_asks_for_its_reboot(tmp_path, c
     ("ostype", "command", "terminal"),
     [
         ("debian", "unifi --yes", False),
-        ("debian", "--all --yes", False),
         ("debian", "unifi", True),
         ("unmanaged", "unifi --yes", False),
     ],
@@ -67,7 +66,8 @@ def test_useless_reboot_asks_nobody_and_can_be_approved(tmp_path, ostype, comman
         assert "nameserver" not in site.guest("unifi").config
         assert "Complete in PVE" not in report
         assert ("qlop restart unifi" in report) is (ostype == "debian")
-        assert "nothing waits" in site.type("qlop approve --all", fails=True)
+        everything = site.type("qlop approve --all --yes", fails=True, terminal=terminal)
+        assert "nothing waits" in everything
 
         site.type(f"qlop approve {command}", terminal=terminal)
         assert site.exit_code == 0
@@ -91,12 +91,13 @@ def test_script_approves_a_useless_reboot_right_after_its_push_and_for_later(tmp
         assert (site.guest("unifi").config["nameserver"], reboots(site, "unifi")) == (SERVER, 1)
 
 
-def test_person_who_approves_another_change_gets_no_useless_reboot(tmp_path):
+@pytest.mark.parametrize("terminal", [True, False])
+def test_approval_of_another_change_brings_no_useless_reboot(tmp_path, terminal):
     with adopted(tmp_path, "unifi") as site:
         site.add("unifi", f"{{{DNS}, memory: 3GiB, changes: {{fields: {{memory: ask}}}}}}")
         site.wait(45)
 
-        site.type("qlop approve unifi")
+        site.type("qlop approve unifi", terminal=terminal)
         site.wait(120)
 
         assert (site.guest("unifi").config["memory"], reboots(site, "unifi")) == ("3072", 0)

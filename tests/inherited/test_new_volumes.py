@@ -11,21 +11,19 @@ FIRMWARE = "{bios: ovmf, efiDisk: {storage: local-lvm}, tpm: {storage: local-lvm
 UNSAVED = "that qlop has created are in no backup"
 
 
-def test_new_mount_point_needs_a_person_until_the_manifest_has_chosen(tmp_path):
+def test_mount_point_that_left_the_backups_needs_a_person_until_the_manifest_has_chosen(tmp_path):
     with adopted(tmp_path, "wiki") as site:
-        site.add("cluster", "policy: null")
-        manifest = site.manifest("wiki")
-        before = manifest.read_text()
-        manifest.write_text(before.replace("\nspec:\n", f"\nspec:\n  {MOUNT % ''}\n"))
-        comment = site.type("qlop plan . --strict --markdown")
-        assert "**Warning:** wiki: the new mount point mp0" in comment
-        assert '"refused": []' in site.type("qlop plan . --json")
-        site.push("Add a volume")
+        site.add("cluster", "policy: {mountPoints: warn}")
+        site.add("wiki", MOUNT % "")
         site.sleep_through(900)
+        assert not site.told(UNSAVED)
 
-        assert "backup=1" not in site.guest("wiki").config["mp0"]
+        site.guest("wiki").config["mp0"] = (
+            site.guest("wiki").config["mp0"].replace(",backup=1", "")
+        )
+        site.sleep_through(1800)
+
         assert site.told(UNSAVED), site.messages
-        assert "new mount point" not in site.type("qlop plan .")
         status = " ".join(site.type("qlop status").split())
         assert "At worst, wiki loses all of mp0" in status
 
@@ -44,13 +42,14 @@ def test_question_for_new_firmware_names_its_risks_and_the_way_back(tmp_path):
         site.wait(30)
 
         question = " ".join(site.type("qlop plan").partition("Waiting for approval")[2].split())
-        for text in ("may not start", "`bios: seabios`", "version: v2.0", "type: 4m"):
+        for text in ("may not start", "`bios: seabios`"):
             assert text in question
 
         site.type("qlop approve dc2 --yes")
         site.sleep_through(180)
         assert site.guest("dc2").config["bios"] == "ovmf"
-        assert "new-volume" not in site.type("qlop plan")
+        assert "efitype=4m,pre-enrolled-keys=1" in site.guest("dc2").config["efidisk0"]
+        assert "version=v2.0" in site.guest("dc2").config["tpmstate0"]
         site.do("guest 102 hang")
         site.add("dc2", "bios: seabios")
         site.wait(30)

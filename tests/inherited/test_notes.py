@@ -193,16 +193,17 @@ def test_claim_keeps_text_that_was_typed_into_the_mark(tmp_path):
 
 
 @pytest.mark.parametrize("keeps", [False, True])
-def test_text_beside_the_mark_is_a_change_of_a_description(tmp_path, keeps):
+def test_text_beside_the_mark_is_an_edit_that_stays(tmp_path, keeps):
     with adopted(tmp_path, "lis", keeps=keeps) as site:
         site.add("lis", "description: Laboratory")
+        approve(site, "lis")
         edit_notes(site, "lis", "$", f" {TYPED}")
         site.wait(900)
 
         assert strip_mark(notes(site, "lis")) == f"Laboratory\n\n{TYPED}"
-        assert (TYPED in site.in_git("lis.yaml")) is keeps
+        assert TYPED not in site.in_git("lis.yaml")
         plan = re.sub(r"This is the plan for commit .*", "", site.type("qlop plan"))
-        assert ("description changed" in plan) is not keeps
+        assert "description" not in plan
 
 
 def test_notes_reach_no_record_of_qlop(tmp_path, monkeypatch):

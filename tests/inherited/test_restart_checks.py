@@ -1,8 +1,11 @@
-"""``qlop restart`` asks the checks that only report, on a terminal or with ``--all-checks``."""
+"""``qlop restart`` is done when the guest is back, for a script as for a person."""
 
 import pytest
 
+from pvesim.core.software import App
+from pvesim.guests import units
 from tests.inherited.site import InheritedSite, adopted
+from tests.inherited.test_mounts import MISSING, change_system, is_mounted, with_disk
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # Each runs a daemon.
 
@@ -17,9 +20,8 @@ def is_restarted(site: InheritedSite, name: str) -> bool:
     ("option", "terminal", "has_daemon", "goes_on"),
     [
         pytest.param("", True, True, False, id="terminal"),
-        pytest.param("--all-checks", False, True, False, id="option"),
-        pytest.param("--all-checks", False, False, False, id="without-daemon"),
-        pytest.param("", False, True, True, id="script"),
+        pytest.param("", False, True, False, id="script"),
+        pytest.param("", False, False, False, id="without-daemon"),
         pytest.param("--no-all-checks", True, True, True, id="turned-off"),
     ],
 )
@@ -48,9 +50,7 @@ def test_checks_show_the_boot_of_a_container(tmp_path):
         at_terminal = site.type("qlop restart wiki zabbix --yes")
 
         assert "watches no health check" not in " ".join(f"{in_script} {at_terminal}".split())
-        assert "--all-checks" in in_script
-        assert "Waiting 2m" in in_script
-        assert "Waiting 2m" not in at_terminal
+        assert "Waiting 2m" not in f"{in_script} {at_terminal}"
         assert [task.type for task in site.tasks("zabbix")] == ["qmreboot"] * 2
 
 
@@ -79,3 +79,28 @@ def test_failure_from_before_a_restart_is_not_its_result(tmp_path, checks):
 
             assert site.exit_code == 0, shown
             assert site.view().status.guest_named("pharmacy").health.is_good
+
+
+@pytest.mark.parametrize("checks", [REPORTING, "health: null"], ids=["check", "only-agent"])
+def test_reset_is_done_only_after_the_boot(tmp_path, checks):
+    with adopted(tmp_path, "pharmacy") as site:
+        site.add("pharmacy", checks)
+        site.wait(180)
+
+        shown = site.type("qlop restart pharmacy --reset --wait", terminal=False)
+
+        assert units.listening(site.cluster.world, site.guest("pharmacy"), None).app is App.OK
+        assert "not passed yet" in shown or "not answered yet" in shown
+
+
+def test_vm_with_a_missing_mount_is_not_back(tmp_path):
+    with with_disk(tmp_path) as site:
+        site.type("qlop restart intranet --wait", terminal=False)
+        assert is_mounted(site)
+
+        change_system(site, short_waits=frozenset({"/srv/data"}))
+        site.do("guest 114 late-disks 200")
+        shown = site.type("qlop restart intranet --wait", terminal=False, fails=True)
+
+        assert not is_mounted(site)
+        assert MISSING in " ".join(shown.split())

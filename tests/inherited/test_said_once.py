@@ -44,7 +44,9 @@ def test_renamed_service_has_one_remedy_and_then_its_new_name(tmp_path):
 def test_plan_has_only_the_warnings_of_its_edit(tmp_path):
     with adopted(tmp_path, "wiki", "erp-app", "pharmacy") as site:
         warning = "If the manifest of wiki is deleted"
-        edit(site, "cluster", "  policy:\n", "  policy:\n    prune: {services: {wiki: stop}}\n")
+        cluster = site.manifest("cluster")
+        before, _, after = cluster.read_text().partition("  policy:\n")
+        cluster.write_text(f"{before}  policy:\n    prune: {{services: {{wiki: stop}}}}\n{after}")
         assert warning in said(site, "qlop plan .")
         site.push("Prune wiki")
         site.wait(30)

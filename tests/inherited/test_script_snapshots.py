@@ -1,4 +1,4 @@
-"""The snapshots of a nightly script do not pile up, unless a check fails."""
+"""A snapshot goes at the end that a person or a script has typed, unless a check fails."""
 
 import pytest
 
@@ -38,9 +38,9 @@ def test_nightly_snapshots_leave_nothing_that_stops_a_drain(tmp_path, health):
 
 def test_order_keeps_its_rule_through_an_extension_and_a_restart(tmp_path):
     with adopted(tmp_path, APP) as site:
-        site.add(APP, SSH)
-        by_person = take(site)
-        take(site, "--for 5m --at-end delete")
+        site.add(APP, CHECK)
+        by_person = take(site, "--for 5m --at-end ask")
+        take(site)
         in_script(site, f"qlop snapshot {APP} --for 5m --at-end ask")
         asking = [*site.guest(APP).snapshots][-1]
         in_script(site, f"qlop snapshot {APP} --for 5m")
@@ -54,23 +54,53 @@ def test_order_keeps_its_rule_through_an_extension_and_a_restart(tmp_path):
         assert {*site.guest(APP).snapshots} == {by_person, asking}
 
 
-UNPROVEN = {
-    "no-check": ("[]", ""),
-    "only-reporting-ssh": ("[{tcp: {port: 22}, reportOnly: true}]", ""),
+@pytest.mark.parametrize("is_person", [True, False])
+@pytest.mark.parametrize(
+    ("name", "health"),
+    [(APP, "[]"), ("dns", "[]"), (APP, "[{tcp: {port: 22}, reportOnly: true}]")],
+    ids=["vm-without-checks", "container-without-checks", "reporting-ssh"],
+)
+def test_typed_end_deletes_the_snapshot_if_no_check_fails(tmp_path, name, health, is_person):
+    with adopted(tmp_path, name) as site:
+        site.add(name, f"health: {health}")
+        site.type(f"qlop snapshot {name} --for 2m", terminal=is_person)
+        assert site.guest(name).snapshots
+
+        site.sleep_through(PAST_PATIENCE_S)
+
+        assert not site.guest(name).snapshots
+        assert not site.told(QUESTION)
+
+
+def test_guest_without_checks_keeps_its_snapshot_if_it_was_off_at_the_end(tmp_path):
+    with adopted(tmp_path, "dns") as site:
+        site.type("qlop snapshot dns --for 2m")
+        site.in_gui("dns", "POST", "/status/shutdown")
+        site.sleep_through(PAST_PATIENCE_S + 120)
+        assert site.told(QUESTION)
+
+        site.in_gui("dns", "POST", "/status/start")
+        site.sleep_through(PAST_PATIENCE_S)
+
+        assert site.guest("dns").is_running
+        assert len(site.guest("dns").snapshots) == 1
+
+
+FAILING = {
     "reporting-check-fails": (
         "[{agent: true}, {http: {port: 8080}, reportOnly: true}]",
         "guest 104 crash-app",
     ),
+    "hangs-without-checks": ("[]", "guest 104 hang"),
 }
 
 
-@pytest.mark.parametrize(("health", "accident"), UNPROVEN.values(), ids=UNPROVEN)
-def test_snapshot_of_a_script_stays_without_proof_that_the_guest_works(tmp_path, health, accident):
+@pytest.mark.parametrize(("health", "accident"), FAILING.values(), ids=FAILING)
+def test_snapshot_of_a_script_stays_if_the_guest_does_not_work(tmp_path, health, accident):
     with adopted(tmp_path, spec=apps(APP)) as site:
         site.add(APP, f"health: {health}")
         in_script(site, f"qlop snapshot {APP} --for 2m")
-        if accident:
-            site.do(accident)
+        site.do(accident)
 
         site.sleep_through(PAST_PATIENCE_S)
 
@@ -79,21 +109,20 @@ def test_snapshot_of_a_script_stays_without_proof_that_the_guest_works(tmp_path,
 
 
 @pytest.mark.parametrize("has_window", [False, True])
-def test_deletion_that_pauses_waits_for_a_window_or_was_announced(tmp_path, has_window):
+def test_deletion_that_pauses_waits_for_a_window_or_asks(tmp_path, has_window):
     with adopted(tmp_path, "files") as site:
         site.add("files", SSH if has_window else CHECK)
         if has_window:
             window = "{name: quiet, days: [mon], start: '01:15', end: '02:00'}"
             site.add("cluster", f"policy: {{windows: [{window}]}}")
 
-        output = in_script(site, "qlop snapshot files --for 2m --no-wait")
+        in_script(site, "qlop snapshot files --for 2m --no-wait")
         site.sleep_through(420)
 
-        assert ("can pause the VM" in output) is not has_window
-        assert bool(site.guest("files").snapshots) is has_window
+        assert site.guest("files").snapshots
         site.sleep_through(480)
-        assert [task.type for task in site.tasks("files")] == ["qmsnapshot", "qmdelsnapshot"]
-        assert not site.told(QUESTION)
+        assert bool(site.guest("files").snapshots) is not has_window
+        assert bool(site.told(QUESTION)) is not has_window
 
 
 def test_one_command_deletes_the_snapshots_that_have_piled_up(tmp_path):
@@ -101,7 +130,7 @@ def test_one_command_deletes_the_snapshots_that_have_piled_up(tmp_path):
     with adopted(tmp_path, APP) as site:
         site.in_gui(APP, "POST", "/snapshot", snapname="by-hand")
         for _ in range(5):
-            take(site, "--for 1m")
+            take(site, "--for 1m --at-end ask")
         needed = take(site, "--for 1d")
         site.wait(60)
         assert line in in_script(site, f"qlop snapshot {APP} --delete", fails=True)

@@ -26,10 +26,10 @@ def take(site, more="--for 5m"):
     return name
 
 
-def test_guest_without_checks_asks_once_and_both_answers_work(tmp_path):
+def test_rule_ask_asks_once_and_both_answers_work(tmp_path):
     with adopted(tmp_path, APP) as site:
         site.in_gui(APP, "PUT", "/config", cores="7")
-        name = take(site, "--for 2m --suspend 4h -r vendor")
+        name = take(site, "--for 2m --at-end ask --suspend 4h -r vendor")
         assert name in shown(site, "qlop status")
         assert "is kept until" in shown(site, f"qlop explain {APP}")
         site.wait(240)

@@ -121,3 +121,17 @@ def test_monthly_report_of_a_watcher_has_the_outage(tmp_path: Path) -> None:
 
         report = (site.clone / "book/monthly-report.md").read_text()
         assert re.search(r"1 of 2 services had outages:\*\* wiki .*\([56]min\)", report)
+
+
+def test_firewall_that_only_reports_is_shown_as_a_risk(tmp_path):
+    with adopted(tmp_path, "wiki", privileges=["FIREWALL"]) as site:
+        site.add(
+            "cluster",
+            "networks: [{name: qlop, addresses: [10.10.10.10]}, {name: wards, addresses: [10.20.0.0/24]}]",
+        )
+        site.add("wiki", "allowFrom: [wards]")
+        site.wait(120)
+
+        safe = " ".join(site.type("qlop status").partition("SAFE?")[2].split())
+
+        assert "The firewall blocks nobody for wiki: it only reports." in safe

@@ -76,11 +76,11 @@ def test_replaced_guest_outlives_its_grace_while_its_successor_hangs(tmp_path, m
         assert 104 not in site.cluster.world.guests, site.type("qlop status --all")
 
 
-@pytest.mark.parametrize("check", ["agent: true", "tcp: {port: 22}"])
-def test_check_of_the_system_does_not_end_an_ordered_snapshot(tmp_path, check):
+@pytest.mark.parametrize("check", ["agent: true", "http: {port: 80}"])
+def test_no_check_ends_a_snapshot_with_the_rule_ask(tmp_path, check):
     with adopted(tmp_path, APP) as site:
         site.add(APP, f"health: [{{{check}}}]")
-        site.type(f"qlop snapshot {APP} --for 1m")
+        site.type(f"qlop snapshot {APP} --for 1m --at-end ask")
 
         site.wait(180)
 
@@ -99,14 +99,14 @@ def test_snapshot_of_a_patch_ends_with_what_is_known_of_its_guest(tmp_path):
         bench.edit(APP, HTTP)
         patch(bench, 720)
         assert all(is_patched(bench, name) for name in names)
-        assert with_snapshot() == ["booking", "intranet", "zabbix"]
+        assert with_snapshot() == [*names]
         site.type("qlop snapshot zabbix --keep")
 
         bench.skip_to("fri", 21, 45)
         site.wait(120)
         bench.accident("booking", "hang")
         site.wait(600)
-        assert with_snapshot() == ["booking", "intranet", "zabbix"]
+        assert with_snapshot() == [*names]
         assert site.told("Its packages were updated at")
         bench.skip_to("fri", 22, 20)
         site.wait(120)

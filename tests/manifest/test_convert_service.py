@@ -74,6 +74,7 @@ def test_minimal_service_has_only_the_defaults() -> None:
         snapshots=Snapshots(),
         shutdown_timeout=timedelta(minutes=3),
         may_stop=False,
+        change_policy=ChangePolicy(restores_removed=True, has_baseline=True),
         memory_bytes=2 * GIB,
         origin=Origin(file="a.yaml", line=10, column=18),
     )
@@ -306,6 +307,8 @@ def test_every_setting_of_a_vm_is_converted() -> None:
         downtime=ChangeMode.WINDOW,
         data_loss=ChangeMode.WARN,
         fields={"net0.rate": ChangeMode.IGNORE, "placement": ChangeMode.DO},
+        restores_removed=True,
+        has_baseline=True,
     )
     assert web.windows == (
         CronWindow(

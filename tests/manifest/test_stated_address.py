@@ -65,7 +65,10 @@ def test_clone_gets_a_stated_address_by_the_advised_source(tmp_path):
     )
     site.qlop("apply")
 
-    assert site.world.guests[10000].config == before
+    after = site.world.guests[10000].config
+    assert {key for key in {*before, *after} if before.get(key) != after.get(key)} <= {
+        "description"
+    }
 
 
 def test_each_replica_has_its_own_address():

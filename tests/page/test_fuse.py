@@ -1,5 +1,6 @@
 """The dialog of an approval announces a fuse, and sends the fingerprint that it has shown."""
 
+import json
 from dataclasses import replace
 
 import pytest
@@ -12,6 +13,7 @@ from qlop.model.plan.preview import Foresight
 from tests.daemon.web.views import VIEW, Obedient
 from tests.page.browser import PHONE, visiting
 from tests.page.fixed_daemon import QUIET, serving
+from tests.page.hospital import GUESTS, declare, running_hospital
 from tests.page.test_requests import LOSS
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # runs a browser
@@ -49,3 +51,32 @@ def test_answer_covers_only_the_fuse_that_was_shown(browser, tmp_path):
 
     approval, answer = daemon.given
     assert (answer.fuse, answer.actions, answer.by) == ("aaaa", FUSE.actions, approval.by)
+
+
+def test_tonight_has_the_box_from_the_fourth_approval_on(browser, tmp_path):
+    names = [*GUESTS][:5]
+    with running_hospital(tmp_path) as hospital, visiting(browser, hospital.url) as visit:
+        page, dialog = visit.page, visit.page.locator("dialog")
+        box = dialog.get_by_label("Let these changes pass the fuse")
+        warning = page.get_by_text("Guests that they interrupt: 5. Limit (policy.fuse): 3.")
+        visit.sign_in(hospital.operator)
+        declare(hospital.site, **dict.fromkeys(names, 6))
+        expect(warning).to_be_visible(timeout=60_000)
+        page.get_by_role("link", name="Plan").click()
+        expect(page.get_by_role("heading", name="Plan", exact=True)).to_be_visible()
+        expect(warning).to_be_visible()
+
+        for number, name in enumerate(names, start=1):
+            with page.expect_response("**/page/fuses"):
+                page.get_by_role("button", name=f"Tonight, 01:00 WIB: {name}", exact=True).click()
+            dialog.get_by_label("Reason").fill("more memory")
+            expect(box).to_have_count(int(number > 3))
+            if number > 3:
+                expect(dialog).to_contain_text(f"interrupt up to {number} guests")
+                box.check()
+            dialog.get_by_role("button", name="Tonight").click()
+            expect(dialog).to_have_count(0)
+
+        expect(warning).to_have_count(0, timeout=30_000)
+        orders = json.loads(hospital.site.qlop("status", "--json").stdout)["orders"]
+        assert sum(order["kind"] == "approve" for order in orders) == len(names)

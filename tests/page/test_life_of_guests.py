@@ -44,7 +44,7 @@ def test_each_step_from_creation_to_deletion_takes_one_dialog(tmp_path):
             create = Step(method="POST", path="/nodes/pve1/qemu", params=options)
             colleague.act(site.cluster, "budi@pve", [create])
             visit.sign_in(token)
-            press("Adopt", "<b>till</b>")
+            press("Adopt", "The notes stay")
             wait_until(is_managed)
             assert "shop.yaml" in git(server, "ls-tree", "-r", "main")
             expect(page.locator(".totals")).to_contain_text("manifests2 of 2")

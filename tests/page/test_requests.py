@@ -12,6 +12,7 @@ from qlop.daemon.web.authorization import Right
 from qlop.daemon.web.tokens import line_of
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.impact import Impact
+from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.usage import FileSystem, Load, Usage, VmDetails
 from qlop.ports import ErrorKind, PortError
 from tests.daemon.web.test_server import ask
@@ -56,8 +57,6 @@ def post(url: str, form: object, token: str = "act") -> str:
         ({**RESTART, "kind": "restore"}, "No manifest has a guest db"),
         ({**RESTART, "kind": "restore", "target": "web-1"}, "web-1 is not missing"),
         ({**RESTART, "vmid": "10001"}, "removed or replaced"),
-        ({**RESTART, "reason": " "}, "A reason is required"),
-        ({**RESTART, "kind": "suspend", "duration": "4d"}, "up to three days"),
         ({**RESTART, "kind": "suspend", "duration": "9" * 30 + "d"}, "more than 1000 years"),
         ({**RESTART, "kind": "drain"}, "not online"),
         ({**RESTART, "kind": "undrain", "target": "pve1"}, "No order drains"),
@@ -87,6 +86,9 @@ def test_order_gets_the_name_of_a_token_that_may_operate(daemon: Obedient, url: 
 def test_daemon_that_does_not_work_refuses_orders(daemon: Obedient, url: str) -> None:
     daemon.error = PortError(ErrorKind.TRANSIENT, "disk is full")
     assert post(url, RESTART) == "The order was not stored: disk is full"
+
+    daemon.error = CommandError("Too long.", "Choose less.")
+    assert post(url, RESTART) == "Too long. Choose less."
 
     daemon.seen = replace(daemon.seen, now=VIEW.now + timedelta(hours=1))
     assert "no cycle has finished for 1h" in post(url, RESTART)

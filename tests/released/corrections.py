@@ -1,4 +1,4 @@
-"""Compare the facts of today's code with a record, and apply ``corrections.yaml``."""
+"""Compare the facts of today's code with the record, and apply ``corrections.yaml``."""
 
 import re
 from collections.abc import Iterator
@@ -15,9 +15,8 @@ MISSING = "missing"
 
 @dataclass(frozen=True, kw_only=True)
 class Difference:
-    """A fact of a record that today's code does not give."""
+    """A fact of the record that today's code does not give."""
 
-    release: str
     story: str
     step: str
     name: str
@@ -29,46 +28,44 @@ class Difference:
         return f"{self.story} / {self.step} / {self.name}"
 
     def __str__(self) -> str:
-        return f"{self.place}\n    {self.release}: {self.recorded}\n    today: {self.today}"
+        return f"{self.place}\n    released: {self.recorded}\n    today: {self.today}"
 
 
 @dataclass(frozen=True, kw_only=True)
 class Exemption:
-    """Allows the facts of a release at some places to have one other value."""
+    """Allows the facts at some places to have one other value."""
 
-    release: str
     pattern: str
     value: str
 
     def allows(self, difference: Difference) -> bool:
         expression = ".*".join(map(re.escape, self.pattern.split("*")))
-        if self.release != difference.release or not re.fullmatch(expression, difference.place):
-            return False
-        if not self.value.startswith("as "):
-            return difference.today == self.value
-        other = records.read(self.value.removeprefix("as "), difference.story)
-        return difference.today == other[difference.step].get(difference.name, MISSING)
+        return difference.today == self.value and bool(re.fullmatch(expression, difference.place))
 
 
 def entries() -> list[dict]:
-    return yaml.safe_load(Path(__file__).with_name("corrections.yaml").read_text())
+    return checked(yaml.safe_load(Path(__file__).with_name("corrections.yaml").read_text()))
+
+
+def checked(listed: list[dict]) -> list[dict]:
+    for entry in listed:
+        assert entry.get("gain"), f"Say what users gain: {entry}"
+        assert entry.get("step"), f"Say what users do at the upgrade: {entry}"
+    return listed
 
 
 def exemptions() -> list[Exemption]:
     return [
-        Exemption(release=release, pattern=pattern, value=str(value))
+        Exemption(pattern=pattern, value=str(value))
         for entry in entries()
-        for release, places in entry.get("differs from", {}).items()
-        for pattern, value in places.items()
+        for pattern, value in entry.get("places", {}).items()
     ]
 
 
-def differences(release: str, story: str, today: Steps) -> Iterator[Difference]:
+def differences(story: str, today: Steps) -> Iterator[Difference]:
     """Yield each recorded fact that has changed or is gone. New facts are no differences."""
-    for step, facts in records.read(release, story).items():
+    for step, facts in records.read(story).items():
         for name, value in facts.items():
             found = today.get(step, {}).get(name, MISSING)
             if found != value:
-                yield Difference(
-                    release=release, story=story, step=step, name=name, recorded=value, today=found
-                )
+                yield Difference(story=story, step=step, name=name, recorded=value, today=found)

@@ -1,183 +1,173 @@
-# Each result of a release that scripts no longer get. CHANGELOG.md has the same texts.
+# What differs from the last release for a program that follows its manual.
 #
-# An entry needs one of two reasons: the old result was wrong, or two releases contradict each other.
-# Then the result wins that a script of either can live with, or else the one that changes less in
-# the cluster. A tidier or safer behaviour is no reason: offer that by an option, or at a terminal.
+# Such a program keeps working, unless users gain by a change. A wrong result, a loss of data or a
+# leak under the defaults is always mended, whatever was promised. An option, a warning or a note is
+# no mending. An upgrade changes no guest, and all that users have stored still opens.
 #
-# `differs from` names the record, and in it the places "STORY / STEP / FACT", with * for any text.
-# The value is today's: a literal, `missing`, or `as VERSION` for the value in another record.
-# No story plays the entries without places.
+# Each entry has `gain`, which says what users gain, and `step`, which says what they do at the
+# upgrade. CHANGELOG.md has the same texts. A release empties this list.
+#
+# `places` names the facts of the record that differ, as "STORY / STEP / FACT", with * for any text.
+# The value is today's, or `missing`. No story plays the entries without places.
 
-# The old result was wrong.
+# Backups
 
-- text: >-
-    After a suspected rename, the outcome of the old name in `qlop plan --json` and `qlop report --json` is `waits-for-person`.
-    It was `no-effect`, with the advice to shut the guest down.
+- gain: >-
+    The retention of a storage no longer cuts a history of backups. If it keeps less than `keep`, qlop asks once. Nightly backups that
+    replace only the oldest one of qlop go on. Others wait, and you are told.
+  step: >-
+    Answer the question: run `pvesm set STORAGE --prune-backups keep-all=1` on a node, or `qlop approve ID`.
 
-- text: A plan that awaits an approval exits with 2, also beside a daemon. There it exited with 0, which means that nothing is to do.
-  differs from:
-    1.4.0:
-      "pipeline / a reboot / qlop plan: exit code": 2
-      "pipeline_that_replaces_a_vm / a new system* / qlop plan *: exit code": 2
+- gain: >-
+    A first backup comes at its scheduled time, and not in the working hours after its commit.
+  step: >-
+    For a backup at once, run `qlop backup NAME`.
 
-- text: >-
-    `qlop plan --strict` exits with 3 for an address that a running guest reports, and for a migration that PVE would refuse.
-    It passed these changes, although the first gave two guests one address, and the second could only fail.
-  differs from:
-    1.4.0:
-      "pipeline_with_risky_commits / an address that * / qlop plan *": as 1.5.0
+- gain: >-
+    A backup for which PVE pauses a container has the impact `disconnect`, and names the space that it needs. qlop makes up no such backup
+    unasked.
+  step: >-
+    Approve a missed backup, or wait for its next scheduled time.
 
-- text: >-
-    `qlop report --wait` also waits for a template, and for the guest agent of a VM that the commit has booted. It called such a commit
-    complete too early. For a refused commit it fails at once, instead of at the end of the wait.
+- gain: >-
+    A new mount point is in the backups. Existing volumes keep their setting.
+  step: >-
+    Write `backup: false` for a new mount point that needs none.
 
-- text: >-
-    `qlop restart --reset --wait` exits with 0 if the VM works after the reset. It failed because of a check from before the reset.
-  differs from:
-    1.4.0:
-      "hung_guests / a script resets one / qlop restart *": as 1.5.0
+- gain: >-
+    qlop protects the last backup of a removed guest before it destroys the guest. The destruction waits for backup storages that do not
+    answer.
+  step: >-
+    Disable the backup storages that you no longer use. `qlop history` says how to end the protection.
 
-- text: >-
-    `qlop failback` keeps the old disks, and exits with 3, if the agent of the new guest has answered before and is now silent.
-    It deleted the only other copy of a guest that hangs.
-  differs from:
-    1.4.0:
-      "dead_node_with_a_hung_successor / the successor hangs at the failback / *": as 1.5.0
+# Snapshots
 
-- text: A new clone on a local storage starts on the node that `placement` chooses. It stayed on the node of its template.
+- gain: >-
+    The snapshot of an update stays three days, also if all checks pass. So a start page can't cost you the way back.
+  step: >-
+    Allow space for these snapshots. Drain nodes with LVM-thin before a round of updates.
 
-- text: "`qlop setup --git` refuses a URL. It took the URL for a path, and made a repository in a folder of that name."
+- gain: >-
+    `qlop snapshot --for` deletes the snapshot at its end, for people and scripts, unless the guest fails. A deletion that can pause the VM
+    waits for a window, or asks. Stored orders keep their rule.
+  step: >-
+    To be asked, add `--at-end ask`. Give a window to each VM whose snapshots are on a network storage.
+  places:
+    "nightly_snapshots / * / pvesim: tasks of 107": qmsnapshot
+    "nightly_snapshots / the first night / pvesim: snapshots of 107": before-N-N
+    "nightly_snapshots / the second night / pvesim: snapshots of 107": before-N-N before-N-N
+    "nightly_snapshots / * / pvesim: snapshots of 107": before-N-N before-N-N before-N-N
+    "nightly_snapshots / * / pvesim: snapshots of 121": none
+    "nightly_snapshots / a guest without checks / pvesim: tasks of 121": vzsnapshot vzdelsnapshot
 
-- text: "`qlop_guests_wanted` counts the guests in the manifests, as its help says. It also counted temporary copies."
-  differs from:
-    1.4.0:
-      "restore / a temporary copy / GET /metrics: qlop_guests_wanted{}": 2
+# Checks
 
-- text: >-
-    A check that only reports no longer proves an application by a static or cached page, by a redirect, or beside an unchecked database. qlop deleted
-    snapshots and showed "Applications checked" while the application was dead.
+- gain: >-
+    Restore tests and test copies ask the checks with `reportOnly`, so a dead application no longer passes. A copy that fails such a check,
+    or gets no address, is `not-verified`.
+  step: >-
+    Scripts that read the state of a backup must know `not-verified`. Give the copy what it needs, or run `qlop accept NAME restore-test-not-verified -r WHY`.
 
-- text: >-
-    `qlop discover` writes the status that it has seen: `200-299`, or one 3xx or 4xx. It wrote checks that a redirect to an error page
-    passed.
+- gain: >-
+    The protection of a tested backup moves only to a backup that is proven as well. So an older backup may stay protected beside the newest
+    one.
+  step: >-
+    `qlop backups NAME` says why. End that protection in PVE when you no longer need it.
 
-- text: >-
-    `qlop restart` exits with 0 if the restart repairs an unhealthy guest. It failed because of a check from before the restart.
-    If the guest stays unhealthy, the command fails only after the `startPeriod`.
+- gain: >-
+    `policy.restoreTest: require` accepts no test that has asked none of the checks of the service.
+  step: >-
+    Run `qlop restore-test NAME` once.
 
-- text: >-
-    `qlop failback` exits with 3, and keeps the old disks, if a check of the new guest fails or has no result. It deleted the old disks of a
-    guest that the status showed as down. Without a result, `--works` frees them.
+- gain: >-
+    `qlop restart`, `qlop restore` and `qlop maintain` wait for all checks and mounts, also in scripts. They no longer call a dead
+    application done, so they can take longer, and exit with 1 or 3. In `qlop status --json`, `works` replaces `has_reporting_checks`.
+  step: >-
+    Repair or remove broken checks, or use `qlop restart --no-all-checks`.
+  places:
+    "dead_node / * / *: .guests[].has_reporting_checks *": missing
+    "discovered_checks / * / *: .guests[].has_reporting_checks *": missing
+    "drain / * / *: .guests[].has_reporting_checks *": missing
+    "hung_guests / * / *: .guests[].has_reporting_checks *": missing
+    "pipeline / * / *: .guests[].has_reporting_checks *": missing
+    "restore / * / *: .guests[].has_reporting_checks *": missing
 
-- text: >-
-    An update that breaks a check with `reportOnly` is `failed`, and a rolled-back update is not installed again in its round. qlop called
-    the first one `updated`, and overrode the rollback of a person.
-    `qlop approve NAME` does not install it either: that needs its ID.
+- gain: >-
+    A rollout stops if its change breaks a check with `reportOnly`. If you roll an update back, the other replicas do not get it.
+  step: >-
+    Nothing. To go on, follow the printed remedy.
 
-- text: >-
-    A guest that fails its checks is `unhealthy` also after a slow answer of PVE, a restart of qlop, or a refusal during a live
-    backup by qlop. It was `unknown` or excused, although it had not booted. `since` is the first failed attempt.
+# Approvals and other orders
 
-- text: >-
-    An address on a bridge, a bond or a VLAN inside a guest holds a new guest, and reveals twins. The restore of a node or a site also tries
-    the ports of checks that only report. qlop started guests beside a machine with the same address.
+- gain: >-
+    Approvals for later can't pass the fuse unasked, whether they come from the page, a command or `POST /orders`. Without a terminal, `qlop
+    approve` and `qlop undo` stop before they trip a fuse.
+  step: >-
+    If the number is intended, add `--pass-fuse`, or `"passes_fuse": true`.
 
-- text: >-
-    A VM whose disk is not mounted at its `path` no longer matches. `file-systems/NAME` asks for an approval, and playbooks and `files`
-    below that path wait. qlop trusted one old run, and wrote into a folder without its disk.
+- gain: >-
+    `qlop approve NAME` covers the same changes for people and scripts. Beside another change, it moves and mounts no disk, and does not
+    reboot a container for a value that it does not use.
+  step: >-
+    Approve such a change by its printed ID.
 
-- text: >-
-    A new file system gets the owner and mode of its folder. It belonged to root, so the folder's user could no longer write. The mount
-    fails for a disk that the guest's kernel serves to another machine. qlop mounted or formatted it.
+- gain: >-
+    `qlop approve` stops in a script too if the newest commit is not in force.
+  step: >-
+    Add `--yes` to approve what the command shows.
 
-- text: >-
-    `growFilesystems` grows the only logical volume that is no swap, and a last partition inside an extended one. These commits failed. A
-    refused layout keeps the hold `run-failed`, but has no approval, which could only repeat the refusal.
+- gain: >-
+    All orders have the same limits. A reason is one line of at most 200 characters, a silence lasts at most 31 days, and no order ends at
+    once.
+  step: >-
+    Shorten longer reasons, and send a valid end to `POST /orders`.
 
-- text: >-
-    The source of a move in the GUI is the finding `old-disk-kept`, and holds no new disk. qlop advised attaching its outdated data.
+# Defaults of manifests
 
-- text: >-
-    A disk move, drain, replacement, restore or forced stop is held before its shutdown if qlop would hold the start. qlop promised the
-    start, and left the guest off.
+- gain: >-
+    A new mount point in a container that has run needs an approval, because it hides files.
+  step: >-
+    For the old rule, write `policy: {mountPoints: warn}`.
 
-- text: >-
-    A check that fails for five minutes during a live backup is an outage. The backup hid it. A VM that goes off after its reboot has timed
-    out is not counted as a crash, because a person had asked for it.
+- gain: >-
+    A removed key gets its earlier value back, so `git revert` undoes a commit. Keys that you have removed before the upgrade stay as they
+    are. Setup, `import` and `new` no longer write the lines for this default and the one above.
+  step: >-
+    For the old rule, write `changes: {removed: keep}`.
+  places:
+    "discovered_checks / * / qlop explain * --json: [].inherited.changes.removed *": missing
+    "pipeline / * / qlop explain * --json: [].inherited.changes.removed *": missing
 
-- text: >-
-    A VM that inherits `kvm: 0` starts and migrates on nodes without hardware virtualization. It was held for a need that it does not have.
+- gain: >-
+    A change that makes cloud-init run again upgrades no packages.
+  step: >-
+    To get these upgrades, write `cloudInit: {upgrade: true}`. For a change of 1.6.0 that still waits for a boot, write `upgrade: false`.
 
-- text: >-
-    `dns` is `no-effect` in a VM without a fixed address, and in a Debian, Devuan or Alpine container whose IPv4 addresses all come from
-    DHCP. Nobody is asked to reboot such a container for it, nor one with `osType: unmanaged` for `dns` or its time zone: the reboot is in
-    `offers`, not in `asks`, and a script's `qlop approve` still allows it. A reverted user or SSH key that cloud-init skips is
-    `new-guest-only`, and a value that is reverted before a VM's boot is `now`. These guests are not in `awaiting_boot`. qlop advised
-    restarts that changed nothing.
+- gain: >-
+    A disk that somebody has unmounted stays unmounted when it is moved or grown.
+  step: >-
+    Approve its mount.
 
-- text: >-
-    A move that PVE refuses in a running VM has `with_stop: true`, the impact `downtime` and another ID. After another refusal, the move is
-    held with PVE's reason, and is not in `awaiting_approval`. `qlop approve NAME` still tries it again. qlop repeated a request that could
-    only fail.
+- gain: >-
+    A new TPM has the version 2.0, and a new EFI disk has the type `4m` with Secure Boot, also in a replacement. Existing devices stay.
+  step: >-
+    For the old devices, write `version: v1.2` or `type: 2m`.
 
-- text: >-
-    A moved disk becomes qcow2 where snapshots need that, also on LVM with volume chains. It became raw, and lost its snapshots.
+- gain: >-
+    New Cluster documents have the time zone of the nodes. Without `policy.timezone`, existing schedules go on in UTC, and new windows stay
+    closed if the nodes are not in UTC.
+  step: >-
+    Write `policy.timezone`. The value `UTC` keeps all times. A script that appends `policy:` to a new Cluster document must merge it
+    instead.
 
-- text: >-
-    Below machine version 10, the new and moved drives of a VM are raw on each storage with volume chains. A change or a reboot that would
-    start such a VM with qcow2 there is held. PVE refuses that start, so the VM stayed off.
+- gain: >-
+    Notes, which often have passwords, reach git only with `--notes`. Plans, the journal and readers do not get their text, and a rollback
+    does not restore them. With `byHand: keep` or `ask`, edited notes stay, and a commit that would overwrite them asks.
+  step: >-
+    Add `--notes` where `import`, `keep` or `adopt` should write them. To read notes from the daemon, use a token of `qlop token NAME
+    --operate`. Search the history of git for passwords, and change them.
 
-- text: >-
-    An ext4 that is marked as damaged is not mounted, and qlop prints the command that checks it. qlop mounted it for writing, and told
-    nobody.
-
-# Two releases contradict each other.
-
-- text: >-
-    A disk that is larger than its storage, and the start of a copy in the network of its original, need an approval. A replacement that
-    leaves a `persistent` disk behind needs `--yes`. 1.4.0 did not ask. 1.5.0 wins, because it changes less in the cluster.
-  differs from:
-    1.4.0:
-      "pipeline_with_risky_commits / a disk that is larger than its storage / *": as 1.5.0
-      "pipeline_with_risky_commits / a copy in the network of its original / *": as 1.5.0
-      "pipeline_that_replaces_a_vm / a new system without the data / *": as 1.5.0
-
-- text: >-
-    Another `storage` in a manifest is a move that awaits an approval, so `qlop plan --strict` exits with 2. `qlop approve NAME` moves the
-    disk if nothing else waits for that guest. 1.4.0 refused both. 1.5.0 wins, because its scripts move disks in this way.
-  differs from:
-    1.4.0:
-      "pipeline_with_another_storage / a reboot beside a move / qlop plan *": as 1.5.0
-      "pipeline_that_moves_a_disk / only a move / *": as 1.5.0
-
-- text: >-
-    Without a terminal, `qlop approve NAME --yes` moves no disk while another change waits for that guest. It approves the rest, and prints
-    the ID of the move. 1.5.0 approved both. 1.4.0 wins, because it changes less in the cluster.
-  differs from:
-    1.5.0:
-      "pipeline_with_another_storage / a reboot beside a move / pvesim: *": as 1.4.0
-      "pipeline_with_another_storage / a reboot beside a move / qlop report *": as 1.4.0
-
-- text: >-
-    A new snapshot of a script is deleted at its end if all checks pass, also with only an `agent` or SSH check, or on a network storage.
-    1.5.0 asked. 1.4.0 wins, because nobody answers for a script. `--at-end ask` keeps the question.
-  differs from:
-    1.5.0:
-      "nightly_snapshots / * / pvesim: *": as 1.4.0
-      "nightly_snapshots / the next morning / *: exit code": 0
-
-- text: >-
-    Guests in a silent network are `unhealthy` in `qlop_guests_health`, and `down` in `qlop status --json`. In 1.5.0 they were `unknown`.
-    1.4.0 wins, because an alarm about these guests must not end while they are down.
-  differs from:
-    1.5.0:
-      "hung_guests / * / GET /metrics: qlop_guests_health{*}": as 1.4.0
-      "hung_guests / both hang together / qlop status --json: .all_guests[].state is 'unknown'": missing
-
-- text: >-
-    `qlop failback` brings a VM home whose guest agent has never answered. 1.5.0 left it, and exited with 3. 1.4.0 wins, because an agent
-    that was never installed shows no outage.
-  differs from:
-    1.5.0:
-      "dead_node / the node is back / qlop failback *": as 1.4.0
-      "dead_node / the guests go home / *": as 1.4.0
+- gain: >-
+    The peers of a deleted `Vpn` no longer keep their access in silence.
+  step: >-
+    Approve the shutdown of its gateway.

@@ -1,4 +1,4 @@
-"""Read and write the record of one story with one release.
+"""Read and write the record of one story.
 
 A record has one line for each fact and value, with the numbers of the steps in which it was seen.
 """
@@ -13,22 +13,24 @@ from tests.released.script import Steps
 RECORDS = Path(__file__).with_name("records")
 
 
-def releases() -> list[str]:
-    return sorted((folder.name for folder in RECORDS.iterdir()), key=as_numbers)
+def release() -> str:
+    """Return the version of the last release, which has written the record."""
+    (folder,) = RECORDS.iterdir()
+    return folder.name
 
 
 def as_numbers(version: str) -> tuple[int, ...]:
     return tuple(map(int, version.split(".")))
 
 
-def file_of(release: str, story: str) -> Path:
-    return RECORDS / release / f"{story}.txt"
+def file_of(version: str, story: str) -> Path:
+    return RECORDS / version / f"{story}.txt"
 
 
 @functools.cache
-def read(release: str, story: str) -> Steps:
-    file = file_of(release, story)
-    assert file.exists(), f"{release} has not played {story}. Run scripts/record-release."
+def read(story: str) -> Steps:
+    file = file_of(release(), story)
+    assert file.exists(), f"{release()} has not played {story}. Run scripts/record-release."
     return steps_in(file.read_text())
 
 

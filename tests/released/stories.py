@@ -39,7 +39,7 @@ spec:
 
 @dataclass(frozen=True, kw_only=True)
 class Story:
-    """``since`` is the first release that has all commands of the story."""
+    """``since`` is the first release that can play the story. It matters only for a later one."""
 
     name: str
     since: str
@@ -52,7 +52,7 @@ class Story:
 STORIES: dict[str, Story] = {}
 
 
-def story(*guests: str, since: str = "1.4.0", enter=adopted):
+def story(*guests: str, since: str = "1.6.0", enter=adopted):
     """Register a script, which runs on the inherited site with these guests."""
 
     def register(steps: Callable[[Script], None]) -> None:
@@ -400,7 +400,7 @@ def watcher(script: Script) -> None:
     script.look()
 
 
-@story("erp-db", "intranet", "pacs", since="1.5.0", enter=with_applications)
+@story("erp-db", "intranet", "pacs", enter=with_applications)
 def discovered_checks(script: Script) -> None:
     site = script.site
     script.step("the checks are found")
@@ -417,7 +417,7 @@ def discovered_checks(script: Script) -> None:
     script.look()
 
 
-@story("dc2", "erp-app", "mail", "wiki", "debian-12-cloud", since="1.6.0")
+@story("dc2", "erp-app", "mail", "wiki", "debian-12-cloud")
 def inventory(script: Script) -> None:
     site = script.site
     script.step("the daemon knows the guests")
@@ -434,7 +434,7 @@ def inventory(script: Script) -> None:
     script.run("qlop guests --ansible")
 
 
-@story("erp-app", "lis", "wiki", since="1.6.0", enter=watched)
+@story("erp-app", "lis", "wiki", enter=watched)
 def planned_work(script: Script) -> None:
     site = script.site
 
@@ -469,7 +469,7 @@ def planned_work(script: Script) -> None:
     script.look()
 
 
-@story("erp-app", "lis", "wiki", since="1.6.0")
+@story("erp-app", "lis", "wiki")
 def tagged_guests(script: Script) -> None:
     site = script.site
     for name in ("erp-app", "lis"):
@@ -497,7 +497,7 @@ def tagged_guests(script: Script) -> None:
     script.look()
 
 
-@story("erp-app", "lis", since="1.6.0")
+@story("erp-app", "lis")
 def snapshots_with_a_rule(script: Script) -> None:
     site = script.site
     for name in ("erp-app", "lis"):
@@ -516,7 +516,7 @@ def snapshots_with_a_rule(script: Script) -> None:
     script.look()
 
 
-@story("wiki", since="1.6.0", enter=watched)
+@story("wiki", enter=watched)
 def node_updates(script: Script) -> None:
     site = script.site
     for title, commands in {

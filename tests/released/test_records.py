@@ -1,4 +1,4 @@
-"""Each release has its record, and the changelog says what ``corrections.yaml`` says."""
+"""The last release has its record, and the changelog says what ``corrections.yaml`` says."""
 
 import re
 from pathlib import Path
@@ -10,19 +10,15 @@ from tests.released import corrections, facts, records
 from tests.released.stories import STORIES
 
 CHANGELOG = Path(__file__).parents[2] / "CHANGELOG.md"
-FIRST_RECORDED = (1, 4, 0)
 
 
-def test_each_release_since_the_first_record_has_played_its_stories():
-    listed = re.findall(r"(?m)^## (\d+\.\d+\.\d+)$", CHANGELOG.read_text())
-    wanted = [one for one in reversed(listed) if records.as_numbers(one) >= FIRST_RECORDED]
+def test_last_release_has_played_its_stories():
+    last = re.search(r"(?m)^## (\d+\.\d+\.\d+)$", CHANGELOG.read_text())[1]
+    stories = {name for name, story in STORIES.items() if story.is_played_by(last)}
 
-    assert records.releases() == wanted, "Run scripts/record-release for the new release."
-    assert wanted[-1] == qlop.__version__
-    for release in wanted:
-        stories = {name for name, story in STORIES.items() if story.is_played_by(release)}
-        assert {file.stem for file in (records.RECORDS / release).iterdir()} == stories
-        assert all(records.read(release, name) for name in stories)
+    assert records.release() == last == qlop.__version__, "Run scripts/record-release."
+    assert {file.stem for file in (records.RECORDS / last).iterdir()} == stories
+    assert all(records.read(name) for name in stories)
 
 
 def test_edited_record_is_refused():
@@ -33,30 +29,34 @@ def test_edited_record_is_refused():
         records.steps_in(text.replace("\t2\t", "\t0\t"))
 
 
-def test_changelog_has_exactly_the_texts_of_the_corrections():
-    text = CHANGELOG.read_text()
-    lists = re.findall(r"\*\*Corrected results for scripts\*\*\n\n((?:.+\n)+)", text)
-    points = re.split(r"(?m)^- ", "".join(lists))[1:]
-    wanted = [entry["text"] for entry in corrections.entries()]
+def test_changelog_has_exactly_the_gains_and_steps_of_the_corrections():
+    unreleased = CHANGELOG.read_text().partition(f"\n## {records.release()}\n")[0]
+    table = unreleased.partition("| what you gain | what to do |\n|---|---|\n")[2]
+    rows = table.partition("\n\n")[0].splitlines()
 
-    assert sorted(map(str.split, points)) == sorted(map(str.split, wanted))
-    assert "Check your scripts" not in text.partition("\n## 1.4.0\n")[0]
+    assert rows == [f"| {entry['gain']} | {entry['step']} |" for entry in corrections.entries()]
 
 
-def test_each_correction_names_a_story_that_its_release_has_played():
+@pytest.mark.parametrize("entry", [{"gain": "Backups stay."}, {"step": "Nothing."}])
+def test_correction_needs_a_gain_and_a_step(entry):
+    with pytest.raises(AssertionError, match="Say what users"):
+        corrections.checked([entry])
+
+
+def test_each_correction_names_a_story_that_the_release_has_played():
     for exemption in corrections.exemptions():
-        assert records.read(exemption.release, exemption.pattern.partition(" / ")[0])
+        assert records.read(exemption.pattern.partition(" / ")[0])
 
 
-def test_correction_allows_only_the_value_that_it_names():
-    def allows(value, today):
-        place = {"story": "pipeline", "step": "a reboot", "name": "qlop plan: exit code"}
-        difference = corrections.Difference(release="1.4.0", recorded="0", today=today, **place)
-        exemption = corrections.Exemption(release="1.4.0", pattern="pipeline / *", value=value)
-        return exemption.allows(difference)
+def test_correction_allows_only_the_place_and_the_value_that_it_names():
+    def allows(story, today):
+        place = {"story": story, "step": "a reboot", "name": "qlop plan: exit code"}
+        difference = corrections.Difference(recorded="0", today=today, **place)
+        return corrections.Exemption(pattern="pipeline / *", value="2").allows(difference)
 
-    assert [allows("2", "2"), allows("as 1.5.0", "2")] == [True, True]
-    assert [allows("2", "3"), allows("as 1.5.0", "3")] == [False, False]
+    assert allows("pipeline", "2")
+    assert not allows("pipeline", "3")
+    assert not allows("restore", "2")
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Today's code gives each script the results that the releases gave it."""
+"""Today's code gives each script the results that the last release gave it."""
 
 import pytest
 
@@ -14,12 +14,8 @@ SHOWN = 40
 def test_script_gets_the_released_results(story, tmp_path):
     today = STORIES[story].play(tmp_path)
 
-    found = [
-        difference
-        for release in records.releases()
-        if STORIES[story].is_played_by(release)
-        for difference in corrections.differences(release, story, today)
-    ]
+    is_recorded = STORIES[story].is_played_by(records.release())
+    found = [*corrections.differences(story, today)] if is_recorded else []
     allowed = [one for one in corrections.exemptions() if one.pattern.startswith(f"{story} / ")]
     breaks = [one for one in found if not any(each.allows(one) for each in allowed)]
     breaks.sort(key=lambda one: "--json: ." in one.name)  # Lost keys often follow from the others.

@@ -123,9 +123,6 @@ CASES = {
         "files-by-url", ((60, "sim", "mirror aplinfo missing"), SHORT_NAME)
     ),
     "backups/foreign_jobs: commands": Case("old-job-deletes-backups"),
-    "backups/foreign_jobs: pvesm set": Case(
-        "backups-without-jobs", ((20, "hand", "PUT /storage/nas prune-backups=keep-last=1"),)
-    ),
     "firewall/evidence: pvesh set": Case(
         "firewall-rule-would-lock-qlop-out", ((100, "order", "approve access/web 1h"),)
     ),
@@ -449,12 +446,14 @@ IN_FAULT_TRIALS = (
 """``tests/faults`` runs them after a clone was killed, or a node died during a task."""
 
 ON_THE_INHERITED_SITE = (
+    "backups/storage_question: qlop approve",
     "changes/unconfirmed_values: qlop approve",
     "changes/ways_to_move: qlop snapshot",
     "drain/ha_mode: commands",
     "gates/forced_stop: qm started",
     "gates/forced_stop: qm stopped",
     "gates/guest_copies: qlop approve",
+    "healing/ordered_restarts: qlop restart",
     "protections/checks/services: ha-manager crm-command",
     "rollback/late_rollback: commands",
     "rollback/lost_volumes: commands",
@@ -477,6 +476,7 @@ NOT_HOLDS = (
     "new_vmid/references: qlop import",  # The same.
     "reverts/kept_values: commands",  # Lines for a manifest; tests/rules/reverts writes them.
     "disk_moves/freeing: qlop approve",  # tests/inherited/test_disk_moves.py runs it.
+    "restore_tests/restore_proof: qlop test-copy",  # It ends nothing; tests/released runs it.
     "outcomes/inside: qlop restart",  # tests/laws/outcomes runs it.
     "outcomes/one_guest: qlop approve",  # tests/inherited/test_outcomes.py runs it.
     "outcomes/one_guest: commands",  # A line for a manifest, as in reverts/kept_values.

@@ -52,6 +52,7 @@ SUITES = {
         "data-safety": ("laws/data_safety/",),
         "dead-node": ("laws/dead_node/",),
         "incidents": ("laws/incidents/",),
+        "kept-data": ("laws/kept_data/",),
         "bugs": ("laws/bugs/",),
         "recovery": ("laws/recovery/",),
         "untidy": ("laws/untidy/",),

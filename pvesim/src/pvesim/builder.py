@@ -97,6 +97,7 @@ def _add_nodes(world: World) -> None:
             cores=node.cores,
             memory_bytes=int(node.memory_gib * GIB),
             version=node.version,
+            timezone=node.timezone,
             ip=node.ip or f"192.0.2.{index + 11}",
             boot_at=world.now - _BOOTED_BEFORE_S,
             bridges=list(node.bridges),

@@ -99,6 +99,8 @@ class NodeSpec:
     cpu_lacks: Sequence[str] = ()
     """The flags that its processor does not have, as Linux names them: ``avx2``, ``pdpe1gb``."""
     votes: int = 1
+    timezone: str = "Etc/UTC"
+    """What ``/nodes/NODE/time`` answers. The jobs of the simulator run in UTC."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,8 +1,8 @@
 """Choose the journal records that can be deleted without changing the history.
 
-Without them, the records still fold to the same ``History``. Only three things may differ: how
-often old actions were tried, repeated or not sent, old steps of healing and of copies, and results
-that matter only to an observation that is still running.
+Without them, the records still fold to the same ``History``. Only four things may differ: how
+often old actions were tried, repeated or not sent, old steps of healing and of copies, when an old
+schedule began, and results that matter only to an observation that is still running.
 """
 
 from collections.abc import Container, Iterator, Mapping, Sequence
@@ -148,6 +148,8 @@ def _outdated_guests_seen(
         newest |= {(f"unused {disk.volume}", disk.vmid): index for disk in record.unused_disks}
         newest |= {(f"volume in {slot}", vmid): index for vmid, slot, _ in record.new_volumes}
         newest |= {(f"booted {guest}", 0): index for guest in record.booted}
+        if record.utc_schedules is not None:
+            newest["schedules in UTC", 0] = index
         watched = (*(one.vmid for one in record.watched), *record.unwatched)
         newest |= dict.fromkeys((("values of", vmid) for vmid in watched), index)
         if node := record.offline.node if record.offline else record.no_longer_offline:
@@ -288,6 +290,8 @@ def _written_entries(intended: Intended) -> Iterator[tuple[object, ...]]:
         yield ("cloud-init changed", intended.subject)
     if is_visible(intended.verb, intended.impact) or expect.COMPLETION.is_in(intended):
         yield ("changed", replica)
+    if expect.CHECKS_BEFORE.is_in(intended):
+        yield ("checks before", replica)
     if intended.role is TrialRole.SNAPSHOT or intended.verb is Verb.DELETE_SNAPSHOT:
         yield ("snapshot", replica, expect.SNAPSHOT.get(intended) or "")
     if intended.verb is Verb.DELETE_SNAPSHOT:
@@ -313,5 +317,6 @@ def _without_counts(history: History) -> History:
         creations=frozenset(),
         unanswered={},
         copies={},
+        scheduled_since={},
         drains=replace(history.drains, durations=(), restarts={}),
     )

@@ -15,7 +15,8 @@ from qlop.adapters.journal.json_values import (
 )
 from qlop.model.orders.endless import from_written, to_written
 from qlop.model.orders.orders import KINDS, Accept, Approve, Order, Revoke, Silence, Suspend
-from qlop.model.orders.silence import as_acceptance, from_acceptance
+from qlop.model.orders.silence import from_acceptance
+from qlop.model.orders.timed_snapshot import KeepSnapshot
 
 FORMAT = 1
 """The format of all other orders."""
@@ -23,7 +24,10 @@ FORMAT = 1
 FORMAT_TIMED = 2
 """The format of an approval for later. The first qlop would use such an approval at once."""
 
-_KINDS_BY_NAME = {name.value: kind for kind, name in KINDS.items() if kind is not Silence}
+FORMAT_AT_END = 3
+"""The format of a snapshot with ``at_end``. Release 1.6 would apply another rule at its end."""
+
+_KINDS_BY_NAME = {name.value: kind for kind, name in KINDS.items()}
 
 _OLD_COPY_REASON = re.compile(r"qlop copy-server \S+: ")
 """Older versions marked the suspension of a server copy only by this start of its reason."""
@@ -31,17 +35,21 @@ _OLD_COPY_REASON = re.compile(r"qlop copy-server \S+: ")
 
 def encode(order: Order) -> str:
     """Return ``order`` as one line of JSON."""
-    if isinstance(order, Silence):
-        order = as_acceptance(order)
     fields = to_fields(to_written(order))
     if isinstance(order, Revoke):
         fields["revoked"] = fields.pop("order")
-    is_timed = isinstance(order, Approve) and order.since is not None
-    head = {
-        "format": FORMAT_TIMED if is_timed else FORMAT,
-        "order": KINDS[type(order)].value,
-    }
+    if isinstance(order, Silence):
+        del fields["was_revoked"]  # It follows from a later order.
+    head = {"format": _format_of(order), "order": KINDS[type(order)].value}
     return to_line(head | fields)
+
+
+def _format_of(order: Order) -> int:
+    if isinstance(order, KeepSnapshot) and order.at_end is not None:
+        return FORMAT_AT_END
+    if isinstance(order, Approve) and order.since is not None:
+        return FORMAT_TIMED
+    return FORMAT
 
 
 def decode(line: str) -> Order:
@@ -52,8 +60,8 @@ def decode(line: str) -> Order:
     """
     found = read_object(line)
     version = found.get("format")
-    if not isinstance(version, int) or version not in {FORMAT, FORMAT_TIMED}:
-        is_newer = isinstance(version, int) and version > FORMAT_TIMED
+    if not isinstance(version, int) or version not in {FORMAT, FORMAT_TIMED, FORMAT_AT_END}:
+        is_newer = isinstance(version, int) and version > FORMAT_AT_END
         raise (NewerRecordError if is_newer else RecordError)(
             f"format {version!r} is not supported by this version of qlop"
         )

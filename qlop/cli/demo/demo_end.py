@@ -34,6 +34,7 @@ def closing_lines(status: Document, restore_tests: Sequence[Document]) -> list[L
 
 def _restore_test_line(test: Document) -> Line:
     if test["result"] == TestResult.PASSED.value:
-        return line(f"A restore test was due: qlop restored {test['guest']}, and the copy works.")
+        outcome = test["message"] or "the copy works"
+        return line(f"A restore test was due: qlop restored {test['guest']}, and {outcome}.")
     text = f"The restore test of {test['guest']} did not pass: {test['message']}"
     return line(Span(text, Tone.WARN))

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cycle.observer.health.checked_guest import needs_login
 from qlop.model.desired.state import Desired, DesiredGuest, DesiredService
 from qlop.model.features.healing import StepKind
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.health import needs_login
 from qlop.model.messages.check_result import CheckResult, failure
 
 _REMEDY = "Add guest_ssh to the settings. See docs/software.md#containers-and-large-folders."

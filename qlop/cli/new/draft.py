@@ -36,7 +36,6 @@ Spec = dict[str, Yaml]
 
 _CONTENT = {"vm": "images", "container": "rootdir"}
 _SIZE = {"vm": "20GiB", "container": "8GiB"}
-_FIRMWARE = {"efiDisk": ("efidisk0", "type", "4m"), "tpm": ("tpmstate0", "version", "v2.0")}
 NIGHTLY = "02:30"
 KEEP = {"daily": 7, "weekly": 4}
 
@@ -72,7 +71,6 @@ class Draft:
             spec["memory"] = wishes.memory or ("2GiB" if is_vm else "1GiB")
         source = mapping(spec.get("source") or base.get("source"))
         spec |= self._disk(kind, base, source)
-        spec |= self._other_volumes(base, source)
         spec |= self._networks(kind, base)
         spec |= self._login(kind, base, source)
         is_built = self._image_of(source) is not None
@@ -170,28 +168,6 @@ class Draft:
                 if disk is not None:
                     found.append((disk.slot, disk.size_bytes or 0))
         return max(found, key=lambda pair: pair[1])
-
-    def _other_volumes(self, base: Mapping[str, Yaml], source: Spec) -> Spec:
-        """Return what PVE's GUI would choose for the inherited volumes that qlop creates."""
-        spec, given = Spec(), self._cloned_slots(str(value_at(source, ("clone", "template"))))
-        for key, (slot, name, value) in _FIRMWARE.items():
-            if key in base and name not in mapping(base[key]) and slot not in given:
-                spec[key] = {name: value}
-        inherited = mappings(base.get("mountPoints"))
-        mounts: list[Yaml] = []
-        for position, mount in enumerate(inherited):
-            slot = str(mount.get("slot", f"mp{position}"))
-            is_chosen = mount.keys() & {"backup", "hostPath", "volume"} or slot in given
-            mounts.append(mount if is_chosen else {"slot": slot, **mount, "backup": True})
-        if mounts != inherited:
-            spec["mountPoints"] = mounts
-        return spec
-
-    def _cloned_slots(self, template: str) -> set[str]:
-        if built := self._named("Template").get(template):
-            return {slot for key, (slot, _, _) in _FIRMWARE.items() if key in built.spec}
-        configs = (one.config for one in self._templates(template))
-        return {slot for one in configs if isinstance(one, Known) for slot in one.value.disks}
 
     def _storage(self, kind: str, base: Mapping[str, Yaml], node: str = "") -> str:
         size = 0

@@ -42,16 +42,16 @@ class DaemonEdits:
     def keep(self, name: GuestName, wishes: Wishes, *, write: bool, seen: str = "") -> Offer:
         """Keep the changes of a guest. A removal is only written if it was ``seen``."""
         flags: Plain = [wishes.undone, wishes.everything, wishes.all_replicas]
-        answer = self._ask(keep=name, wishes=flags, login=wishes.login, write=write, seen=seen)
+        answer = self._ask(keep=name, wishes=flags, notes=wishes.notes, write=write, seen=seen)
         return parse_offer(answer)
 
     def forget(self, name: GuestName, *, seen: str = "") -> Offer:
         """Return the removal of a deleted guest's manifest, and write it if it was ``seen``."""
         return parse_offer(self._ask(forget=name, write=bool(seen), seen=seen))
 
-    def add(self, vmid: VmId, *, write: bool) -> Offer:
+    def add(self, vmid: VmId, wishes: Wishes, *, write: bool) -> Offer:
         """Give an unmanaged guest a manifest."""
-        return parse_offer(self._ask(add=vmid, write=write, seen=""))
+        return parse_offer(self._ask(add=vmid, notes=wishes.notes, write=write, seen=""))
 
     def _ask(self, **request: Plain) -> Mapping[str, Plain]:
         request["reason"] = self.reason

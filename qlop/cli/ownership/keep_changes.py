@@ -1,6 +1,5 @@
 """Keep the changes of several guests: through the daemon, or else in the person's own files."""
 
-import sys
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property, partial
@@ -125,14 +124,10 @@ def _is_edit(patch: Patch) -> bool:
 def _keep(
     edits: DaemonEdits | _OwnFiles, name: GuestName, how: KeepOptions, *, is_named: bool
 ) -> Offer:
-    """Keep the changes of one guest. Its deletion, and a login in its notes, need a confirmation."""
-    wishes = Wishes(undone=how.undone, everything=how.force, all_replicas=how.all_replicas)
-    # --yes does not answer this question: a script can't know what somebody has typed.
-    if sys.stdin.isatty() and not (how.dry_run or how.yes):
-        with_login = replace(wishes, login=True)
-        preview = edits.keep(name, with_login, write=False).patch
-        if preview.has_login and _is_login_confirmed(preview):
-            return edits.keep(name, with_login, write=True, seen=version_of(preview))
+    """Keep the changes of one guest. Its deletion needs a confirmation."""
+    wishes = Wishes(
+        undone=how.undone, everything=how.force, all_replicas=how.all_replicas, notes=how.notes
+    )
     offer = edits.keep(name, wishes, write=not how.dry_run)
     if not offer.is_removal or not _is_edit(offer.patch) or how.dry_run:
         return offer
@@ -153,16 +148,6 @@ def _forget(edits: DaemonEdits | _OwnFiles, name: GuestName, how: KeepOptions) -
 def _unconfirmed(removal: Offer) -> Offer:
     problem = "The guest was deleted, and the removal of its manifest was not confirmed."
     return Offer(patch=replace(removal.patch, problem=problem))
-
-
-def _is_login_confirmed(patch: Patch) -> bool:
-    name = patch.guest
-    terminal.show_on_stderr(import_changes.patch_lines(patch))
-    terminal.show_note(
-        f"The notes of {name} seem to contain a login. It would stay in the history of git."
-    )
-    question = "To write the notes anyway, type notes. To keep only the other changes, press Enter"
-    return terminal.is_confirmed("notes", question, flag="--yes")
 
 
 def _is_confirmed(patch: Patch) -> bool:

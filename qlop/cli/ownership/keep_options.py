@@ -37,5 +37,6 @@ class KeepOptions:
         bool,
         typer.Option("--all-replicas", help="Give the other replicas these values too."),
     ] = False
+    notes: options.Notes = False
     checkout: Checkout = None
     yes: options.Yes = False

@@ -8,11 +8,14 @@ from qlop.cli import fresh_manifests, terminal
 from qlop.cli.ownership.daemon_edits import DaemonEdits
 from qlop.cli.ownership.import_changes import patch_lines
 from qlop.cli.terminal import CommandError
+from qlop.model.desired.patch import Wishes
 from qlop.model.ids import VmId
 from qlop.model.messages.remedy import Remedy, command
 
 
-def write(socket: Path, guests: Mapping[VmId, str], reason: str, *, dry_run: bool) -> None:
+def write(
+    socket: Path, guests: Mapping[VmId, str], wishes: Wishes, reason: str, *, dry_run: bool
+) -> None:
     """Commit a manifest for each guest, and wait until the daemon uses them.
 
     Raises:
@@ -22,7 +25,7 @@ def write(socket: Path, guests: Mapping[VmId, str], reason: str, *, dry_run: boo
     if refusal := daemon.refusal():
         raise _by_hand(guests, refusal)
     for vmid in guests:
-        offer = daemon.add(vmid, write=not dry_run)
+        offer = daemon.add(vmid, wishes, write=not dry_run)
         if offer.refusal:
             raise _by_hand(guests, offer.refusal)
         if offer.patch.problem:

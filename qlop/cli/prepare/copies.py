@@ -2,7 +2,7 @@
 
 import asyncio
 import itertools
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final
 
@@ -19,12 +19,15 @@ from qlop.cycle.controller import restore_orders
 from qlop.manifest.export.text import short_text
 from qlop.manifest.export.write_manifests import entries_of
 from qlop.manifest.yaml.paths import value_at
+from qlop.model.addresses.cards import cards_of, first_fixed
 from qlop.model.cluster.privileges import Feature
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.features.restore_tests import TestNetwork
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.health import NetworkCheck, check_text, needs_login
 from qlop.model.ids import GuestName, NodeName, StorageId, VmId
 from qlop.model.observed.state import Observed
+from qlop.model.plan import copy_checks
 from qlop.model.reading import Known, Unknown
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.existence.own_backups import OwnBackups
@@ -93,14 +96,30 @@ def prepare(
     awaited = runner.name if runner is not None else site.guests[0].name
     steps.append(Step(f"Wait until {awaited} runs.", partial(site.await_guest, awaited)))
     steps += [Step(f"Back up {one}.", partial(_must_succeed, back_up, one)) for one in unsaved]
-    steps += [
-        Step(
-            f"Restore a copy of {one.name}, and check it.", partial(_must_succeed, test, one.name)
-        )
-        for one in site.guests
-    ]
+    for want in site.guests:
+        text = " ".join((f"Restore a copy of {want.name}, and check it.", *_limits(site, want)))
+        steps.append(Step(text, partial(_must_succeed, test, want.name)))
     site.carry_out(steps)
     return options.CONVERGED
+
+
+def _limits(site: Site, want: DesiredGuest) -> Iterator[str]:
+    """Yield what the test of a guest will not be able to show."""
+    checks = site.desired.services[want.service].all_checks
+    asked = copy_checks.beyond_start(copy_checks.for_copy(checks, want.kind))
+    if not asked:
+        yield (
+            "The test proves only that the copy starts, because it has no check to ask."
+            f" To find checks, run `qlop discover {want.name}`."
+        )
+    if logins := [check_text(check) for check in checks if needs_login(check, want.kind)]:
+        yield f"These checks need SSH, and are left out: {', '.join(logins)}."
+    needs_address = any(isinstance(check, NetworkCheck) for check in asked)
+    if needs_address and not first_fixed(cards_of(site.running(want.name), want)):
+        yield (
+            "The guest has no fixed address, so the test can't pass without a DHCP server on the"
+            " runner. If the address is set inside the guest, write it as `address` in `networks`."
+        )
 
 
 def _must_succeed(command: Callable[[str], int], name: GuestName) -> None:

@@ -206,8 +206,6 @@ class _Results:
 
     def note(self, order: Followed, found: OrderProgress) -> None:
         """Show the progress of an order. End the waiting if it has not moved for too long."""
-        if found.by_all_checks is not None and terminal.has_person():
-            found = replace(found, stage=found.by_all_checks)
         now = self._now()
         before, since = self._last.get(order.id, (None, now))
         is_queued = found.stage is Stage.UNSURE and any(

@@ -11,6 +11,7 @@ from qlop.cycle.command_rules.tally import Tally
 from qlop.cycle.controller import guest_in_use, restore_orders
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.prediction.preview import problem_of
+from qlop.features.backups.plan import paused_container
 from qlop.model.archives import backup_job
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import BackupMode
@@ -66,12 +67,16 @@ def orders_for_tags(
 
 
 def _tell_of_mode(seen: CycleResult, orders: Sequence[BackUp]) -> None:
-    """Name the guests whose manifest has another mode than an ordered backup."""
+    """Name the containers that PVE pauses, and the guests whose manifest has another mode."""
     assert seen.inputs is not None, "the cluster was read"
     names = []
+    observed = seen.inputs.observed
     for order in orders:
         policy = seen.inputs.desired.services[order.service].backup
-        if policy is not None and policy.mode is not BackupMode.SNAPSHOT:
+        guest = observed.guests[order.vmid]
+        if pause := paused_container.pause_text(observed, guest, order.storage):
+            terminal.show_note(f"{order.name}: {pause}.")
+        elif policy is not None and policy.mode is not BackupMode.SNAPSHOT:
             names.append(str(order.name))
     if names:
         keep = "keeps" if len(names) == 1 else "keep"

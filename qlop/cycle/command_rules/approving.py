@@ -7,12 +7,12 @@ from datetime import datetime
 from qlop.cycle.command_rules.waiting import Request, Waiting, WaitingFuse, fuses_in, requests_in
 from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import Verb
+from qlop.model.archives import backup_job
 from qlop.model.history.trial import DISKS_APPROVED_FOR
 from qlop.model.ids import ActionId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.text.json_value import Plain
-from qlop.model.units import counted
 
 ID_LENGTH_MIN = 4
 """Fewer digits of an id could be a typing error that matches another action."""
@@ -88,17 +88,17 @@ def _sharing_a_guest(requests: Sequence[Request]) -> list[Request]:
     return [request for request in requests if counts[request.subject] > 1]
 
 
-def unmeant_by_scripts(state: Waiting, names: Sequence[str]) -> list[Request]:
+def beside_other_changes(requests: Sequence[Request], names: Sequence[str]) -> list[Request]:
     """Return the disk moves and mounts beside another change of their guest, unless an id names them.
 
-    A script that names such a guest means the other change, also with ``--yes``.
+    The name of such a guest means the other change, also with ``--yes``.
     """
-    unmeant: list[Request] = []
-    for request in state.awaiting_approval:
-        of_guest = (other for other in state.awaiting_approval if other.subject == request.subject)
+    beside: list[Request] = []
+    for request in requests:
+        of_guest = (other for other in requests if other.subject == request.subject)
         if _rank(request) > min(map(_rank, of_guest)) and not _is_named_by_id(request, names):
-            unmeant.append(request)
-    return unmeant
+            beside.append(request)
+    return beside
 
 
 def _rank(request: Request) -> int:
@@ -124,6 +124,11 @@ def left_out_text(request: Request) -> str:
     return f"Left out, because it {why}: {request.summary}. {remedy}"
 
 
+def is_routine(request: Request) -> bool:
+    """Return whether a plain yes is enough for a request."""
+    return not _why_not_routine(request)
+
+
 def _why_not_routine(request: Request) -> str:
     """Return why a request needs an answer of its own. Empty if it is routine."""
     if request.undoes:
@@ -140,6 +145,11 @@ def end_of_approval(action: ActionId, begin: datetime, wanted: datetime) -> date
     if action_name(action).verb is Verb.ROLLBACK:
         return min(wanted, begin + DISKS_APPROVED_FOR)
     return wanted
+
+
+def is_standing(action: ActionId) -> bool:
+    """Return whether an approval lasts until it is revoked, unless a person gives it an end."""
+    return bool(backup_job.storage_in(action_name(action).subject))
 
 
 def _waiting_text(state: Waiting) -> str:
@@ -201,40 +211,6 @@ def coming(
     return named_requests, named_fuses
 
 
-def unattended_guests(state: Waiting, chosen: Iterable[Request]) -> int:
-    """Return how many guests these requests and the earlier approvals for later may interrupt.
-
-    The result is 0 if the number is within the limit. This is no prediction of the fuse, which
-    lets most approvals for later pass, because nobody is there to answer it.
-    """
-    interrupting = [request for request in chosen if request.interrupts]
-    if not interrupting or state.fuse_limit is None:
-        return 0
-
-    subjects = {request.subject for request in interrupting} | state.approved_for_later
-    # One edit of a backup job reaches many guests. Its subject has counted as one of them.
-    further_guests = sum(request.guest_count - 1 for request in interrupting)
-    count = len(subjects) + further_guests
-    if count <= state.fuse_limit:
-        return 0
-    return count
-
-
-def unattended_text(state: Waiting, chosen: Sequence[Request]) -> str:
-    """Return the warning that approvals for later affect many guests. Empty if they do not."""
-    count = unattended_guests(state, chosen)
-    if not count:
-        return ""
-    approved_earlier = state.approved_for_later - {request.subject for request in chosen}
-    cause = "With the earlier approvals, this" if approved_earlier else "This"
-    loses_data = any(request.loses_data for request in chosen)
-    effect = "loses data of" if loses_data else "interrupts"
-    return (
-        f"{cause} {effect} up to {counted(count, 'guest')},"
-        f" and the safety limit (policy.fuse) allows {state.fuse_limit}."
-    )
-
-
 def fuse_notes(fuse: WaitingFuse) -> list[str]:
     """Return the announcement of a fuse, with all that an answer would let pass."""
     by_verb: dict[str, list[str]] = {}
@@ -250,12 +226,10 @@ def fuse_notes(fuse: WaitingFuse) -> list[str]:
     return notes
 
 
-def unanswered_text(fuses: Iterable[WaitingFuse], *, is_for_later: bool) -> str:
+def unanswered_text(fuses: Iterable[WaitingFuse]) -> str:
     """Return what happens if approvals are given without an answer to their fuses."""
-    if is_for_later:
-        return "The fuse will hold these changes. To let them pass, repeat this with --pass-fuse."
     approve = command("qlop", "approve", *(fuse.fingerprint for fuse in fuses))
-    after = ". In a script, --pass-fuse does both in one step."
+    after = ". With --pass-fuse, one command does both."
     return str(Remedy("The fuse holds the whole plan until you run ", approve, after))
 
 

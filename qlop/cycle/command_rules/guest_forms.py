@@ -5,16 +5,17 @@ from dataclasses import replace
 
 from qlop.cycle.command_rules import managed_guest, resetting, snapshotting
 from qlop.cycle.command_rules.managed_guest import Target
-from qlop.features.backups.plan.timed import ending
 from qlop.model.messages.command_error import CommandError
 from qlop.model.orders.active_orders import fold
 from qlop.model.orders.orders import RESTART_WITHIN, REVOKED_FOR, Head, Order, Revoke
 from qlop.model.orders.timed_snapshot import AtEnd, KeepSnapshot
-from qlop.model.status.view import GuestOrders, View
+from qlop.model.status.view import View
 from qlop.model.units import parse_span
 
 
-def orders_of(view: View, form: Mapping[str, str], new_head: Callable[[], Head]) -> GuestOrders:
+def orders_of(
+    view: View, form: Mapping[str, str], new_head: Callable[[], Head]
+) -> tuple[Order, ...]:
     """Return the orders for the ``step`` of a form. The heads have no end.
 
     Raises:
@@ -28,20 +29,18 @@ def orders_of(view: View, form: Mapping[str, str], new_head: Callable[[], Head])
     stored = fold(view.orders())
     if step == "delete-ended":
         ended = snapshotting.ended(target, status, stored, view.now)
-        return GuestOrders(orders=tuple(snapshotting.delete(old, new_head()) for old in ended))
+        return tuple(snapshotting.delete(old, new_head()) for old in ended)
     if step == "take":
         span = parse_span(form.get("span", ""))
-        at_end = AtEnd(form.get("at_end", AtEnd.ASK))
-        order = snapshotting.take(target, status, stored, new_head(), span, at_end=at_end)
-        warning = ending.pause_warning(target.builder, target.want, order)
-        return GuestOrders(orders=(order,), warning=warning)
+        at_end = AtEnd(form.get("at_end", AtEnd.DELETE))
+        return (snapshotting.take(target, status, stored, new_head(), span, at_end=at_end),)
     if step == "reset":
         reset = resetting.reset(target, status, stored, new_head())
         if form.get("was_down") and not reset.was_down:
             raise CommandError(f"{reset.name} is no longer down, so it was not reset.")
-        return GuestOrders(orders=(replace(reset, until=reset.at + RESTART_WITHIN),))
+        return (replace(reset, until=reset.at + RESTART_WITHIN),)
     chosen = snapshotting.chosen(target, status, stored, form.get("snapshot", ""))
-    return GuestOrders(orders=(_decision(chosen, form, new_head()),))
+    return (_decision(chosen, form, new_head()),)
 
 
 def _target(view: View, form: Mapping[str, str]) -> Target:

@@ -15,7 +15,6 @@ from qlop.model.orders.timed_snapshot import AtEnd, KeepSnapshot, SnapshotState,
 from qlop.model.status.status import Status
 
 IN_PVE = "Take the snapshot in PVE, in the tab Snapshots of the guest."
-KEPT_FOR_MAX = timedelta(days=90)
 
 
 def take(
@@ -40,10 +39,10 @@ def take(
         vmid=guest.vmid,
         hardware_id=target.hardware_id,
         snapshot=now.astimezone(ZoneInfo(status.zone)).strftime("before-%Y%m%d-%H%M%S"),
-        ends_at=_end(now, span, now),
+        ends_at=now + span,
         first=head["id"],
         first_at=now,
-        is_unattended=at_end is AtEnd.DELETE or None,
+        at_end=at_end,
     )
 
 
@@ -109,18 +108,9 @@ def _choice(existing: Sequence[TimedSnapshot]) -> str:
 def extend(order: KeepSnapshot, head: Head, span: timedelta) -> KeepSnapshot:
     """Return the order that keeps a snapshot longer. After its end, the time begins now."""
     now = head["at"]
-    return replace(order, **head, ends_at=_end(max(now, order.ends_at), span, now), deletes=False)
+    return replace(order, **head, ends_at=max(now, order.ends_at) + span, deletes=False)
 
 
 def delete(order: KeepSnapshot, head: Head) -> KeepSnapshot:
     """Return the order that deletes a snapshot now."""
     return replace(order, **head, ends_at=head["at"], deletes=True)
-
-
-def _end(start: datetime, span: timedelta, now: datetime) -> datetime:
-    if not timedelta(minutes=1) <= span <= KEPT_FOR_MAX - (start - now):
-        raise CommandError(
-            f"The end must be between a minute and {KEPT_FOR_MAX.days} days from now.",
-            "A snapshot grows with each write. For a longer time, make a backup.",
-        )
-    return start + span

@@ -23,8 +23,6 @@ class Request:
     subject: str
     guest: str
     """The subject, or the guest to which a changed job or rule belongs."""
-    guest_count: int
-    """How many guests the change reaches."""
     summary: str
     lines: Sequence[str]
     """The whole description. Empty if an older daemon sends only the summary."""
@@ -46,11 +44,6 @@ class Request:
     def loses_data(self) -> bool:
         """Return whether the change loses data."""
         return self.has_impact(Impact.DATA_LOSS)
-
-    @property
-    def interrupts(self) -> bool:
-        """Return whether users may notice the change. That includes an unknown impact."""
-        return not (self.has_impact(Impact.NONE) or self.has_impact(Impact.HOT))
 
 
 @value_class
@@ -74,14 +67,6 @@ class Waiting(Protocol):
     @property
     def fuses(self) -> Sequence[WaitingFuse]:
         """Return the fuses that hold a plan."""
-
-    @property
-    def fuse_limit(self) -> int | None:
-        """Return how many guests a plan may interrupt."""
-
-    @property
-    def approved_for_later(self) -> frozenset[str]:
-        """Return the subjects of the approvals that have a beginning."""
 
     def guests_of(self, service: str) -> list[str]:
         """Return the guests of a service."""
@@ -107,7 +92,6 @@ def _request(document: Mapping[str, Plain]) -> Request:
         action=ActionId(str(document.get("action", ""))),
         subject=subject,
         guest=str(document.get("guest", subject)),
-        guest_count=int(str(document.get("guests", 1))),
         summary=str(document.get("summary", "")),
         lines=texts_in(document.get("text")),
         impact=str(document.get("impact", "")),

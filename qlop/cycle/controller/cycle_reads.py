@@ -80,6 +80,7 @@ def wanted_reads(desired: Desired) -> WantedReads:
     return WantedReads(
         cluster=desired.cluster.name,
         snapshots_of=with_snapshots,
+        node_zones=not desired.cluster.policy.has_timezone,
         edits_of=frozenset(
             want.service for want in desired.guests.values() if want.change_policy.asks_by_hand
         ),

@@ -14,6 +14,7 @@ from qlop.cycle.controller.status.cycle_status import StatusBuilder
 from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.ids import CycleId
 from qlop.model.messages.finding import Finding
+from qlop.model.plan import missing_zone
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.status.fleet_report import COMMIT_WAITING, NO_COMMIT_YET, NOT_FETCHED
 from qlop.model.status.green_words import unknown_where_unproven
@@ -146,6 +147,7 @@ class CycleStatuses:
                 "failed tests": lambda: daemon.features.failed_tests(inputs),
                 "secrets": lambda: cycle_warnings.unusable_secrets(inputs),
                 "maintenance": lambda: daemon.features.interrupted_work(inputs),
+                "time zone": lambda: missing_zone.findings(inputs),
                 "clocks": builder.clock_findings,
                 "checks": lambda: builder.checks_file.findings(inputs.desired, inputs.observed),
             }

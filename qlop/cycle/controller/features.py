@@ -10,7 +10,7 @@ from typing import Self
 from qlop.adapters.pve.reads.limits import WantedReads
 from qlop.cycle.controller.background import Task
 from qlop.cycle.controller.early_warnings.next_start import NextStartCheck
-from qlop.features.backups.plan import backup_status
+from qlop.features.backups.plan import backup_status, first_run
 from qlop.features.backups.run.past_damage import PastDamage
 from qlop.features.backups.show.backups import backup_events
 from qlop.features.drain.plan.failure_check import FailureCheck
@@ -56,6 +56,9 @@ BACKUPS_JUDGED_EVERY = timedelta(minutes=1)
 
 predicted_failures = node_failures
 """Returns the guests that would have no place if a node failed after a plan."""
+
+paused_by_backups = first_run.pause_findings
+"""Warns of the containers that PVE will pause for their backups."""
 
 site_without_manifests = without_manifests
 """Returns the data of a cycle that only watches."""

@@ -231,10 +231,23 @@ def _warnings(seen: CycleResult, want: DesiredGuest, found: Candidate) -> Iterat
     if gone is not None and (warning := _without_job(seen.inputs, want, gone.guest.vmid)):
         yield warning
     if found.failed_test:
+        yield f"This backup failed its restore test {found.failed_test}. {_others(seen, want)}"
+    elif found.unverified_test:
         yield (
-            f"This backup failed its restore test {found.failed_test}."
-            f" To choose another one: `qlop backups {want.name}`, and --at."
+            f"The restore test could not verify this backup {found.unverified_test}."
+            f" {_others(seen, want)}"
         )
+
+
+def _others(seen: CycleResult, want: DesiredGuest) -> str:
+    """Return how to choose another backup, with the last one that has passed a test."""
+    assert seen.inputs is not None, "the cluster was read"
+    how = f"To choose another one: `qlop backups {want.name}`, and --at."
+    tests = seen.inputs.history.restore_tests.get(want.replica, ())
+    passed = [test.taken_at for test in tests if test.backup_works]
+    if not passed:
+        return how
+    return f"The backup of {utc_text(max(passed))} has passed. {how}"
 
 
 def _without_job(inputs: PlanInput, want: DesiredGuest, vmid: VmId) -> str:

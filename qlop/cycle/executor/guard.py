@@ -8,7 +8,7 @@ check protects all others. A configuration may be minutes old, because PVE logs 
 from qlop.adapters.pve.calls import objects, read_calls
 from qlop.adapters.pve.parsers import parse, parse_config, parse_objects
 from qlop.adapters.pve.reads import encryption_keys, live_guest
-from qlop.cycle.executor import move_room
+from qlop.cycle.executor import move_room, pruning_basis
 from qlop.model.action import expect
 from qlop.model.action.action import (
     ConfigureGuest,
@@ -64,7 +64,8 @@ async def reason_not_to_send(api: PveApi, planned: Planned) -> str:
     try:
         change = await _guest_change(api, action, precondition)
         # Some actions have one more check: a step of healing, the reset of a VM whose agent was
-        # silent, the deletion of a snapshot that was taken for an order, and the move of a disk.
+        # silent, the deletion of a snapshot that was taken for an order, the move of a disk, and a
+        # backup after which PVE deletes others.
         if not change and expect.HEALING.is_in(planned):
             change = await _overload(api, action)
         if not change and expect.SILENT.is_in(planned):
@@ -73,6 +74,8 @@ async def reason_not_to_send(api: PveApi, planned: Planned) -> str:
             change = await _snapshot_change(api, planned)
         if not change and expect.ROOM.is_in(planned):
             change = await move_room.shortage(api, action.node, expect.ROOM.read(planned))
+        if not change and expect.STORAGE_KEEPS.is_in(planned):
+            change = await pruning_basis.change(api, planned)
     except PortError as error:
         if error.kind is not ErrorKind.NOT_FOUND:
             raise

@@ -29,6 +29,7 @@ from qlop.cycle.observer.cluster.change_log import ChangeLog
 from qlop.cycle.observer.cluster.guest_cache import GuestCache
 from qlop.cycle.observer.cluster.guest_reader import GuestReader
 from qlop.cycle.observer.cluster.ha_modes import HaModeReader
+from qlop.cycle.observer.cluster.node_zones import NodeZoneReader
 from qlop.cycle.observer.cluster.old_uptime import OldUptimes
 from qlop.cycle.observer.cluster.still_reports import StillReports, without_reports
 from qlop.cycle.observer.cluster.unreported_nodes import UnreportedNodes
@@ -66,6 +67,7 @@ _UPTIMES = _step("the uptimes of nodes")
 _TASKS = _step("the tasks of PVE", Hides.OUTAGES)
 _UNREPORTED = _step("the nodes without a report", Hides.OUTAGES)
 _HA_MODES = _step("the maintenance mode of PVE HA")
+_ZONES = _step("the time zones of nodes")
 _CONFIGURATIONS = _step("the configurations of guests", Hides.OUTAGES)
 _READS = _step("new backups, jobs and rules")
 _ANSWERS = _step("backups, jobs and rules")
@@ -104,6 +106,7 @@ class Observer:
         self._backups = BackupReader(api, self._options)
         self._answers = AnswerReader(api, clock, logins, self._reader.node_of)
         self._ha_modes = HaModeReader(api)
+        self._zones = NodeZoneReader(api)
         self._old_uptimes = OldUptimes()
         self._still_reports = StillReports()
         self._unreported = UnreportedNodes(api)
@@ -168,6 +171,8 @@ class Observer:
             return
         if TRAITS[intended.verb].aim is Aim.BACKUPS:
             self._answers.forget_archives()
+        if intended.verb is Verb.PROTECT_BACKUP:
+            self._backups.note_ended(intended.vmid)  # PVE makes no task for it.
         for vmid in intended.touches:
             self.touch(vmid)
 
@@ -228,6 +233,10 @@ class Observer:
             if asked := wanted.questions.addresses | self._answers.servers.to_ask(observed):
                 observed = await self.usage.with_addresses(observed, asked)
             observed = self._answers.servers.with_guests(observed)
+        if wanted.node_zones:
+            with contained(_ZONES):
+                zones = await self._zones.read(overview.online, now)
+                observed = replace(observed, node_zones=zones)
         if wanted.silence_of:
             with contained(_SILENCE):
                 # For how long the disks and the network of these guests have been idle.

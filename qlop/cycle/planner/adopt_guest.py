@@ -305,7 +305,7 @@ def _with_differences(
 
 def _is_live_backup(step: ProposedAction) -> bool:
     """Return whether a step is a backup that does not stop the guest."""
-    return isinstance(step.action, BackUpGuest) and step.impact <= Impact.HOT
+    return isinstance(step.action, BackUpGuest) and step.impact < Impact.DOWNTIME
 
 
 def _with_mark(

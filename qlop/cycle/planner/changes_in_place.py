@@ -49,7 +49,7 @@ from qlop.rules.ownership.ownership import previous
 from qlop.rules.placement import choose_node
 from qlop.rules.replacement import other_changes, predecessor, replace_guest
 from qlop.rules.restore import old_tag
-from qlop.rules.reverts import kept_values, recording, removed_keys
+from qlop.rules.reverts import baseline, kept_values, recording, removed_keys
 from qlop.rules.rollback import (
     bad_revision,
     rollback_snapshot,
@@ -387,9 +387,9 @@ def _record_update(
     # Neither a change of the pool nor a change by root writes the notes. So the earlier value
     # would be lost, unless it is recorded ahead.
     waits_for_root = _is_denied(parts)
-    # Only `changes.removed: restore` needs an exact record. With another policy, an existing
-    # record is updated in these two cases, and no new one is begun.
-    if not declared.change_policy.restores_removed:
+    # If the record need not be exact, an existing one is updated in these two cases, and no new
+    # one is begun.
+    if not baseline.needs_exact_record(declared, guest, builder.inputs.history):
         if not changes_pool_next and not waits_for_root:
             return ()
         if not mark_of(guest).record:

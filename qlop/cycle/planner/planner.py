@@ -29,6 +29,7 @@ from qlop.features.backups.plan import (
     own_retention,
     restored_backup,
     routine_copies,
+    storage_question,
 )
 from qlop.features.backups.plan.timed import snapshots as timed_snapshots
 from qlop.features.balancer.plan import balancers
@@ -51,6 +52,7 @@ from qlop.model.features.firewall import AccessStatus
 from qlop.model.features.load_tests import LoadTests
 from qlop.model.ids import GuestName, ObjectId
 from qlop.model.orders.timed_snapshot import TimedSnapshot
+from qlop.model.plan import missing_zone
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import FIRST
 from qlop.model.value_class import value_class
@@ -77,6 +79,7 @@ from qlop.rules.existence import (
 from qlop.rules.failback import old_disks
 from qlop.rules.gates import (
     address_conflicts,
+    broken_checks,
     budgets,
     dependency,
     forced_stop,
@@ -170,6 +173,7 @@ def _propose(builder: PlanBuilder) -> _Proposed:
     # New guests need their pools, firewall rules and templates first.
     cluster_objects.plan_objects(builder)
     shorter_retentions = own_retention.plan_retentions(builder)
+    shorter_retentions += storage_question.plan_questions(builder)
     access = plan_firewall.plan_access(builder)
     templates, builder.awaited_sources = plan_templates(builder)
     _plan_guests(builder)
@@ -274,6 +278,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     """Add what goes with the remaining actions, and the verdicts that follow from them."""
     builder.phase = Phase.DESCRIBE
     balancers.plan_servers(builder)  # A guest leaves its balancer only for an action that is sent.
+    broken_checks.note_passing(builder)
     restore_proof.warn_of_unrestorable(builder)
     spread.warn(builder)
     proposed.software.set_verdicts()
@@ -315,7 +320,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     seen = journal_gap.noted(builder, seen)
     seen = sources.noted(builder, seen)
     seen = empty_disks.noted(builder, seen)
-    builder.seen = detection.noted(builder, seen)
+    builder.seen = missing_zone.noted(builder.inputs, detection.noted(builder, seen))
     return replace(
         _built(builder),
         load_tests=proposed.load_tests,

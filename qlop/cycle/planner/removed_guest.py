@@ -2,7 +2,8 @@
 
 Such a guest is *orphaned*. So is a guest that was replaced by a new one. If the policy allows
 it, the guest is shut down, gets a *tombstone*, is kept for a grace period, and is then
-destroyed, if it has a backup. Every step except the last one can be undone.
+destroyed, if it has a backup. Every step except the last one can be undone. The last backup of a
+removed guest is protected first.
 """
 
 from dataclasses import replace
@@ -28,8 +29,9 @@ from qlop.model.times.local_time import utc_text
 from qlop.model.value_class import value_class
 from qlop.model.verdict import Held, Hold
 from qlop.rules.adoption import release, renaming
+from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.rules.builder.proposal import Proposal, in_sequence, on_guest, precondition_of
 from qlop.rules.changes import power, replication_targets
 from qlop.rules.config import existing_volumes
 from qlop.rules.existence import last_seen
@@ -38,7 +40,7 @@ from qlop.rules.ownership import ownership
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.ownership.ownership import needs_hardware_id
 from qlop.rules.preconditions import availability, in_flight
-from qlop.rules.removal import backup_check, waiting_for_deletion
+from qlop.rules.removal import backup_check, backup_protection, waiting_for_deletion
 from qlop.rules.replacement import handover, predecessor
 
 SHUTDOWN_TIMEOUT = timedelta(seconds=180)
@@ -203,9 +205,12 @@ def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     desired = builder.inputs.desired
     mode = pruning.mode_of(desired, orphan.replica)
     is_stopped = orphan.guest.power is Power.STOPPED
-    if mode is not Prune.NEVER and is_stopped:
+    is_unwanted_vpn = _is_unwanted_vpn(builder, orphan)
+    if is_stopped and (mode is not Prune.NEVER or is_unwanted_vpn):
         if write := _stop_booting(builder, orphan):
             return Proposal(steps=(write,))
+    if is_unwanted_vpn and not is_stopped and (mode is Prune.NEVER or orphan.is_protected):
+        return _end_of_access(builder, orphan)
 
     stays_as_it_is = mode is Prune.NEVER or (mode is Prune.STOP and is_stopped)
     if stays_as_it_is:
@@ -231,6 +236,33 @@ def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
             return Proposal(held=held)
         return Proposal(steps=(_shutdown(orphan),))
     return _deletion(builder, orphan)
+
+
+def _is_unwanted_vpn(builder: PlanBuilder, orphan: _Orphan) -> bool:
+    """Return whether a guest is the gateway of a deleted ``Vpn``, and nobody has chosen to keep it."""
+    watched = builder.inputs.history.watched.get(orphan.guest.vmid)
+    if orphan.was_replaced or watched is None or not watched.is_vpn:
+        return False
+    policy = builder.inputs.desired.cluster.policy.prune
+    return policy.services.get(orphan.service) is not Prune.NEVER
+
+
+def _end_of_access(builder: PlanBuilder, orphan: _Orphan) -> Proposal:
+    """Return the shutdown of a VPN gateway if a person has approved it, or else the question."""
+    reason = "the Vpn was removed from the manifests, but its peers still have access"
+    if removal_delay_hold(builder, orphan.replica) or builder.ownership.unread:
+        return Proposal.hold(
+            Hold.REMOVAL_UNCONFIRMED,
+            message="The Vpn was removed from the manifests. Its peers still have access.",
+            remedy="qlop soon asks whether to shut the gateway down. If the removal was a"
+            f" mistake, {orphan.way_back}.",
+        )
+    step = replace(_shutdown(orphan), reason=reason)
+    (planned,) = in_sequence([step], *orphan.replica)
+    what = f"to shut down the gateway, because {reason}"
+    if held := approvals.approval_hold(builder, planned, what):
+        return Proposal(held=held)
+    return Proposal(steps=(step,))
 
 
 def _stop_booting(builder: PlanBuilder, orphan: _Orphan) -> ProposedAction | None:
@@ -323,8 +355,14 @@ def _destroy(builder: PlanBuilder, deletion: _Deletion) -> None:
         if isinstance(checked, Held):
             builder.set_verdict(orphan.name, guest.vmid, checked)
             return
-        step = checked
-    builder.add_actions(orphan.name, guest.vmid, orphan.replica, Proposal(steps=(step,)))
+        proposal = Proposal(steps=(checked,))
+    else:
+        proposal = backup_protection.plan_protection(
+            builder, orphan.name, orphan.replica, guest, backup
+        )
+        if proposal.held is None:
+            proposal = Proposal(steps=(*proposal.steps, step))
+    builder.add_actions(orphan.name, guest.vmid, orphan.replica, proposal)
 
 
 def _undeleted(builder: PlanBuilder, orphan: _Orphan, order: Undelete) -> Proposal:

@@ -13,12 +13,13 @@ from qlop.cycle.safety.changes.guest_running_qlop import check_own_guest
 from qlop.cycle.safety.changes.ha_guests import check_ha_guests
 from qlop.cycle.safety.changes.node_resources import check_node_limits
 from qlop.cycle.safety.changes.user_data import check_user_data
-from qlop.cycle.safety.changes.writes import check_notes
+from qlop.cycle.safety.changes.writes import check_notes, check_upgrades
 from qlop.cycle.safety.consent.budgets import check_budgets
 from qlop.cycle.safety.consent.fuse import check_fuse
 from qlop.cycle.safety.consent.permissions import check_orders
 from qlop.cycle.safety.consent.rollbacks import check_rollbacks
 from qlop.cycle.safety.consent.timed_snapshots import check_timed_snapshots
+from qlop.cycle.safety.data.best_proof import check_tested_backups
 from qlop.cycle.safety.data.dead_nodes import check_relocations
 from qlop.cycle.safety.data.deletions import check_deleted_copies
 from qlop.cycle.safety.data.disk_data import check_disk_data
@@ -27,6 +28,7 @@ from qlop.cycle.safety.data.followers import check_followers, with_followers_con
 from qlop.cycle.safety.data.old_state import check_old_state
 from qlop.cycle.safety.data.replacements import check_replacements
 from qlop.cycle.safety.data.retentions import check_retentions
+from qlop.cycle.safety.data.storage_retention import check_storage_retention
 from qlop.cycle.safety.data.ways_back import check_ways_back
 from qlop.cycle.safety.features.balancer import check_balancers
 from qlop.cycle.safety.features.drain import check_drains
@@ -96,6 +98,8 @@ def audit(inputs: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_files(inputs, plan),
         *check_runs(inputs, plan),
         *check_deleted_copies(inputs, plan),
+        *check_tested_backups(inputs, plan),
+        *check_storage_retention(inputs, plan),
         *check_ways_back(inputs, plan),
         *check_timed_snapshots(inputs, plan),
         *check_budgets(inputs, plan),
@@ -112,6 +116,7 @@ def audit(inputs: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_disk_data(inputs, plan),
         *check_disk_moves(inputs, plan),
         *check_notes(inputs, plan),
+        *check_upgrades(inputs, plan),
         *check_copies(inputs, plan),
         *check_templates(inputs, plan),
         *check_user_data(inputs, plan),

@@ -6,7 +6,7 @@ from qlop.cycle.safety.data.disk_data import is_approved_loss
 from qlop.cycle.safety.data.replacements import is_predecessor
 from qlop.cycle.safety.finding import refused
 from qlop.cycle.safety.managed_guests import is_on_template, known_config
-from qlop.model.action.action import DestroyGuest, ShutdownGuest
+from qlop.model.action.action import DestroyGuest, ProtectBackup, ShutdownGuest
 from qlop.model.action.traits import traits_of
 from qlop.model.archives.archives import Verification
 from qlop.model.desired.site_policy import BackupNeed, Prune
@@ -37,6 +37,9 @@ def check_destruction(inputs: PlanInput, plan: Plan) -> Iterator[Finding]:
         yield from _check_grace(inputs, planned)
         if (planned.service, planned.index) in wanted and not is_predecessor(inputs, action.vmid):
             yield refused(planned, "wanted", "destroys a guest that is in the manifests")
+        is_removed = (planned.service, planned.index) not in wanted
+        if is_removed and _leaves_backup_unprotected(inputs, plan, planned):
+            yield refused(planned, "last-backup", "leaves the last backup without protection")
         config = known_config(inputs.observed.guests.get(action.vmid))
         if config is not None and config.options.get("protection") == "1":
             yield refused(planned, "protected", "destroys a protected guest")
@@ -131,14 +134,24 @@ def _check_backup(
         )
 
 
+def _leaves_backup_unprotected(inputs: PlanInput, plan: Plan, planned: PlannedAction) -> bool:
+    """Return whether the backup that a destruction requires has no protection by then."""
+    backup = _listed_backup(inputs, planned)
+    if backup is None or backup.is_protected:
+        return False
+    before = (step.action for step in plan.on_guests if step.id in planned.after)
+    return not any(
+        isinstance(action, ProtectBackup) and action.protected and action.volume == backup.volume
+        for action in before
+    )
+
+
 def _listed_backup(inputs: PlanInput, planned: PlannedAction) -> ObservedBackup | None:
     """Return the backup that an action requires, if PVE lists it for the guest."""
     listed = inputs.observed.backups.get(planned.action.vmid)
     if planned.precondition is None or not isinstance(listed, Known):
         return None
-    if planned.precondition.backup not in listed.value:
-        return None
-    return planned.precondition.backup
+    return next((backup for backup in listed.value if backup == planned.precondition.backup), None)
 
 
 def _contains_guest(inputs: PlanInput, backup: ObservedBackup, config: GuestConfig) -> bool:

@@ -4,14 +4,13 @@ Many people can write notes. They may contain passwords, or instructions for the
 """
 
 import re
-from collections.abc import Awaitable, Callable, Iterable
-from dataclasses import replace
+from collections.abc import Awaitable, Callable
 
 from aiohttp import web
 
-from qlop.daemon.web import explain_query, health, history_query, journal_threads
+from qlop.daemon.web import explain_query, health, hidden_notes, history_query, journal_threads
 from qlop.daemon.web.authorization import Caller, Refusal, Right
-from qlop.model.plan.plan import NOTES, Plan, Planned
+from qlop.model.plan.plan import Plan
 from qlop.model.status.view import Control, View
 from qlop.model.text import subject_names
 from qlop.model.text.line import Line, line, plain, printable
@@ -51,6 +50,7 @@ def answer(view: View, question: str, name: str) -> str:
     Raises:
         HTTPException: if the name is unknown, or the daemon has no data yet.
     """
+    view = hidden_notes.without_notes(view)
     named = view.named(name) if name else None
     lines = subject_names.note_lines(named) + _QUESTIONS[question](
         view, named.name if named else ""
@@ -68,9 +68,8 @@ def answer(view: View, question: str, name: str) -> str:
 def _status(view: View, _: str) -> list[Line]:
     if view.status is None:
         raise _no_data(view)
-    shown = replace(view.status, awaiting_approval=_without_notes(view.status.awaiting_approval))
     limit = health.stale_after(view)
-    return status.status_lines(shown, now=view.now, stale_after=limit, is_whole=True)
+    return status.status_lines(view.status, now=view.now, stale_after=limit, is_whole=True)
 
 
 def _plan(view: View, _: str) -> list[Line]:
@@ -87,9 +86,10 @@ def _explain(view: View, name: str) -> list[Line]:
     for found in explanation.explanations_of(
         name, inputs=view.inputs, plan=shown, records=records, status=view.status
     ):
-        # ``qlop import`` copies notes into the manifests.
-        want = found.want and replace(found.want, options={**found.want.options, NOTES: ""})
-        lines += [*explain.explanation_lines(replace(found, want=want), now=view.now), line()]
+        lines += [
+            *explain.explanation_lines(hidden_notes.in_explanation(found), now=view.now),
+            line(),
+        ]
     if not lines:
         hint = subject_names.hint(name, subject_names.known_names(view.inputs, shown))
         raise web.HTTPNotFound(text=printable(f"no guest, service or VMID {name}; {hint}"))
@@ -108,24 +108,7 @@ def _history(view: View, name: str) -> list[Line]:
 def _shown_plan(view: View) -> Plan:
     if view.plan is None:
         raise _no_data(view)
-    return replace(
-        view.plan,
-        actions=_without_notes(view.plan.actions),
-        awaiting_approval=_without_notes(view.plan.awaiting_approval),
-    )
-
-
-def _without_notes(actions: Iterable[Planned]) -> tuple[Planned, ...]:
-    return tuple(
-        replace(
-            planned,
-            changes=tuple(
-                replace(change, old=_HIDDEN, new=_HIDDEN) if change.field == NOTES else change
-                for change in planned.changes
-            ),
-        )
-        for planned in actions
-    )
+    return view.plan
 
 
 def _no_data(view: View) -> web.HTTPException:

@@ -47,6 +47,7 @@ class Caller:
 
     right: Right
     name: str = ""
+    uses_socket: bool = False
 
 
 class Refusal(Enum):

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from qlop.daemon.web import bug_query
+from qlop.daemon.web import bug_query, hidden_notes
 from qlop.model.plan.plan import Plan
 from qlop.model.status.status import ONLY_WATCHES
 from qlop.model.status.view import View
@@ -53,6 +53,8 @@ def explanations(view: View, name: str, *, with_note: bool = True) -> Answer:
     if not found:
         hint = subject_names.hint(name, subject_names.known_names(view.inputs, plan))
         raise NoAnswerError(404, f"no guest, service or VMID {line.printable(name)}", remedy=hint)
+    if view.hides_notes:
+        found = tuple(map(hidden_notes.in_explanation, found))
     # An outage comes first. The lines below it say that the guest is unmanaged.
     record = found[0].record
     is_said_below = record is not None and record.declared is None and record.outage is not None

@@ -1,7 +1,6 @@
 """Take the requests for a snapshot or a reset. The page and the commands use the same routes."""
 
 import asyncio
-from dataclasses import replace
 from datetime import datetime
 from functools import partial
 
@@ -15,12 +14,14 @@ from qlop.model.ids import OrderId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.orders.orders import (
     Head,
+    Order,
     with_proven_user,
 )
 from qlop.model.status.status import Status
-from qlop.model.status.view import Control, GuestOrders, View
+from qlop.model.status.view import Control, View
 from qlop.model.text.line import printable
 from qlop.model.text.route import NoAnswerError
+from qlop.model.units import parse_span
 from qlop.ports import PortError
 from qlop.reporting.descriptions.order import subject_of
 from qlop.reporting.telemetry.clock import SystemIds
@@ -55,7 +56,7 @@ class GuestRequests:
             view = self._control.view()
             try:
                 unsigned = _orders(self._control, {**form, **fixed}, view)
-                orders = [with_proven_user(order, by) for order in unsigned.orders]
+                orders = [with_proven_user(order, by) for order in unsigned]
                 if orders:
                     await self._control.give(orders)
             except CommandError as error:
@@ -65,8 +66,7 @@ class GuestRequests:
             except (ValueError, OverflowError, PortError) as error:
                 raise web.HTTPConflict(text=printable(str(error))) from None
         cycles_fail = bug_query.cycles_fail(view)
-        warning = view.local(unsigned.warning)
-        answer = orders_answer(orders, cycles_fail=cycles_fail, warning=warning)
+        answer = orders_answer(orders, cycles_fail=cycles_fail)
         return document_answer(request, *answer)
 
     async def _progress(self, request: web.Request) -> web.Response:
@@ -101,17 +101,17 @@ def _head(form: Form, view: View, until: datetime | None) -> Head:
         id=OrderId(SystemIds().cycle_id()),
         at=view.now,
         by=form.get("by", ""),
-        reason=page_orders.reason_in(form, is_required=False),
+        reason=form.get("reason", "").strip(),
         until=until,
     )
 
 
-def _orders(control: Control, form: Form, view: View) -> GuestOrders:
+def _orders(control: Control, form: Form, view: View) -> tuple[Order, ...]:
     status = _status(view)
     found = control.guest_orders(form, partial(_head, form, view, None))
     if form.get("step") != "take" or not form.get("suspend"):
         return found
-    until = view.now + page_orders.suspended_for(form["suspend"])
-    (order,) = found.orders
+    until = view.now + parse_span(form["suspend"])
+    (order,) = found
     suspension = page_orders.suspension(subject_of(order), status, _head(form, view, until))
-    return replace(found, orders=(order, suspension))
+    return (order, suspension)

@@ -11,11 +11,11 @@ from qlop.daemon.web import health
 from qlop.daemon.web.authorization import Caller
 from qlop.daemon.web.bodies import document_answer, sent_json, text_answer
 from qlop.daemon.web.page import FindCaller, form_in, wishes_of_button
-from qlop.daemon.web.page_orders import reason_in
 from qlop.model.desired.offer import Consent
 from qlop.model.desired.patch import Wishes
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.command_error import CommandError
+from qlop.model.orders import limits
 from qlop.model.status.ownership_answer import OwnershipOffer
 from qlop.model.status.status import ONLY_WATCHES
 from qlop.model.status.view import Control
@@ -36,7 +36,7 @@ class KeepRequests:
     control: Control
     find_caller: FindCaller
     is_local: bool
-    """Only a command on this machine may write what nobody saw, or notes with a login."""
+    """Only a command on this machine may write what nobody saw, or the notes of a guest."""
 
     def routes(self) -> list[web.RouteDef]:
         """Return the routes with their handlers."""
@@ -93,8 +93,8 @@ class KeepRequests:
             case {"write": True, "reason": str(reason), "seen": str(seen)} if (
                 seen or self.is_local
             ):
-                reason = reason_in({"reason": reason}, is_required=False)
-                return Consent(by=by, reason=reason, seen=seen)
+                limits.check_reason(reason.strip())  # A commit comes before the order.
+                return Consent(by=by, reason=reason.strip(), seen=seen)
             case {"write": True}:
                 raise ValueError(_NOT_SEEN)
             case _:
@@ -105,8 +105,9 @@ class KeepRequests:
         match sent:
             case {"choose": list(names)} if self.is_local:
                 return {"guests": [*await edits.choose([*map(str, names)])]}
-            case {"add": int(vmid)} if self.is_local:
-                return offer_document(await edits.add(VmId(vmid), consent))
+            case {"add": int(vmid), **rest} if self.is_local:
+                wishes = Wishes(notes=rest.get("notes") is True)
+                return offer_document(await edits.add(VmId(vmid), wishes, consent))
             case {"keep": str(name)}:
                 wishes = self._wishes_in(sent, name)
                 return offer_document(await edits.keep(GuestName(name), wishes, consent))
@@ -119,9 +120,9 @@ class KeepRequests:
         assert isinstance(sent, dict), "the request names a guest"
         match sent.get("wishes"):
             case [bool(undone), bool(everything), bool(replicas)] if self.is_local:
-                login = sent.get("login") is True
+                notes = sent.get("notes") is True
                 return Wishes(
-                    undone=undone, everything=everything, all_replicas=replicas, login=login
+                    undone=undone, everything=everything, all_replicas=replicas, notes=notes
                 )
             case _:
                 return wishes_of_button(

@@ -9,11 +9,12 @@ from pydantic import SecretStr
 
 from qlop.adapters.journal import order_json
 from qlop.adapters.journal.json_values import RecordError
-from qlop.daemon.web import authorization, bug_query, health, journal_threads, page
+from qlop.daemon.web import authorization, bug_query, health, hidden_notes, journal_threads, page
 from qlop.daemon.web.authorization import Caller
 from qlop.daemon.web.bodies import document_answer, orders_answer, sent_json, text_answer
 from qlop.model.bugs import Part, PartKind, contained
 from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.messages.command_error import CommandError
 from qlop.model.orders.orders import Order, with_proven_user
 from qlop.model.plan.preview import Review
 from qlop.model.status.view import Control
@@ -84,6 +85,8 @@ class Operations:
             return orders
         try:
             await self.control.give(orders)
+        except CommandError as error:
+            return text_answer(f"{error} {error.remedy}".strip() + "\n", 409)
         except PortError as error:
             return text_answer(f"The orders could not be written: {error}\n", 503)
         cycles_fail = bug_query.cycles_fail(self.control.view())
@@ -158,7 +161,7 @@ class Operations:
                 values["sent"] = await sent_json(request)
             except ValueError as error:
                 return text_answer(f"This request is not valid: {error}\n", 400)
-        view = self.control.view()
+        view = hidden_notes.view_for(await self.find_caller(request), self.control.view())
 
         def answer() -> web.Response:
             document, lines = handler(view, **values)

@@ -9,13 +9,21 @@ from pathlib import Path
 
 from aiohttp import web
 
-from qlop.daemon.web import bug_query, health, history_query, journal_threads, page_orders
+from qlop.daemon.web import (
+    bug_query,
+    health,
+    hidden_notes,
+    history_query,
+    journal_threads,
+    page_orders,
+)
 from qlop.daemon.web.authorization import Caller, Refusal, Right
 from qlop.model.desired.patch import Wishes
 from qlop.model.history.by_hand import HandState
 from qlop.model.history.commits import CommitActive
 from qlop.model.history.selection import WITHOUT_BACKUPS
 from qlop.model.ids import OrderId, ServiceName
+from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.usage import PERIODS
 from qlop.model.orders.orders import Approve, Head
 from qlop.model.plan.plan import TrippedFuse
@@ -115,7 +123,8 @@ class Page:
         return web.json_response(_caller_fields(await self._find_caller(request)))
 
     async def _view(self, request: web.Request) -> web.Response:
-        caller, view = await self._find_caller(request), self._control.view()
+        caller = await self._find_caller(request)
+        view = hidden_notes.view_for(caller, self._control.view())
         hangs = bool(health.why_not_alive(view))
         situation = situation_of(
             view.status,
@@ -155,7 +164,7 @@ class Page:
         )
 
     async def _changes(self, request: web.Request) -> web.Response:
-        view = self._control.view()
+        view = hidden_notes.view_for(await self._find_caller(request), self._control.view())
         guest = _record_in(view, request.query)
         if guest is None:
             raise web.HTTPNotFound
@@ -169,7 +178,7 @@ class Page:
 
     async def _patch(self, request: web.Request) -> web.Response:
         """Answer with the edit that keeps the changes by hand. It has lines of the manifests."""
-        if not _may_read_files(await self._find_caller(request)):
+        if not hidden_notes.may_read(await self._find_caller(request)):
             raise web.HTTPForbidden(text="A patch requires a token that may operate.")
         view = self._control.view()
         guest = _guest_in(view, request.query)
@@ -247,6 +256,8 @@ class Page:
                 fuses = await self._expected_fuses(form, view)
                 orders = page_orders.passing_fuses(approval, form["fuses"], fuses)
             await self._control.give(orders)
+        except CommandError as error:
+            raise web.HTTPConflict(text=f"{error} {error.remedy}".strip()) from None
         except ValueError as error:
             raise web.HTTPConflict(text=view.local(line.printable(str(error)))) from None
         except PortError as error:
@@ -258,10 +269,6 @@ def _caller_fields(caller: Caller | Refusal) -> Fields:
     if isinstance(caller, Refusal):
         return {"needs_token": True}
     return {"name": caller.name, "may_order": bool(caller.name) and caller.right is Right.OPERATE}
-
-
-def _may_read_files(caller: Caller | Refusal) -> bool:
-    return isinstance(caller, Caller) and caller.right is Right.OPERATE
 
 
 def wishes_of_button(view: View, name: str, *, undone: bool) -> Wishes:
@@ -288,7 +295,7 @@ def _patch_offer(view: View, query: Mapping[str, str], caller: Caller | Refusal)
     return {
         "is_open": HandState.OPEN in states,
         "is_undone": HandState.UNDONE in states,
-        "may_read": _may_read_files(caller),
+        "may_read": hidden_notes.may_read(caller),
     }
 
 

@@ -2,9 +2,10 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import datetime
 
 from qlop.model.action.action_id import approval_key
+from qlop.model.archives import backup_job
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, NodeName, OrderId
@@ -50,9 +51,6 @@ from qlop.reporting.render.page.approvals import tonight
 from qlop.reporting.render.plan import asked_about
 from qlop.reporting.telemetry.clock import SystemIds
 
-REASON_LENGTH_MAX = 200
-SUSPENDED_FOR_MAX = timedelta(days=3)
-
 Form = Mapping[str, str]
 
 
@@ -64,7 +62,8 @@ def orders_of(
     Raises:
         ValueError: if the form is invalid or outdated. The message is for this person.
     """
-    target, reason = form.get("target", ""), reason_in(form)
+    target = form.get("target", "")
+    reason = form.get("reason", "").strip()
 
     def head(until: datetime | None) -> Head:
         return Head(id=OrderId(SystemIds().cycle_id()), at=now, by=by, reason=reason, until=until)
@@ -77,7 +76,7 @@ def orders_of(
         case "restart":
             return [_restart(target, form.get("vmid"), status, head(now + RESTART_WITHIN))]
         case "suspend":
-            until = now + suspended_for(form.get("duration", ""))
+            until = now + parse_span(form.get("duration", ""))
             order = suspension(target, status, head(until))
             if not form.get("silence"):
                 return [order]
@@ -97,19 +96,6 @@ def orders_of(
             return [Revoke(**head(now + REVOKED_FOR), order=order.id) for order in ended]
         case _:
             raise ValueError("This kind of order is not valid. Reload the page.")
-
-
-def reason_in(form: Form, *, is_required: bool = True) -> str:
-    """Return the reason that a person has typed.
-
-    Raises:
-        ValueError: if it is not one short line.
-    """
-    reason = form.get("reason", "").strip()
-    if (is_required and not reason) or len(reason) > REASON_LENGTH_MAX or not reason.isprintable():
-        rule = "A reason is required:" if is_required else "The reason must be"
-        raise ValueError(f"{rule} one line, {REASON_LENGTH_MAX} characters at most.")
-    return reason
 
 
 def offered_restore(control: Control, name: str, head: Head) -> OfferedRestore:
@@ -199,20 +185,13 @@ def _decision(form: Form, status: Status, head: Head) -> Approve:
     name = labels_of(status).of(asked_about(found))
     if found.impact is Impact.DATA_LOSS and form.get("confirmation") != name:
         raise ValueError(f"Data may be lost. To confirm, type {name}.")
+    is_standing = bool(backup_job.storage_in(found.action.subject))
     if form["kind"] == "approve":
-        return approval
+        return replace(approval, until=None) if is_standing else approval
     since, until = tonight(approval.at, status.zone)
     if form.get("since") != iso_text(since):
         raise ValueError("This time has passed. Close this dialog, and choose again.")
-    others = sum(isinstance(one, Approve) and one.since == since for one in status.orders)
-    limit = status.fuse_limit
-    is_beyond_limit = found.impact is Impact.DATA_LOSS and limit is not None and others >= limit
-    if is_beyond_limit and not form.get("fuses"):
-        raise ValueError(
-            f"The safety limit (policy.fuse) allows {limit} such changes at once, so this one would"
-            " wait for you tonight. Open this dialog again, or approve it now."
-        )
-    return replace(approval, since=since, until=until)
+    return replace(approval, since=since, until=None if is_standing else until)
 
 
 def _restart(name: str, vmid: str | None, status: Status, head: Head) -> Restart:
@@ -231,14 +210,6 @@ def suspension(name: str, status: Status, head: Head) -> Suspend:
     if status.guest_named(name) is None:
         raise ValueError("This guest was removed.")
     return Suspend(**head, scope=Scope(kind=ScopeKind.GUEST, name=name))
-
-
-def suspended_for(text: str) -> timedelta:
-    """Return the duration of a suspension that a person has chosen."""
-    duration = parse_span(text)
-    if not timedelta() < duration <= SUSPENDED_FOR_MAX:
-        raise ValueError("This suspends for up to three days. For more, use `qlop suspend`.")
-    return duration
 
 
 def _drain(name: str, status: Status, head: Head) -> Drain:

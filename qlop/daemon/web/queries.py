@@ -32,7 +32,10 @@ from qlop.reporting.render.status import fleet
 
 
 def _time_zone(view: View) -> Answer:
-    return {"zone": view.zone}, [line.line(view.zone or "unknown")]
+    document: dict[str, Plain] = {"zone": view.zone}
+    if view.status is not None and view.status.zone_of_nodes:
+        document["zone_of_nodes"] = view.status.zone_of_nodes
+    return document, [line.line(view.zone or "unknown")]
 
 
 def _in_force(view: View) -> Answer:

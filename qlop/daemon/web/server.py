@@ -94,7 +94,7 @@ def local_application(
     async def caller(request: web.Request) -> Caller | Refusal:
         assert request.transport is not None, "a request has a connection"
         if request.method == "GET":  # The name is not needed for reading.
-            return Caller(right=Right.OPERATE)
+            return Caller(right=Right.OPERATE, uses_socket=True)
         uid = local_socket.uid_of_peer(request.transport.get_extra_info("socket"))
         try:
             # The names of users may come from another server, which may not answer.

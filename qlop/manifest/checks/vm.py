@@ -77,7 +77,14 @@ def _check_firmware(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Findin
         message = (
             "bios: ovmf requires efiDisk: without it the VM loses its boot entries when it stops"
         )
-        yield origins.warning(("bios",), "no-efi-disk", message, "add efiDisk: {type: 4m}")
+        yield origins.warning(("bios",), "no-efi-disk", message, "add efiDisk: {}")
+    if (
+        spec.efi_disk is not None
+        and spec.efi_disk.pre_enrolled_keys
+        and spec.efi_disk.type == "2m"
+    ):
+        message = "preEnrolledKeys has no effect with type: 2m"
+        yield origins.warning(("efiDisk", "preEnrolledKeys"), "no-effect", message, "remove it")
     if spec.efi_disk is not None and spec.bios != "ovmf" and not devices.comes_with_disks(spec):
         message = "efiDisk has no effect without bios: ovmf"
         yield origins.warning(("efiDisk",), "no-effect", message, "add bios: ovmf")

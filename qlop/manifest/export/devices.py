@@ -21,6 +21,8 @@ from qlop.model.units import MIB, format_size
 _Device = TypeVar("_Device")
 
 _FORMAT: Table = {"format": ("format", manifest_keys.TEXT)}
+_UNSTATED = {"efidisk0": {"efitype": "2m"}, "tpmstate0": {"version": "v1.2"}}
+"""What a volume has if PVE names nothing. A manifest without these values creates another one."""
 _FILE_FORMAT = re.compile(r"\.(qcow2|raw|vmdk)$")
 
 
@@ -122,7 +124,7 @@ def _values(
 ) -> dict[str, Yaml]:
     """Return the manifest keys of a disk, from its properties and from the name of its volume."""
     values = {**_storage(disk), **(more or {})}
-    properties = dict(disk.properties)
+    properties = {**_UNSTATED.get(disk.slot, {}), **disk.properties}
     if (ending := _FILE_FORMAT.search(disk.volume)) and disk.storage is not None:
         properties["format"] = ending[1]
     if properties.get("format") == "raw" and not (ending and "format" in table):

@@ -29,7 +29,7 @@ from qlop.model.ids import ClusterName, GuestName, VmId
 from qlop.model.messages.finding import Finding, Severity
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known
-from qlop.model.secrets.masking import may_hold_login
+from qlop.model.times import zones
 from qlop.model.value_class import value_class
 
 ROUNDS_MAX = 40
@@ -52,7 +52,7 @@ class Manifest:
     guest: ObservedGuest
     text: str
     lacks_notes: bool = False
-    """The notes are left out, because they seem to contain a login."""
+    """The guest has notes, and the manifest leaves them out."""
 
     @property
     def may_be_down(self) -> bool:
@@ -96,6 +96,7 @@ class _Draft:
     full: dict[str, Yaml]
     asks_by_hand: bool
     lacks_notes: bool = False
+    ignores_notes: bool = False
     not_overridden: set[Path] = field(default_factory=set)
     left_out: list[str] = field(default_factory=list)
     _text: str = ""
@@ -104,8 +105,13 @@ class _Draft:
         """Return the settings that are not inherited."""
         own = inherit.minimal(self.full, self.base, self.guest.node)
         own = shorten(without(own, self.not_overridden), self.guest.kind)
+        changes: dict[str, Yaml] = {}
         if self.asks_by_hand and value_at({**self.base.spec}, ("changes", "byHand")) is None:
-            own["changes"] = {"byHand": "ask"}
+            changes["byHand"] = "ask"
+        if self.ignores_notes:  # Otherwise the inherited text would overwrite them.
+            changes["fields"] = {_NOTES: "ignore"}
+        if changes:
+            own["changes"] = changes
         if isinstance(health := own.get("health"), list):
             own["health"] = [OneLine(one) if isinstance(one, dict) else one for one in health]
         if self.profiles:
@@ -151,11 +157,16 @@ class _Draft:
         if any(networks.is_partial(card) for _, _, card in cards):
             self.leave_out((networks.KEY,), "bridge is missing")
 
-    def leave_out_login(self) -> None:
-        """Remove notes that seem to contain a login. Nobody reads 25 new files line by line."""
-        notes, inherited = self.full.get(_NOTES, ""), self.base.spec.get(_NOTES, "")
-        if may_hold_login(str(notes), str(inherited)):
-            self.lacks_notes = self.leave_out((_NOTES,), "the notes seem to contain a login")
+    def leave_out_notes(self) -> None:
+        """Leave the notes to PVE. They often contain passwords, which git would keep for ever."""
+        notes = self.full.get(_NOTES)
+        inherited = self.base.spec.get(_NOTES)
+        if not notes or notes == inherited:
+            return
+        self.lacks_notes = self.leave_out((_NOTES,), "notes often contain passwords")
+        if inherited is not None:
+            self.full[_NOTES] = inherited
+            self.ignores_notes = True
 
     def text(self) -> str:
         if not self._text:
@@ -203,6 +214,7 @@ def export(
     profiles: Sequence[str] = (),
     asks_by_hand: bool = False,
     checks: Mapping[VmId, AddedChecks] | None = None,
+    with_notes: bool = False,
 ) -> Exported:
     """Return manifests for ``guests``, to be added to ``tree``.
 
@@ -241,7 +253,8 @@ def export(
             full=_without_media(exported.spec),
             asks_by_hand=asks_by_hand,
         )
-        drafts[name].leave_out_login()
+        if not with_notes:
+            drafts[name].leave_out_notes()
         drafts[name].leave_out_cards_without_bridge()
         if checks and guest.vmid in checks:
             drafts[name].add(checks[guest.vmid])
@@ -266,13 +279,8 @@ def cluster_name(loaded: Loaded) -> str:
     return next((entry.name for entry in entries_of(loaded) if entry.kind == "Cluster"), "")
 
 
-def cluster_text(
-    name: ClusterName, observed: Observed, *, may_write: bool = False, with_policy: bool = False
-) -> str:
-    """Return a new Cluster document for an existing cluster. ``may_write`` is ``keep.write``.
-
-    ``with_policy`` is not for scripts: they may append a ``policy``, or wait for no approval.
-    """
+def cluster_text(name: ClusterName, observed: Observed, *, may_write: bool = False) -> str:
+    """Return a new Cluster document for an existing cluster. ``may_write`` is ``keep.write``."""
     comment = (
         "The cluster as it was found. Its name becomes part of the owner mark of"
         " every managed guest, so choose it now."
@@ -287,9 +295,9 @@ def cluster_text(
     marks = (config.value.mark for config in configs if isinstance(config, Known))
     if not any(mark and mark.cluster == name for mark in marks):  # The site is new.
         by_hand = "keep" if may_write else "ask"
-        if with_policy:
-            spec["policy"] = {"mountPoints": "ask"}
-        spec["defaults"] = {"changes": {"removed": "restore", "byHand": by_hand}}
+        spec["defaults"] = {"changes": {"byHand": by_hand}}
+    if zone := zones.of_nodes(observed.node_zones, observed.taken_at):
+        spec["policy"] = {"timezone": zone}
     return document_text("Cluster", name, spec, [comment])
 
 

@@ -131,10 +131,13 @@ def convert_blackouts(parts: Iterable[Blackout], zone: str) -> Iterator[windows.
 
 def _lowered(part: Window, zone: str) -> windows.Window:
     name, where = part.name or "", part.timezone or zone
+    has_own_zone = part.timezone is not None
     if part.cron is not None:
         assert part.duration is not None, "a window with cron and without duration has a problem"
         cron = windows.parse_cron(part.cron)
-        return windows.CronWindow(name=name, cron=cron, duration=part.duration, zone=where)
+        return windows.CronWindow(
+            name=name, cron=cron, duration=part.duration, zone=where, has_own_zone=has_own_zone
+        )
     assert part.start is not None, "a window without cron and start has a problem"
     assert part.end is not None, "a window without cron and end has a problem"
     weekdays, monthly_days = windows.parse_days(*(part.days or ["mon-sun"]))
@@ -145,4 +148,5 @@ def _lowered(part: Window, zone: str) -> windows.Window:
         start=windows.parse_time(part.start),
         end=windows.parse_time(part.end),
         zone=where,
+        has_own_zone=has_own_zone,
     )

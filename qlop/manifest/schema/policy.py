@@ -121,7 +121,8 @@ class PrunePart(ManifestModel):
         None,
         description="`required` (the default): qlop destroys a guest only if it has a backup"
         " that was made after its shutdown. On a storage that verifies backups, the backup must"
-        " also be verified. `notNeeded`: it is destroyed without a backup.",
+        " also be verified. `notNeeded`: it is destroyed without such a backup. In both cases, qlop"
+        " first protects the last backup of a removed guest.",
     )
     settle: field_types.Span | None = Field(
         None,
@@ -176,7 +177,7 @@ class PolicyPart(ManifestModel):
     mount_points: Literal["warn", "ask"] | None = Field(
         None,
         description="A new mount point, or a new path of one, [hides files](changes.md#mount-points)"
-        " of a container that has run. `ask`: each one needs an approval. `warn`, the default: only"
+        " of a container that has run. `ask`, the default: each one needs an approval. `warn`: only"
         " system folders need one.",
     )
     rebalance: RebalancePart | None = Field(

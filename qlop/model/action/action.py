@@ -374,7 +374,7 @@ class BackUpGuest(_OnGuest):
     mode: BackupMode
     notes: str
     due: str
-    older: OlderBackups = OlderBackups.BY_STORAGE
+    older: OlderBackups = OlderBackups.KEEP_OR_FAIL
 
 
 @value_class

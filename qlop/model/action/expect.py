@@ -100,6 +100,10 @@ SILENT = Key("silent", str)
 """The reset is for a VM whose agent did not answer."""
 SCHEDULED = Key("scheduled", str)
 """The backup has no other reason than its schedule."""
+STORAGE_KEEPS = Key("storage-keeps", str)
+"""The retention that PVE applies after the backup."""
+PRUNES = Key("prunes", str)
+"""The checksum of the backups to which PVE applies that retention."""
 HEALING, CHECK = Key("healing", str), Key("check", str)
 """The step of healing that the action takes, and the failed health check."""
 FILE = Key("file", str)
@@ -122,6 +126,8 @@ PASSED_CHECKS = Key[Sequence[str]]("passed-checks", json.loads, json.dumps)
 """The checks that only report, and must pass again after an update."""
 PROVING_CHECKS = Key[Sequence[str]]("proving-checks", json.loads, json.dumps)
 """Those of them that the application has answered, and not only its web server."""
+CHECKS_BEFORE = Key[Sequence[str]]("checks-before", json.loads, json.dumps)
+"""The checks that only report, and must pass again before a rollout goes on."""
 
 COPY_REASON = Key("run", str)
 """Why a temporary guest was made: an order, a schedule or a build. It has no ``RUN_KIND``."""

@@ -468,6 +468,8 @@ def disruption_of(action: GuestAction, impact: Impact) -> Disruption | None:
 
 
 def _cuts_off(action: GuestAction, impact: Impact) -> bool:
+    if verb_of(action) is Verb.BACK_UP:  # A paused container is back after a moment.
+        return impact is Impact.DOWNTIME
     is_restart = isinstance(action, MigrateGuest) and action.mode is MigrationMode.RESTART
     return is_restart or (impact >= Impact.DISCONNECT and not traits_of(action).may_lose_data)
 

@@ -26,6 +26,15 @@ def present_gateway(want: DesiredGuest, guest: ObservedGuest) -> str:
     return first_gateway(_present(want, guest))
 
 
+def gateways_by_address(want: DesiredGuest, guest: ObservedGuest) -> dict[str, str]:
+    """Return the gateway with its prefix for each fixed or stated address of a guest."""
+    cards = _present(want, guest)
+    if isinstance(guest.config, Known):
+        have = guest.config.value
+        cards = [*(address_in_effect(guest.kind, have, slot) for slot in have.nics), *cards]
+    return {first_address([card]): first_gateway([card]) for card in cards}
+
+
 def _present(want: DesiredGuest, guest: ObservedGuest | None) -> list[Properties]:
     """Return the address properties in effect, in the order of the manifest.
 

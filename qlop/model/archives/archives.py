@@ -1,5 +1,6 @@
 """Describe the archives of guests on PVE's storages, whoever has made them."""
 
+import hashlib
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import field
@@ -45,6 +46,9 @@ def no_key_text(storage: StorageId, key: str) -> str:
 # Describe the backups on the storages of the cluster, and what the storages can do.
 
 _MARK = re.compile(r"\[qlop/v1 (?P<cluster>\S+)\]$")
+_ORDERED = "(qlop backup)"
+ORDERED_NOTES = f"{{{{guestname}}}} {_ORDERED}"
+"""The notes of a backup that a person has ordered. Without qlop's mark, ``keep`` ignores it."""
 _CONTAINER = re.compile(r"vzdump-lxc-|backup/ct/")
 """In the file name of a container's backup, or in its group on a Proxmox Backup Server."""
 
@@ -180,6 +184,12 @@ def by_guest(backups: Iterable[Archive]) -> Mapping[VmId, tuple[Archive, ...]]:
     return {vmid: tuple(own) for vmid, own in found.items()}
 
 
+def checksum_of(backups: Iterable[Archive]) -> str:
+    """Return a text that is the same only for the same backups."""
+    volumes = "\n".join(sorted(backup.volume for backup in backups))
+    return hashlib.sha256(volumes.encode()).hexdigest()[:12]
+
+
 def notes_template(cluster: ClusterName) -> str:
     """Return the notes of qlop's backups, with a placeholder of PVE for the guest's name."""
     return f"{{{{guestname}}}} [qlop/v1 {cluster}]"
@@ -188,6 +198,11 @@ def notes_template(cluster: ClusterName) -> str:
 def is_made_by_qlop(backup: Archive, clusters: Collection[ClusterName]) -> bool:
     """Return whether qlop or one of its jobs made a backup. ``clusters``: all names so far."""
     return cluster_in(backup.notes) in clusters
+
+
+def is_sent_by_qlop(backup: Archive, clusters: Collection[ClusterName]) -> bool:
+    """Return whether qlop made a backup, also on the order of a person."""
+    return is_made_by_qlop(backup, clusters) or backup.notes.endswith(_ORDERED)
 
 
 def cluster_in(notes: str) -> ClusterName | None:

@@ -1,8 +1,21 @@
-"""Give the remedy for a new backup that a Proxmox Backup Server has refused."""
+"""Give the remedy for a new backup that PVE or a Proxmox Backup Server refuses."""
+
+LIMIT = "There is a max backup limit"
+"""PVE's error for a backup that may delete none, if the retention allows no further one."""
+
+
+def keeping_all(storage: str) -> str:
+    """Return how to end the retention of a storage. It also overrides ``/etc/vzdump.conf``."""
+    return (
+        f"To keep all backups, run on a node: `pvesm set {storage} --prune-backups keep-all=1`."
+        " Before that, give other jobs on this storage their own retention, if they have none."
+    )
 
 
 def remedy(error: str, storage: str, other: str) -> str:
     """Return what a person can do about an error, or ``other`` if qlop does not know it."""
+    if LIMIT in error:
+        return keeping_all(storage)
     if "backup owner check failed" in error:
         return (
             "The backups of this VMID belong to another user of the backup server, so PVE can"

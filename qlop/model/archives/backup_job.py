@@ -89,6 +89,20 @@ class JobDefaults:
 DefaultsByPlace = Mapping[tuple[NodeName, str], Known[JobDefaults] | Unknown]
 """The defaults by node and storage. An empty name is the default storage of the node."""
 
+_STORAGE_PREFIX = "storage:"
+
+
+def retention_of_storage(storage: str) -> Subject:
+    """Return the name under which people approve the retention of a storage."""
+    return Subject(SubjectKind.BACKUP_JOB, f"{_STORAGE_PREFIX}{storage}")
+
+
+def storage_in(subject: str) -> str:
+    """Return the storage if a subject is its retention, otherwise empty text."""
+    prefix = retention_of_storage("").object_id
+    return subject.removeprefix(prefix) if subject.startswith(prefix) else ""
+
+
 NO_BACKUPS = "wrong content type"
 """Part of PVE's error for a storage that takes no backups (``storage_info`` in PVE/VZDump.pm)."""
 

@@ -158,11 +158,20 @@ class Kept(Enum):
         return f"{self.value}/{owner}"
 
 
+OF_STORAGE = "storage/"
+
+
+def storage_key(storage: str, node: str) -> str:
+    """Return the key for the retention that PVE applies to the backups of a node on a storage."""
+    return f"{OF_STORAGE}{storage}/{node}"
+
+
 @value_class
 class RetentionApproved:
     """The journal record of a new retention policy. ``policy`` applies to ``keys`` from now on.
 
-    ``approval`` is what a person has approved. None: the policy deletes nothing sooner.
+    ``approval`` is what a person has approved. None: the policy deletes nothing sooner. The
+    retention of a storage has no service and no schedule.
     """
 
     lifetime = Lifetime.IN_HISTORY

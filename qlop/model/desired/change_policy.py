@@ -57,6 +57,8 @@ class ChangePolicy:
     """The mode for replacing a guest that follows its template, if no data stays behind."""
     restores_removed: bool = False
     """A key that is removed from the manifest gets its earlier value."""
+    has_baseline: bool = False
+    """The guest keeps the values of the keys that were gone before qlop began to restore keys."""
     asks_by_hand: bool = False
     """A change that somebody made in PVE is undone only after an approval."""
     writes_ahead: bool = False

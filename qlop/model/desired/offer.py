@@ -76,5 +76,5 @@ class Edits(Protocol):
     async def forget(self, name: GuestName, consent: Consent | None) -> Offer:
         """Remove the manifest of a deleted guest. Any other guest is refused."""
 
-    async def add(self, vmid: VmId, consent: Consent | None) -> Offer:
+    async def add(self, vmid: VmId, wishes: Wishes, consent: Consent | None) -> Offer:
         """Give an unmanaged guest a manifest."""

@@ -14,8 +14,8 @@ class Wishes:
     everything: bool = False
     """Also the differences that may come from a commit."""
     all_replicas: bool = False
-    login: bool = False
-    """Also notes that seem to contain a login. Only a person who is asked about them wants that."""
+    notes: bool = False
+    """Also the notes, which often contain passwords. Only the option ``--notes`` asks for them."""
 
 
 @value_class
@@ -40,8 +40,6 @@ class Patch:
     """False if a change that was, or may have been, made by hand is left out."""
     left_out: Mapping[str, str] = field(default_factory=dict)
     """The reason for each of these fields."""
-    has_login: bool = False
-    """The edit has notes that seem to contain a login."""
     inheritance: tuple[str, ...] = ()
     """A sentence for each key that the service no longer inherits, or inherits again."""
     around: str = ""

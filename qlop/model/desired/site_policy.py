@@ -171,6 +171,8 @@ class Policy:
     blackouts: tuple[Blackout, ...] = ()
     timezone: str = "UTC"
     """The time zone of the site, also for times in messages."""
+    has_timezone: bool = False
+    """Whether the Cluster document names that zone."""
     rebalance: Rebalancing = field(default_factory=Rebalancing)
     restore_proof: RestoreProof = field(default_factory=RestoreProof)
-    mount_points: NewMountPoints = NewMountPoints.WARN
+    mount_points: NewMountPoints = NewMountPoints.ASK

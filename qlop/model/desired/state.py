@@ -376,7 +376,7 @@ class DesiredService:
     checks: tuple[Check, ...] = ()
     """The checks that decide about starts, rollouts, healing and rollbacks."""
     reported_checks: tuple[NetworkCheck, ...] = ()
-    """The checks with ``reportOnly``. They raise alarms, and delay the deletion of a way back."""
+    """The checks with ``reportOnly``. They cause no healing or rollback, and hold no start."""
     healing: tuple[HealingRule, ...] = ()
     """What to do if one of the checks has failed."""
     load_test: DesiredLoadTest | None = None

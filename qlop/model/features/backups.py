@@ -76,6 +76,8 @@ class BackupState(Enum):
     """The newest backup is empty, has no key, or its verification or its restore test has failed."""
     SMALL = "small"
     """The newest backup is much smaller than the ones before."""
+    NOT_VERIFIED = "not-verified"
+    """The copy of the newest backup did not pass a check that only reports."""
     UNKNOWN = "unknown"
     """A storage does not answer, so newer backups may exist."""
     HELD = "held"
@@ -173,7 +175,9 @@ class BackupStatus:
     is_lost_with_node: bool = False
     """Only the node of the guest has its backups, and one of its disks."""
     is_expected: bool = False
-    """The state is unknown because the storage is disabled, and no backup is overdue since."""
+    """No backup is overdue: the first one is still to come, or the storage was disabled since."""
+    pause: str = ""
+    """Why PVE pauses the guest for each declared backup, with the space that this needs."""
 
     @property
     def is_unread(self) -> bool:
@@ -223,6 +227,8 @@ class ListedBackup:
     """``qlop restore`` takes this backup, unless it is given a time."""
     restore_test: RestoreTested | None
     """The last restore test of this backup."""
+    why_protected: str = ""
+    """Why it is still protected, if newer backups have passed a restore test."""
 
 
 @value_class

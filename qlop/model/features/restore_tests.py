@@ -55,6 +55,9 @@ class DesiredRestoreTest:
 RESTORE_TEST_FAILED = "restore-test-failed"
 """The code of the finding about a guest whose last restore test has failed."""
 
+RESTORE_TEST_NOT_VERIFIED = "restore-test-not-verified"
+"""The code of the finding about a guest whose copy did not pass all checks, without failing."""
+
 RESULTS_MAX = 100
 """How many results of each guest are kept, for trends."""
 
@@ -68,7 +71,21 @@ class TestResult(Enum):
     FAILED = "failed"
     """The backup could not be restored, or the restored guest does not work."""
     NOT_VERIFIED = "not-verified"
-    """The test could not be completed, so it says nothing about the backup."""
+    """The test could not be completed, or a check that only reports did not pass."""
+
+
+@value_class
+class CopyProof:
+    """What the checks of a copy have shown. Without ``facts``, it has at most started."""
+
+    facts: tuple[str, ...] = ()
+    """What the passed checks show. A backup is proven as well as another if it has all its facts."""
+    has_application: bool = False
+    """An application has answered, and not only the system or a start page."""
+    has_unasked_service: bool = False
+    """Only the port of a database or a similar service was tried. Such a service may hang."""
+    not_passed: tuple[str, ...] = ()
+    """The checks that have failed, or got no answer."""
 
 
 @value_class
@@ -87,6 +104,8 @@ class CopyChecked:
     """The recovery before this check. None for the first check, after the restore."""
     took: timedelta | None = None
     """The time from the beginning of ``recovery`` until the copy worked. None if it did not."""
+    proof: CopyProof | None = None
+    """None if no checks were judged, and in records of releases up to 1.6."""
 
 
 @value_class
@@ -113,6 +132,8 @@ class RestoreTested:
     time_max: timedelta | None = None
     data_loss_max: timedelta | None = None
     """The objectives of the test, None if it had none."""
+    proof: CopyProof | None = None
+    """As in ``CopyChecked``."""
 
     @property
     def age(self) -> timedelta:
@@ -123,6 +144,16 @@ class RestoreTested:
     def backup_works(self) -> bool | None:
         """Return what the test says about its backup, None if it says nothing."""
         return None if self.result is TestResult.NOT_VERIFIED else self.result is TestResult.PASSED
+
+    @property
+    def has_only_started(self) -> bool:
+        """Return whether the test has passed without asking a check."""
+        return self.result is TestResult.PASSED and self.proof is not None and not self.proof.facts
+
+    @property
+    def is_conclusive(self) -> bool:
+        """Return whether the test has a result for its backup, or for the checks of its copy."""
+        return self.backup_works is not None or self.proof is not None
 
 
 @value_class

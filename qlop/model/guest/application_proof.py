@@ -1,7 +1,8 @@
 """Answer whether the checks of a guest prove an application, or only its system.
 
-Snapshots, the status and ``qlop discover`` all ask here. A check that decides is the word of a
-person. A check that only reports must have got its answer from an application.
+The status and ``qlop discover`` ask here. A check that decides is the word of a person. A check
+that only reports must have got its answer from an application. That is a guess by the headers of
+the answer, so it must never allow a deletion.
 """
 
 from collections.abc import Collection, Mapping
@@ -34,7 +35,7 @@ class ApplicationProof:
     databases: Collection[int] = ()
     """The ports on which ``qlop discover`` had to leave a database unchecked."""
     pages: Mapping[str, bool] = field(default_factory=dict)
-    """For each check with an answer, by its label: whether a web server has answered by itself."""
+    """For each check, by its label: whether a web server has answered by itself."""
 
     @property
     def proofs(self) -> list[Check]:
@@ -56,18 +57,8 @@ class ApplicationProof:
         ]
 
     @property
-    def has_answered(self) -> bool:
-        """Return whether a proof remains without the pages that have no answer yet."""
-        return any(
-            check in self.deciding
-            or not isinstance(check, HttpCheck)
-            or check_label(check) in self.pages
-            for check in self.proofs
-        )
-
-    @property
-    def satisfies_script(self) -> bool:
-        """Return whether passing checks end the snapshot of a script, whoever has answered them."""
+    def has_check_beyond_login(self) -> bool:
+        """Return whether a check decides, or reports on more than a login, whoever answers it."""
         decides = any(not isinstance(check, RunningCheck) for check in self.deciding)
         return decides or any(_asks_application(check, self.os_type) for check in self.reporting)
 
@@ -87,11 +78,7 @@ def pages_of(health: Health | None) -> dict[str, bool]:
     if health is None:
         return {}
     states = (state for state in health.checks if state.only_reports)
-    return {
-        state.label: bool(state.is_of_web_server)
-        for state in states
-        if state.is_of_web_server is not None or state.has_missed
-    }
+    return {state.label: bool(state.is_of_web_server) for state in states}
 
 
 def _asks_application(check: Check, os_type: OptionValue | None) -> bool:

@@ -9,6 +9,9 @@ from qlop.model.guest.option_table import options_where
 from qlop.model.ids import VmId
 from qlop.model.units import GIB, MIB, format_size
 
+UPGRADE_OPTION = "ciupgrade"
+"""Unless it is 0, cloud-init upgrades all packages at the first boot of each new instance."""
+
 CLOUD_INIT_VOLUME = "cloudinit"
 """The ``DesiredDisk.volume`` of a cloud-init drive, which PVE creates."""
 

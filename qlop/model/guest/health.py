@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from enum import Enum
 from typing import assert_never
 
+from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.protocols import Protocol
 from qlop.model.secrets.secret import SecretRef
 from qlop.model.value_class import value_class
@@ -129,6 +130,12 @@ def check_text(check: Check) -> str:
             return name
         case _ as never:
             assert_never(never)
+
+
+def needs_login(check: Check, kind: GuestKind) -> bool:
+    """Return whether a check runs over SSH."""
+    is_container = kind is GuestKind.CONTAINER
+    return isinstance(check, QueryCheck) or (isinstance(check, CommandCheck) and is_container)
 
 
 def check_label(check: NetworkCheck) -> str:

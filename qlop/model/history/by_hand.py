@@ -106,6 +106,16 @@ class HandChange:
 
 
 @value_class
+class Baseline:
+    """The value record of a guest at the time when qlop began to restore its removed keys."""
+
+    left: tuple[str, ...]
+    """The proofs of the entries whose keys were gone already."""
+    digest: str
+    """The digest of the names of the fields that the manifest had. Empty once they have changed."""
+
+
+@value_class
 class Watched:
     """What qlop has last seen of the fields that the manifest of a guest names."""
 
@@ -121,6 +131,14 @@ class Watched:
     """The values that the planned actions of qlop give the guest."""
     changes: tuple[HandChange, ...] = ()
     """The last change of each field. One that has ended stays for at least 30 days."""
+    is_vpn: bool = False
+    """The guest is the gateway of a VPN. After the removal of its manifest, only this tells so."""
+    agreed_notes: str = ""
+    """The checksum of the last ``description`` of the manifest that the guest has had."""
+    baseline: Baseline | None = field(default=None, repr=False)
+    """None until qlop has seen the guest in use."""
+    mounted: tuple[tuple[str, str], ...] = field(default=(), repr=False)
+    """The slot and the path of each disk that qlop has mounted in the VM."""
 
     @property
     def open(self) -> tuple[HandChange, ...]:

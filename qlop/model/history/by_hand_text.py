@@ -53,8 +53,15 @@ def ended(guest: Watched, changes: Sequence[HandChange]) -> str:
 
 def way_back(guest: Watched, changes: Iterable[HandChange]) -> str:
     """Return the command that brings undone changes back, empty if none has a recorded value."""
-    can_return = any(one.state is HandState.UNDONE and not one.is_secret for one in changes)
-    return f"To bring it back: `qlop import {guest.name} --undone`." if can_return else ""
+    undone = [
+        change.field
+        for change in changes
+        if change.state is HandState.UNDONE and not change.is_secret
+    ]
+    if not undone:
+        return ""
+    notes = " --notes" if _NOTES in undone else ""
+    return f"To bring it back: `qlop import {guest.name} --undone{notes}`."
 
 
 def staying(guest: Watched) -> tuple[str, ...]:

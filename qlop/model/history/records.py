@@ -26,6 +26,7 @@ from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.history.absence import Absence
 from qlop.model.history.boot_wait import BootWait
 from qlop.model.history.by_hand import Watched
+from qlop.model.history.checks_before import ChecksBefore
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.deed import Deed
 from qlop.model.history.installation import Installation
@@ -298,6 +299,8 @@ class GuestsSeen:
     """Guests that have booted with all their keys in ``History.boot_waits``."""
     offline: OfflineNode | None = None
     no_longer_offline: NodeName | None = None
+    utc_schedules: tuple[str, ...] | None = None
+    """The new ``History.utc_schedules``, None if they stay as they are."""
 
 
 CommitRecord = CommitActive | CommitDone
@@ -413,6 +416,7 @@ class History:
     replacements: Mapping[ReplicaId, str] = field(default_factory=dict)
     """The revision for which the last replacement of each replica was allowed."""
     changes: Mapping[ReplicaId, Changed] = field(default_factory=dict)
+    checks_before: Mapping[ReplicaId, ChecksBefore] = field(default_factory=dict)
     trials: Mapping[ReplicaId, Trial] = field(default_factory=dict)
     healing: Mapping[ReplicaId, HealingCase] = field(default_factory=dict)
     """The last case of healing of each guest."""
@@ -470,6 +474,8 @@ class History:
     """The backups that qlop has protected against deletion."""
     retentions: Mapping[str, RetentionApproved] = field(default_factory=dict)
     """The retention that may delete backups, snapshots and dumps, by ``Kept.of``."""
+    scheduled_since: Mapping[str, datetime] = field(default_factory=dict)
+    """Since when each of them has its present schedule and storage."""
     copies: Mapping[ReplicaId, CopyRun] = field(default_factory=dict)
     """The latest copy of each guest for each purpose, by the service name of the copy."""
     load_tests: Mapping[ServiceName, tuple[LoadTested, ...]] = field(default_factory=dict)
@@ -502,6 +508,8 @@ class History:
         default_factory=dict, repr=False
     )
     """The failures of each disk that has not moved since, by guest and volume."""
+    utc_schedules: frozenset[str] | None = None
+    """The schedules that the site had when qlop found that it lacks a time zone. None before that."""
     empty_disks: Mapping[tuple[VmId, str], str] = field(default_factory=dict, repr=False)
     """The volumes that qlop has created empty and never mounted, by guest and slot. The name is
     empty until the next observation."""
@@ -516,7 +524,7 @@ class History:
     )
     """The keys that wait for a boot. They too are only for the status."""
     instances: Mapping[VmId, LastWrite] = field(default_factory=dict, compare=False, repr=False)
-    """The cloud-init values that each VM has had. No decision depends on them, only outcomes."""
+    """The cloud-init values that each VM has had. Outcomes and ``ciupgrade`` depend on them."""
     written_at: datetime | None = field(default=None, compare=False)
     """The time of the newest record."""
     last_task_at: datetime | None = field(default=None, compare=False)
@@ -538,9 +546,9 @@ class History:
 
     @property
     def last_restore_tests(self) -> tuple[RestoreTested, ...]:
-        """Return the last restore test of each guest that says something about its backup."""
+        """Return the last restore test of each guest that says something about its backup or copy."""
         found = (
-            next((one for one in reversed(results) if one.backup_works is not None), None)
+            next((test for test in reversed(results) if test.is_conclusive), None)
             for results in self.restore_tests.values()
         )
         return tuple(filter(None, found))

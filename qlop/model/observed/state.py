@@ -301,6 +301,8 @@ class Observed:
     backups: Mapping[VmId, Reading[tuple[ObservedBackup, ...]]] = field(default_factory=dict)
     usage: Usage = field(default_factory=Usage, compare=False, repr=False)
     """For people and metrics. The planner uses it only to judge a lower limit or a new address."""
+    node_zones: Mapping[NodeName, str] | None = None
+    """The time zones of the nodes that have answered. None if not read."""
     skipped: int = 0
     """Number of unreadable entries in PVE's lists."""
     guest_tasks: Mapping[VmId, Reading[tuple[ObservedTask, ...]]] = field(default_factory=dict)
@@ -422,7 +424,7 @@ class Observed:
     """Only the status uses them."""
 
     def whole_health(self, vmid: VmId) -> Health | None:
-        """Return the health by all checks. It is for people, and for the deletion of a way back."""
+        """Return the health by all checks. ``works.result_of`` says what it means."""
         return self.reported_health.get(vmid) or self.health.get(vmid)
 
     @property

@@ -311,11 +311,8 @@ class Restart(ReplicaOrder):
     was_down: bool | None = None
     was_silent: bool | None = None
     """It was down because its agent did not answer."""
-    is_in_turn: bool | None = None
-    """The restart of another guest may follow, so this one is done only after the boot."""
     awaits_all_checks: bool | None = None
-    """It is done only when the checks that only report pass too. With False, their failure
-    does not even stop it."""
+    """With False, a check that only reports gets its time to pass, but its failure stops nothing."""
 
     @property
     def is_urgent(self) -> bool:
@@ -494,7 +491,7 @@ class Accept(BaseOrder):
 
 @value_class
 class Silence(BaseOrder):
-    """Send no message about the outages in ``scope``. ``silence.py`` says how it is stored."""
+    """Send no message about the outages in ``scope``."""
 
     scope: Scope
     """An unmanaged guest has the name ``NAME (VMID)``."""

@@ -1,12 +1,6 @@
-"""Store a silence in a form that older releases read, and pair it with its suspension.
-
-A release refuses all orders if it does not know the kind of one. So a silence is stored as the
-acceptance of a risk that no problem has. It uses only fields of release 1.5, which therefore
-keeps it whole. It has no ``cause``, because that release ends an order whose cause it can't find.
-"""
+"""Read the silences that release 1.6 has stored, and pair a silence with its suspension."""
 
 from collections.abc import Iterable
-from datetime import timedelta
 from typing import Final
 
 from qlop.model.ids import OrderId, VmId
@@ -24,23 +18,15 @@ from qlop.model.orders.orders import (
     Suspend,
 )
 
-SILENCED_FOR_MAX: Final = timedelta(days=31)
 _RISK: Final = "silence"
 _KINDS: Final = {kind.value: kind for kind in ScopeKind}
 
 
-def as_acceptance(order: Silence) -> Accept:
-    """Return a silence as it is stored. Its subject is ``KIND/NAME``, and then comes the VMID."""
-    return Accept(
-        **_head(order),
-        subject=f"{order.scope.kind.value}/{order.scope.name}",
-        risk=_RISK,
-        other_names=() if order.vmid is None else (str(order.vmid),),
-    )
-
-
 def from_acceptance(order: Accept) -> Accept | Silence:
-    """Return the silence that a stored order stands for. One without an end silences nothing."""
+    """Return the silence that release 1.6 has stored as an acceptance, or else the acceptance.
+
+    Its subject is ``KIND/NAME``, and its other name is the VMID. One without an end silences nothing.
+    """
     kind, _, name = order.subject.partition("/")
     if order.risk != _RISK or kind not in _KINDS or order.until is None:
         return order

@@ -1,11 +1,10 @@
-"""Decide what ``qlop silence`` and the button of the page silence, and for how long."""
+"""Decide what ``qlop silence`` and the button of the page silence."""
 
 from collections.abc import Mapping
 
 from qlop.model.ids import VmId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.orders.orders import Head, Scope, ScopeKind, Silence
-from qlop.model.orders.silence import SILENCED_FOR_MAX
 from qlop.model.subject import SubjectKind, parse_subject
 from qlop.model.value_class import value_class
 
@@ -18,20 +17,7 @@ class Target:
     vmid: VmId | None = None
 
     def order(self, head: Head) -> Silence:
-        """Return the order.
-
-        Raises:
-            CommandError: if it would end at once, or too late.
-        """
-        until = head["until"]
-        if until is not None and until <= head["at"]:
-            raise CommandError("This silence would end at once.", "Choose a later end.")
-        if until is None or until - head["at"] > SILENCED_FOR_MAX:
-            raise CommandError(
-                f"A silence lasts at most {SILENCED_FOR_MAX.days} days.",
-                "Choose an earlier end. If a guest or a node stays off for longer, use"
-                " `qlop accept`.",
-            )
+        """Return the order."""
         return Silence(**head, scope=self.scope, vmid=self.vmid)
 
 

@@ -25,6 +25,15 @@ BEFORE_CHANGE = "change-"
 _MARK = re.compile(r"Taken by qlop for .*\nqlop-order=(\S+)\s*")
 
 
+class AtEnd(StrEnum):
+    """The rules that a new order can have for the end of its snapshot."""
+
+    ASK = "ask"
+    """A person decides."""
+    DELETE = "delete"
+    """qlop deletes the snapshot, unless the guest is down or fails a health check."""
+
+
 @value_class
 class KeepSnapshot(ReplicaOrder):
     """Take a snapshot once, and keep it until ``ends_at``.
@@ -44,8 +53,10 @@ class KeepSnapshot(ReplicaOrder):
     """A person wants it deleted now, whatever the health of the guest is."""
     stays: bool | None = None
     """A person keeps an automatic snapshot for good. It has no first order to revoke."""
+    at_end: AtEnd | None = None
+    """None for qlop's own snapshots, and in orders of releases up to 1.6."""
     is_unattended: bool | None = None
-    """Nobody waits for a question at the end, as with a script. So qlop asks in fewer cases."""
+    """Release 1.6 has stored the order for a script, so a check of the system may end it."""
 
     @property
     def is_before_update(self) -> bool:
@@ -75,13 +86,6 @@ def order_in(description: str) -> str:
     """
     mark = _MARK.fullmatch(description)
     return mark[1] if mark else ""
-
-
-class AtEnd(StrEnum):
-    """The rules that a new order can have for the end of its snapshot."""
-
-    ASK = "ask"
-    DELETE = "delete"
 
 
 class SnapshotState(Enum):

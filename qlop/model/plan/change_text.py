@@ -6,6 +6,7 @@ that reach the journal or a notification also leave out the values that may be s
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 
 from qlop.model.action import action as act
 from qlop.model.archives.retention import parse_retention
@@ -23,6 +24,7 @@ WITH_REBOOT = "will take effect with a reboot"
 
 Step = ProposedAction | PlannedObject
 
+HIDDEN_NOTES = "(not shown)"
 _OWN_FIELDS = frozenset({"owner mark", "smbios1"})
 """qlop recognizes its guests by these fields. They tell people nothing."""
 _OBJECT_KEYS: Mapping[SubjectKind, Mapping[str, str]] = {
@@ -39,13 +41,22 @@ _GUESTS = "guests"
 _INTERVAL = re.compile(r"\*/(\d+)(:00)?")
 
 
+def shown(changes: Iterable[Change]) -> list[Change]:
+    """Return changes without the notes that PVE has. Plans end up in pull requests and logs."""
+    return [
+        replace(change, old=HIDDEN_NOTES) if change.field == NOTES and change.old else change
+        for change in changes
+    ]
+
+
 def of_guest(kind: GuestKind, changes: Iterable[Change]) -> Iterator[tuple[Change, Wording]]:
     """Yield each key that differs in a guest, with the change that it belongs to."""
-    for one in changes:
-        if " " in one.field or one.field == "source":  # No option of PVE.
-            yield one, Wording(one.field, one.old, one.new)
+    for change in shown(changes):
+        if " " in change.field or change.field == "source":  # No option of PVE.
+            yield change, Wording(change.field, change.old, change.new)
         else:
-            yield from ((one, key) for key in wording.translate(kind, one.field, one.old, one.new))
+            for key in wording.translate(kind, change.field, change.old, change.new):
+                yield change, key
 
 
 def of_step(step: Step) -> list[tuple[Change, Wording]]:

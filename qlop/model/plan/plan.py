@@ -238,6 +238,8 @@ class ProposedAction:
     """Advice for people who read the plan."""
     notes: str = field(default="", repr=False)
     """The notes with a new value record, to send in the same call. No id or approval depends on it."""
+    upgrade: str | None = field(default=None, repr=False)
+    """The ``ciupgrade`` to send in the same call, empty to delete it. It too is part of no id."""
     confirmed: tuple[str, ...] | None = field(default=None, compare=False, repr=False)
     """For the journal: the proofs of the guest's value record after the action. None: as before."""
     is_by_hand: bool = False

@@ -7,7 +7,6 @@ parameter, or the header in base64.
 import re
 from base64 import b64encode
 from collections.abc import Iterable
-from itertools import pairwise
 from urllib.parse import quote, quote_plus
 
 MASK = "***"
@@ -38,27 +37,6 @@ _LOOKS_SECRET = (
 """Each pattern begins with fixed text. Otherwise a long word would take quadratic time."""
 
 _URL = re.compile(r"((?:https?://|Location: )[^\s?]*)(\?\S*)?")
-_LOGIN = re.compile(
-    r"passw|passphrase|kennwort|contraseña|mot de passe|credential|://[^\s/:@]{1,99}:[^\s/@]{1,99}@"
-    r"|(?<![a-z])(?:pwd?|pass|pin|psk|login|sandi|senha|secret|token|(?:api)?key)(?![a-z])"
-    r"|\b(?:root|admin|administrator|sa) ?[/:] ?\S",
-    re.IGNORECASE,
-)
-
-
-def may_hold_login(notes: str, in_git: str = "") -> bool:
-    """Return whether a person should read notes before they go into git. This errs on the safe side.
-
-    ``in_git`` are the notes that the manifest has already. Their lines are not tested again.
-    """
-    if Masker().masked(notes) != notes:
-        return True
-    known = {*in_git.splitlines()}
-    # A new password may stand alone, below an old heading.
-    for above, line in pairwise(["", *filter(str.strip, notes.splitlines())]):
-        if line not in known and _LOGIN.search(f"{above}\n{line}"):
-            return True
-    return False
 
 
 def is_secret_name(name: str) -> bool:

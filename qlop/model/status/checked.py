@@ -92,9 +92,8 @@ def boot_proof(status: Status, guest: GuestRecord) -> BootProof | None:
     """Return what would show that a guest is back after a restart, None if nothing would."""
     services = status.desired.services if status.desired is not None else {}
     service = services.get(guest.declared.service) if guest.declared is not None else None
-    if service is not None and any(
-        not isinstance(check, RunningCheck) for check in service.checks
-    ):
+    checks = service.all_checks if service is not None else ()
+    if any(not isinstance(check, RunningCheck) for check in checks):
         return BootProof.CHECKS
     if _has_watched_agent(status, guest) and guest.vmid not in status.seen.unanswered:
         return BootProof.AGENT

@@ -16,6 +16,7 @@ from qlop.model.features.risks import RiskReport
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
+from qlop.model.guest.works import Works
 from qlop.model.ids import VmId
 from qlop.model.observed.usage import Usage
 from qlop.model.status.status import Status, SubjectStatus
@@ -115,6 +116,8 @@ def _guests(status: Status, now: datetime) -> tuple[SubjectStatus, ...]:
             guest = replace(guest, verdict=_unknown_verdict(of_config[guest.vmid]))
         if guest.health is not None and guest.vmid in of_health:
             guest = replace(guest, health=_health(guest.health, of_health[guest.vmid], status.at))
+            if guest.works is Works.YES:
+                guest = replace(guest, works=Works.NOT_YET)
         return guest
 
     return tuple(map(judged, guests)) if of_config or of_health else guests

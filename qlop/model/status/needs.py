@@ -82,6 +82,7 @@ TABLE: Final[Mapping[State, Rule]] = {
     BackupState.HELD: _MOMENT,
     BackupState.MISSING: Rule(Need.WAITS, timedelta(days=1)),  # The first one is made at night.
     BackupState.GOOD: _INFO,
+    BackupState.NOT_VERIFIED: _INFO,  # The restore test has a problem of its own.
     BackupState.UNDECLARED: _INFO,
     SurviveState.BROKEN: _PERSON,
     SurviveState.LATE: _PERSON,

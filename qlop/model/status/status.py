@@ -23,6 +23,7 @@ from qlop.model.guest.build_mark import is_temporary
 from qlop.model.guest.checks_file import ChecksEntry
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
+from qlop.model.guest.works import Works
 from qlop.model.history.boot_wait import BootWait
 from qlop.model.history.by_hand import Watched
 from qlop.model.history.deed import Deed
@@ -111,6 +112,8 @@ class SubjectStatus:
     """The end of the suspension under which the guest is left off, None without one."""
     waits_for_node: Inflight | None = None
     """An action whose node is dead. It makes no progress, so it is not in ``inflight``."""
+    works: Works | None = None
+    """What its checks and mounts show. None unless it is a running guest of the manifests."""
 
     @property
     def is_ready(self) -> bool:
@@ -299,6 +302,8 @@ class Status:
     refused: Refused | None = field(default=None, repr=False)
     zone: str = "UTC"
     """The time zone of the site."""
+    zone_of_nodes: str = ""
+    """Set if the nodes are not in UTC, and the site names no zone."""
     acting: bool = True
     """False if qlop only observes and plans (``--dry-run``), or only watches."""
     fuse_limit: int | None = None

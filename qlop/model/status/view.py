@@ -48,14 +48,6 @@ class OfferedRestore:
 
 
 @value_class
-class GuestOrders:
-    """The orders for a snapshot or a reset, with a warning about their effect."""
-
-    orders: tuple[Order, ...]
-    warning: str = ""
-
-
-@value_class
 class View:
     """The state of the daemon at one moment."""
 
@@ -103,6 +95,8 @@ class View:
     """Returns the manifest of a guest beside its values in PVE. This needs the planner's rules."""
     foresee: Callable[[PlanInput, Sequence[Order]], Foresight] | None = None
     """Plans again with more orders. None if no daemon runs."""
+    hides_notes: bool = False
+    """Whether the caller must not get the notes of guests."""
 
     @property
     def zone(self) -> str | None:
@@ -155,12 +149,18 @@ class View:
         Raises:
             PortError: if the orders can't be read.
         """
-        from qlop.model.orders.active_orders import fold  # noqa: PLC0415
         from qlop.model.plan.preview import Foresight  # noqa: PLC0415
 
-        if self.foresee is None or self.inputs is None or self.plan is None:
+        inputs = self.with_stored_orders()
+        if self.foresee is None or inputs is None or self.plan is None:
             return Foresight()
-        return self.foresee(replace(self.inputs, orders=fold(self.orders())), more)
+        return self.foresee(inputs, more)
+
+    def with_stored_orders(self) -> PlanInput | None:
+        """Return the input of the last plan, also with the orders that were given since then."""
+        from qlop.model.orders.active_orders import fold  # noqa: PLC0415
+
+        return self.inputs and replace(self.inputs, orders=fold(self.orders()))
 
     def local(self, text: str) -> str:
         """Return a message with its times in the time zone of the site."""
@@ -180,9 +180,10 @@ class Control(Protocol):
         """Fetch the git repository of the manifests soon. Do not wait for it."""
 
     async def give(self, orders: Sequence[Order]) -> None:
-        """Store all ``orders`` and request a cycle.
+        """Check and store all ``orders``, and request a cycle.
 
         Raises:
+            CommandError: if one exceeds a limit, or lacks the answer to a fuse. None is stored.
             PortError: if they can't be stored. Then none is.
         """
 
@@ -219,7 +220,9 @@ class Control(Protocol):
             PortError: if the manifests do not come from git.
         """
 
-    def guest_orders(self, form: Mapping[str, str], new_head: Callable[[], Head]) -> GuestOrders:
+    def guest_orders(
+        self, form: Mapping[str, str], new_head: Callable[[], Head]
+    ) -> tuple[Order, ...]:
         """Return the orders for a snapshot or a reset. They are not stored.
 
         Raises:

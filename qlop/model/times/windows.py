@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import field
 from datetime import UTC, date, datetime, time, timedelta
 from functools import lru_cache
 from zoneinfo import ZoneInfo
@@ -55,6 +56,7 @@ class CronWindow:
     cron: Cron
     duration: timedelta
     zone: str
+    has_own_zone: bool = field(default=False, compare=False)
 
 
 @value_class
@@ -71,6 +73,7 @@ class CalendarWindow:
     zone: str
     monthly_days: frozenset[str] = frozenset()
     """More days, which come once a month: ``tue#2`` is the second Tuesday, ``fri#last`` the last Friday."""
+    has_own_zone: bool = field(default=False, compare=False)
 
     def opens_on(self, day: date) -> bool:
         """Return whether the window opens on this day."""

@@ -19,9 +19,8 @@ from qlop.model.orders.timed_snapshot import KeepSnapshot
 from qlop.model.plan import write_group
 from qlop.model.plan.plan import NOTES, Plan, PlanInput, Planned, PlannedAction
 from qlop.model.text.json_value import Document, Plain, json_value
-from qlop.reporting.audit_trail import own_lines
 from qlop.reporting.audit_trail.writer import Trail
-from qlop.reporting.descriptions import by_hand
+from qlop.reporting.descriptions import by_hand, own_lines
 from qlop.reporting.descriptions.order import what_text
 from qlop.reporting.render.plan import action_document
 

@@ -9,8 +9,8 @@ from qlop.model.secrets.masking import without_queries
 from qlop.model.text.json_value import Document, json_value
 from qlop.model.value_class import value_class
 from qlop.ports import Json, PortError, PveApi, PveCall
-from qlop.reporting.audit_trail import own_lines
 from qlop.reporting.audit_trail.writer import Trail
+from qlop.reporting.descriptions import own_lines
 
 _CONTENT = "input-data"
 """The input of a program in a guest, such as a file. It is not recorded."""

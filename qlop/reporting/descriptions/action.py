@@ -8,6 +8,7 @@ from typing import assert_never
 from qlop.model.action import action as act
 from qlop.model.action.action import Action
 from qlop.model.action.verb import verb_of
+from qlop.model.archives import backup_job
 from qlop.model.cluster.cluster_object import HA_MODE
 from qlop.model.desired.source_name import source_text
 from qlop.model.guest import source_file, wording
@@ -49,6 +50,8 @@ def action_text(action: Action, *, with_keys: bool = True) -> str:  # noqa: C901
             return f"delete {file}"
         origin = action.options[source_file.ORIGIN]
         return f"download {origin} to {file}" if origin else f"upload {file}"
+    if storage := backup_job.storage_in(action.subject):
+        return f"let the retention of storage {storage} delete backups"
     if isinstance(action, act.EditObject) and RUN_ON in action.options:
         return f"run {action.subject} again"
     if isinstance(action, act.AddObject | act.EditObject | act.RemoveObject):

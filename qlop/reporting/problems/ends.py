@@ -13,7 +13,7 @@ from qlop.model.action.verb import Verb
 from qlop.model.bugs import Hides
 from qlop.model.features.backups import BackupState
 from qlop.model.features.drain import DrainState
-from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
+from qlop.model.features.restore_tests import RESTORE_TEST_FAILED, RESTORE_TEST_NOT_VERIFIED
 from qlop.model.features.risks import RiskKind
 from qlop.model.features.survive import SurviveState
 from qlop.model.guest.guest import Power
@@ -240,7 +240,8 @@ class Evidence:
             case Proof.TESTED:
                 # A test that could not run ends the warning, and says nothing about the backup.
                 failed = {test.name for test in status.restore_tests if not test.backup_works}
-                return not (key.startswith(RESTORE_TEST_FAILED) and name in failed)
+                is_of_restore = key.startswith((RESTORE_TEST_FAILED, RESTORE_TEST_NOT_VERIFIED))
+                return not (is_of_restore and name in failed)
             case Proof.MANIFESTS:
                 return not self._has_errors
             case Proof.DRAIN:

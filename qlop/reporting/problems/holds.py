@@ -80,6 +80,8 @@ def _hold(status: Status, hold: OneHold, *, is_down: bool) -> Problem:
     is_deleted = isinstance(subject, SubjectStatus) and subject.is_deleted_by_hand
     # The request for a second attempt is sent early, and only the hold says what has failed.
     is_early = is_deleted or bool(held.second_attempt)
+    if isinstance(subject, SubjectStatus) and held.reason is Hold.BACKUPS_AT_RISK:
+        is_early = True  # The guest gets no backup until somebody acts.
     # A backup or a dead node may hide the hold that an earlier release has sent.
     may_have_been_sent = need is Need.PERSON and held.reason not in _ONE_ROW
     return Problem(

@@ -11,6 +11,7 @@ from qlop.model.action.action import (
     StartGuest,
 )
 from qlop.model.action.action_id import approval_key
+from qlop.model.archives import backup_job
 from qlop.model.desired.change_policy import POWER
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.value_record import checksum
@@ -231,6 +232,8 @@ def _request(status: Status, planned: Planned, message: str, typed: str) -> Prob
     by_id = command("qlop", "approve", approval_id(key))
     remedy = Remedy(command("qlop", "approve", typed), *(f"\n{hint}" for hint in hints))
     lasting_remedy = Remedy("See ", command("qlop", "plan"), ", then run ", by_id, ".")
+    if backup_job.storage_in(name):  # The approval deletes backups, and the hint keeps them.
+        lasting_remedy = Remedy(*hints, " To let PVE delete them, run ", by_id, ".")
     if isinstance(planned.action, RollbackSnapshot):
         # The guest often works again, and a message must not offer only the loss of its data.
         refuse = command(*by_id.words, "--refuse")

@@ -7,7 +7,7 @@ from typing import Final
 from qlop.model.action.verb import Verb
 from qlop.model.features.drain import MAINTENANCE_INTERRUPTED
 from qlop.model.features.load_tests import LOAD_TEST_FAILED
-from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
+from qlop.model.features.restore_tests import RESTORE_TEST_FAILED, RESTORE_TEST_NOT_VERIFIED
 from qlop.model.messages import finding as codes
 from qlop.model.messages.finding import Finding, WarnedGuest
 from qlop.model.messages.text import sentence, title_of
@@ -18,11 +18,13 @@ from qlop.model.status.topic import Topic
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """What the warnings with one code share. Only those of the topic ``DAEMON`` can be accepted."""
+    """What the warnings with one code share."""
 
     proof: Proof
     topic: Topic = Topic.DAEMON
     delay: Delay = Delay.SLOW
+    may_be_intended: bool = False
+    """A person can accept it, as all warnings of the topic ``DAEMON``."""
 
 
 WITH_SUBJECT: Final[Mapping[str, Kind]] = {
@@ -41,6 +43,7 @@ WITH_SUBJECT: Final[Mapping[str, Kind]] = {
     codes.OLD_DISK_KEPT: Kind(Proof.VERDICT, Topic.HOLDS),
     codes.OVERWRITES: Kind(Proof.NODE_AWAY, Topic.BACKUPS, Delay.SHORT),
     RESTORE_TEST_FAILED: Kind(Proof.TESTED, Topic.BACKUPS),
+    RESTORE_TEST_NOT_VERIFIED: Kind(Proof.TESTED, Topic.BACKUPS, may_be_intended=True),
     LOAD_TEST_FAILED: Kind(Proof.TESTED, Topic.HOLDS),
     MAINTENANCE_INTERRUPTED: Kind(Proof.CLUSTER, Topic.HOLDS),
 }
@@ -116,7 +119,7 @@ def _problem(warning: Finding) -> Problem:
         topic=kind.topic,
         delay=kind.delay,
         proof=kind.proof,
-        risk=warning.code if kind.topic is Topic.DAEMON else "",
+        risk=warning.code if kind.topic is Topic.DAEMON or kind.may_be_intended else "",
         finding=warning,
         part_of=_CAUSES.get(warning.code, ()),
     )

@@ -12,6 +12,7 @@ from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.messages.text import after_colon
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders.silence import command_to_end
+from qlop.model.plan import change_text
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.status.guest_record import GuestRecord
 from qlop.model.status.needs import need_of
@@ -295,7 +296,7 @@ def explanation_document(found: Explanation) -> Document:
                 "summary": action_text(planned.action),
                 "reason": planned.reason,
                 "impact": json_value(planned.impact),
-                "changes": json_value(planned.changes),
+                "changes": json_value(change_text.shown(planned.changes)),
             }
             for planned in found.actions
         ],

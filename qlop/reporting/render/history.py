@@ -9,7 +9,7 @@ from typing import assert_never
 from qlop.features.load_tests.show.report import record_text
 from qlop.features.survive.show.outlook import failover_text
 from qlop.model.action import expect
-from qlop.model.archives.retention import RetentionApproved
+from qlop.model.archives.retention import RetentionApproved, RetentionPolicy
 from qlop.model.features.drain import Home
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.healing import Recovered, StepDue
@@ -358,6 +358,8 @@ def notice_text(notice: Notice) -> str:
                 if notice.awaits_ha
                 else f"{name} was on {node} before the drain"
             )
+        case RetentionApproved(policy=RetentionPolicy(cron="", keep=keep, place=storage)):
+            return f"storage {storage} keeps {keep.text()}, as approved"
         case RetentionApproved(name=about, policy=policy):
             return f"{about} is {policy.keep.text()} at '{policy.cron}', as approved"
         case Recovered(subject=name, was_restarted=was_restarted):

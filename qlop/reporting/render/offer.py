@@ -20,7 +20,6 @@ def offer_document(offer: Offer) -> Document:
         "notes": [*patch.notes],
         "effects": [*patch.effects],
         "is_complete": patch.is_complete,
-        "has_login": patch.has_login,
         "commit": patch.commit,
         "version": version_of(patch),
         "is_removal": offer.is_removal,
@@ -43,7 +42,6 @@ def parse_offer(sent: Mapping[str, Plain]) -> Offer:
         lines=texts(sent["lines"]),
         notes=texts(sent["notes"]),
         is_complete=bool(sent["is_complete"]),
-        has_login=bool(sent.get("has_login")),  # An older daemon does not send this.
         commit=None if sent["commit"] is None else str(sent["commit"]),
     )
     return Offer(patch=patch, is_removal=bool(sent["is_removal"]), refusal=str(sent["refusal"]))

@@ -12,13 +12,15 @@ from qlop.model.action.verb import Verb
 from qlop.model.archives import backup_failure
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.restore_tests import TestResult
+from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition
 from qlop.model.guest.purpose import Purpose, name_of_copy, service_of_copy
+from qlop.model.guest.works import BACK, CheckResult, Works, time_to_pass
 from qlop.model.history.records import Finished, Intended, Outcome
 from qlop.model.history.selection import Records, about
 from qlop.model.hold_table import TEMPORARY_HOLDS, Waiter, is_awaited_by
 from qlop.model.ids import GuestName
+from qlop.model.messages.text import sentence
 from qlop.model.orders.orders import (
     BackUp,
     DeleteCopy,
@@ -29,7 +31,8 @@ from qlop.model.orders.orders import (
     UndoRestore,
 )
 from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState
-from qlop.model.plan import urgent_reset
+from qlop.model.plan import coming_back, urgent_reset
+from qlop.model.plan.coming_back import starting_until
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.status import agent_wait
@@ -91,8 +94,15 @@ class OrderProgress:
     """What the order needs if it stays at this stage."""
     is_off: bool = False
     """Whether qlop has shut the guest down for the order, and has not started it yet."""
-    by_all_checks: Stage | None = None
-    """The stage for a person, if the order is done but a check that only reports has not passed."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Restarted:
+    """The restart that qlop has made for an order."""
+
+    began_at: datetime
+    ended_at: datetime
+    awaits_all_checks: bool
 
 
 def end_word(stage: Stage, need: Need) -> Span:
@@ -126,7 +136,10 @@ def progress(
     if found.stage in {Stage.DONE, Stage.FAILED}:
         return found
     if known.until is not None and known.has_ended(inputs.now) and not found.is_off:
-        return OrderProgress(Stage.FAILED, f"The order ended at {utc_text(known.until)}.")
+        ended = f"The order ended at {utc_text(known.until)}."
+        if order.id in inputs.history.restarted:
+            ended = f"{found.message} {ended}".strip()
+        return OrderProgress(Stage.FAILED, ended)
     return found if status.acting else OrderProgress(Stage.HELD, "qlop runs with --dry-run.")
 
 
@@ -243,39 +256,12 @@ def _restart(
         if order.reset:
             remedy = "Use Stop and then Start in PVE. Stop also ends a QEMU process that does not answer."
         return OrderProgress(Stage.FAILED, message, remedy)
-    found = _working(order, want, inputs, status)
-    if want.power is Power.RUNNING:
-        return _after_start_period(found, order, want, inputs, attempt[1].at)
-    return found
-
-
-def _ignores_reports(order: Followed) -> bool:
-    return isinstance(order, Restart) and order.awaits_all_checks is False
-
-
-def _after_start_period(
-    found: OrderProgress, order: Restart, want: DesiredGuest, inputs: PlanInput, ended_at: datetime
-) -> OrderProgress:
-    """Return the progress of a restart, whose checks get their time to pass."""
-    service = inputs.desired.services[want.service]
-    health = inputs.observed.whole_health(order.vmid)
-    checks = service.all_checks
-    if _ignores_reports(order):
-        health = inputs.observed.health.get(order.vmid)
-        checks = service.checks
-    if order.awaits_all_checks:
-        is_open = found.stage in {Stage.DONE, Stage.FAILED} and not (health and health.is_good)
-    else:
-        has_failed = health is not None and health.condition is Condition.UNHEALTHY
-        is_open = found.stage is Stage.FAILED and has_failed
-    if not is_open:
-        return found
-    # A check that failed before the restart stays failed until it passes, so it gets this time too.
-    times = (check.start_period + check.interval * check.successes for check in checks)
-    waiting = f"The health checks of {want.name} have not passed yet."
-    if any(inputs.now < ended_at + time for time in times):
-        return OrderProgress(Stage.WORKING, waiting)
-    return found if found.stage is Stage.FAILED else OrderProgress(Stage.UNSURE, waiting)
+    restart = _Restarted(
+        began_at=attempt[0],
+        ended_at=attempt[1].at,
+        awaits_all_checks=order.awaits_all_checks is not False,
+    )
+    return _working(order, want, inputs, status, restart)
 
 
 def _attempt(
@@ -325,6 +311,7 @@ def _working(
     want: DesiredGuest,
     inputs: PlanInput,
     status: Status,
+    restart: _Restarted | None = None,
 ) -> OrderProgress:
     """Return that an order is done only if the right guest is in use, and works."""
     guest = status.guest_named(want.name)
@@ -337,49 +324,76 @@ def _working(
         is_off = _is_off(order, want, inputs, status)
         return _failure(order, want.name, inputs, guest, is_off=is_off) or _unfinished(guest)
     where = f"{want.name} is guest {guest.vmid} on {guest.node}"
-    health = guest.health if want.power is Power.RUNNING else None
-    if health is not None and guest.vmid is not None and _ignores_reports(order):
-        health = inputs.observed.health.get(guest.vmid)
-    is_reported = guest.is_unhealthy and guest.name in status.unhealthy
-    if is_reported and health is not None and health.condition is Condition.UNHEALTHY:
-        return OrderProgress(
-            Stage.FAILED,
-            f"{where}, but it is not healthy: {health.message}",
-            f"See `qlop explain {want.name}`.",
-        )
-    service = inputs.desired.services[want.service]
-    checks = service.checks if want.power is Power.RUNNING else ()
-    if checks and (health is None or health.condition is not Condition.HEALTHY):
-        period = max(check.start_period for check in checks)
-        is_starting = health is not None and inputs.now <= health.since + period
-        stage = Stage.WORKING if is_starting else Stage.UNSURE
-        return OrderProgress(stage, f"{where}. Its health checks have not passed yet.")
-    silent = agent_progress(guest, status, where)
-    if silent is not None and (
-        not isinstance(order, Restart) or order.was_silent or order.is_in_turn
-    ):
-        return silent
-    state = "healthy" if checks else want.power.value
+    state = want.power.value
+    if want.power is Power.RUNNING:
+        if absent := not_back(want, guest, inputs, status, where, restart=restart):
+            return absent
+        if guest.health is not None and guest.health.is_good:
+            state = "healthy"
+        elif guest.health is not None:
+            state = "running, but has not passed all its health checks"
     kept = f" Guest {old} is stopped and kept." if old is not None else ""
     held = held_in(guest.verdict) if guest.inflight is None else None
     is_held = held is not None and held.reason is not Hold.IN_FLIGHT
     rest = f"Other changes are not made yet: {held.message}" if held and is_held else ""
-    done = OrderProgress(Stage.DONE, f"{where}, and is {state}.{kept}", rest)
-    if isinstance(order, Restart) or want.power is not Power.RUNNING:
-        return done
-    if not service.reported_checks or (health is not None and health.is_good):
-        return done
-    period = max(check.start_period for check in service.reported_checks)
-    is_starting = health is not None and inputs.now <= health.since + period
-    return replace(
-        done,
-        message=f"{where}, and is running.{kept} Its health checks have not all passed yet.",
-        by_all_checks=Stage.WORKING if is_starting else Stage.UNSURE,
-    )
+    return OrderProgress(Stage.DONE, f"{where}, and is {state}.{kept}", rest)
 
 
-def agent_progress(guest: SubjectStatus, status: Status, where: str) -> OrderProgress | None:
-    """Return why a running VM is not back yet, None if its agent answers or never has."""
+def not_back(
+    want: DesiredGuest,
+    guest: SubjectStatus,
+    inputs: PlanInput,
+    status: Status,
+    where: str,
+    *,
+    restart: _Restarted | None = None,
+) -> OrderProgress | None:
+    """Return why a running guest is not back yet, None if it is. Each message begins with ``where``."""
+    assert guest.vmid is not None, "the guest is running"
+    after = restart.began_at if restart else None
+    result = coming_back.result_for(inputs, want, guest.vmid, guest.health, after=after)
+    if result.works in BACK:
+        return _silent_agent(guest, status, where)
+
+    is_starting = _is_starting(want, guest, inputs, result, restart)
+    only_reports = result.not_passing and all(state.only_reports for state in result.not_passing)
+    if restart and not restart.awaits_all_checks and only_reports and not is_starting:
+        return _silent_agent(guest, status, where)
+
+    is_excused = guest.is_unhealthy and guest.name not in status.unhealthy
+    # A check that failed before a restart stays failed until it passes, so it gets its time too.
+    if result.works is Works.NO and not is_excused and not (restart and is_starting):
+        message = f"{where}, but it is not healthy: {result.message}"
+        return OrderProgress(Stage.FAILED, message, f"See `qlop explain {want.name}`.")
+    waiting = f"{where}. Its health checks have not passed yet."
+    if result.message and not result.not_passing:
+        waiting = sentence(f"{where}, but {result.message}")
+    if is_starting:
+        return OrderProgress(Stage.WORKING, waiting)
+    reasons = guest.health.message if guest.health else ""
+    return OrderProgress(Stage.UNSURE, sentence(f"{waiting} {reasons}".strip()))
+
+
+def _is_starting(
+    want: DesiredGuest,
+    guest: SubjectStatus,
+    inputs: PlanInput,
+    result: CheckResult,
+    restart: _Restarted | None,
+) -> bool:
+    """Return whether the checks or the mounts of a guest still have time after its start."""
+    in_pve = inputs.observed.guests.get(guest.vmid) if guest.vmid else None
+    is_open = result.works is Works.NOT_YET
+    if is_open and in_pve and starting_until(inputs, in_pve, agent_limits.BOOT):
+        return True
+    period = time_to_pass(inputs.desired.services[want.service].all_checks)
+    if restart is not None:
+        return inputs.now < restart.ended_at + period
+    return guest.health is not None and inputs.now <= guest.health.since + period
+
+
+def _silent_agent(guest: SubjectStatus, status: Status, where: str) -> OrderProgress | None:
+    """Return the wait for the agent of a running VM, None if it answers or never has."""
     wait = agent_wait.of_known_agent(status, guest.vmid)
     if wait is None:
         return None

@@ -12,6 +12,7 @@ from qlop.features.drain.show.drain import drain_lines
 from qlop.features.software.show import patching
 from qlop.model.action.action import (
     AddObject,
+    CreateSnapshot,
     Creation,
     DestroyGuest,
     GrowFileSystems,
@@ -30,6 +31,7 @@ from qlop.model.orders.orders import approval_id
 from qlop.model.outcomes.key_outcome import KeyOutcome
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import (
+    NOTES,
     Plan,
     Planned,
     PlannedAction,
@@ -51,6 +53,7 @@ from qlop.model.verdict import (
     held_in,
     is_old_name,
 )
+from qlop.reporting.descriptions import own_lines
 from qlop.reporting.descriptions.action import action_text
 from qlop.reporting.descriptions.request import (
     IMPACT_TONES,
@@ -371,7 +374,7 @@ def approval_document(planned: Planned) -> Document:
         "summary": action_text(planned.action),
         "reason": planned.reason,
         "impact": json_value(planned.impact),
-        "changes": json_value(planned.changes),
+        "changes": json_value(change_text.shown(planned.changes)),
         "undoes": undoes_change_by_hand(planned),
         "endangers_others": isinstance(planned, PlannedAction) and planned.endangers_others,
         "leaves_disk": isinstance(planned, PlannedAction) and planned.leaves_disk,
@@ -580,6 +583,11 @@ def action_document(planned: Planned) -> Document:
     action = planned.action
     details = json_value(action)
     assert isinstance(details, dict), "a dataclass becomes an object"
+    if not isinstance(action, ObjectAction | CreateSnapshot):
+        # Each write of the owner mark repeats what people have written into the notes.
+        for values in (details, *details.values()):
+            if isinstance(values, dict) and NOTES in values:
+                values[NOTES] = own_lines.of_notes(str(values[NOTES]))
     common = {"subject", "vmid", "kind", "node", "about"}
     if isinstance(action, ObjectAction):
         where: Document = {"vmid": None, "kind": action.about.kind.value, "node": None}
@@ -593,7 +601,7 @@ def action_document(planned: Planned) -> Document:
         "summary": action_text(action),
         "reason": planned.reason,
         "impact": json_value(planned.impact),
-        "changes": json_value(planned.changes),
+        "changes": json_value(change_text.shown(planned.changes)),
         **({"hints": [*planned.hints]} if planned.hints else {}),
         "after": [*planned.after],
         "details": {name: value for name, value in details.items() if name not in common},

@@ -1,6 +1,7 @@
 """Show a preview: the findings, the plan, and the actions that follow it."""
 
 from collections.abc import Iterable
+from dataclasses import replace
 
 from qlop.features.drain.show.drain import failure_warnings
 from qlop.model.messages.finding import Severity
@@ -97,6 +98,6 @@ def adoption_lines(previews: Iterable[AdoptionPreview]) -> list[Line]:
 
 def adoption_document(preview: AdoptionPreview) -> Document:
     """Return what adopting a guest would change, for JSON."""
-    document = json_value(preview)
+    document = json_value(replace(preview, changes=tuple(change_text.shown(preview.changes))))
     assert isinstance(document, dict), "a dataclass becomes an object"
     return {**document, "fits": preview.fits}

@@ -10,7 +10,6 @@ from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.dumps import DumpStatus, DumpTask, whole_dumps
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition
 from qlop.model.hold_table import TEMPORARY_HOLDS, Waiter, is_awaited_by
 from qlop.model.ids import GuestName
 from qlop.model.orders.orders import Restore
@@ -26,7 +25,7 @@ from qlop.reporting.render.order_progress import (
     OPTIONAL,
     ROUTINE,
     Stage,
-    agent_progress,
+    not_back,
 )
 
 PATIENCE: Final = timedelta(minutes=3)
@@ -184,26 +183,14 @@ def _software(want: DesiredGuest, status: Status) -> tuple[Stage, str] | None:
 def _health(
     want: DesiredGuest, guest: SubjectStatus, inputs: PlanInput, status: Status
 ) -> tuple[Stage, str]:
-    where, health = f"Guest {guest.vmid} on {guest.node}", guest.health
+    where = f"Guest {guest.vmid} on {guest.node}"
     if want.power is not Power.RUNNING:
         return Stage.DONE, f"{where} is {want.power.value}, as its manifest says."
-    service = inputs.desired.services[want.service]
-    checks = service.checks
-    if silent := agent_progress(guest, status, f"{where} is running"):
-        return silent.stage, f"{silent.message} {silent.remedy}".strip()
-    if not service.all_checks:
+    if absent := not_back(want, guest, inputs, status, f"{where} is running"):
+        return absent.stage, f"{absent.message} {absent.remedy}".strip()
+    if not inputs.desired.services[want.service].all_checks:
         return Stage.DONE, f"{where} is running. It has no health check."
-    if health is not None and health.condition is Condition.HEALTHY:
-        return Stage.DONE, f"{where} is healthy."
-    if not checks:  # Checks that only report hold up no other guest, and fail no script.
-        return Stage.DONE, f"{where} is running. Its health checks have not passed yet."
-    if health is not None and guest.is_unhealthy and guest.name in status.unhealthy:
-        return Stage.FAILED, f"{where} is not healthy: {health.message}"
-    is_starting = health and inputs.now <= health.since + max(one.start_period for one in checks)
-    return (
-        Stage.WORKING if is_starting else Stage.UNSURE,
-        f"{where}: its health checks have not passed yet. {health.message if health else ''}".strip(),
-    )
+    return Stage.DONE, f"{where} is healthy."
 
 
 @dataclass(slots=True)

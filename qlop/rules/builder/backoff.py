@@ -9,6 +9,7 @@ from shlex import quote
 from qlop.model.action.action_id import action_name, does
 from qlop.model.action.verb import Verb
 from qlop.model.action.verb_words import infinitive
+from qlop.model.archives import backup_failure
 from qlop.model.desired.site_policy import Policy
 from qlop.model.guest import agent_limits
 from qlop.model.history.records import Failure, History, Repetition
@@ -90,6 +91,7 @@ def pause_of(
             or _snippet_remedy(message)
             or _sockets_remedy(message)
             or snapshot_remedy(message)
+            or _limit_remedy(message)
             or _REPEATS
         )
         remedy = f"{advice} {when(at)}"
@@ -118,6 +120,11 @@ def _snippet_remedy(error: str) -> str:
         "Correct cloudInit, or copy the snippet to the node of the guest."
         f" `pvesm path {quote(found[1])}` prints its path."
     )
+
+
+def _limit_remedy(message: str) -> str:
+    """Return the remedy if the retention of a storage allows no further backup, else empty."""
+    return backup_failure.keeping_all("STORAGE") if backup_failure.LIMIT in message else ""
 
 
 def _sockets_remedy(error: str) -> str:

@@ -28,6 +28,7 @@ from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.vmid_uses import NOT_READ
 from qlop.model.orders.orders import ScopeKind
+from qlop.model.plan import missing_zone
 from qlop.model.plan.edit_around import EditAround
 from qlop.model.plan.keeping import Keeping
 from qlop.model.plan.plan import (
@@ -194,6 +195,9 @@ class PlanBuilder(Decisions):
 
     def window(self, windows: tuple[Window, ...]) -> tuple[bool, datetime | None]:
         """Return whether one of these windows is open, and when that changes."""
+        windows = tuple(
+            window for window in windows if not missing_zone.window_waits(self.inputs, window)
+        )
         found = self._windows.get(windows)
         if found is None:
             blackouts = self.inputs.desired.cluster.policy.blackouts

@@ -122,6 +122,7 @@ def in_sequence(
                 awaits_checks=step.awaits_checks,
                 hints=step.hints,
                 notes=step.notes,
+                upgrade=step.upgrade,
                 confirmed=step.confirmed,
                 is_by_hand=step.is_by_hand,
                 endangers_others=step.endangers_others,

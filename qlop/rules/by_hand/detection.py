@@ -27,12 +27,13 @@ from qlop.model.units import format_size
 from qlop.rules.around import surroundings
 from qlop.rules.builder import power_tasks
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.by_hand import authors, origin, restored, unnamed, values
+from qlop.rules.by_hand import authors, edited_notes, origin, restored, unnamed, values
 from qlop.rules.by_hand.values import Fields
 from qlop.rules.existence import lost_time
 from qlop.rules.existence.interrupted_creation import never_started
 from qlop.rules.ownership.marks import config_of, is_pending
 from qlop.rules.ownership.ownership import needs_hardware_id
+from qlop.rules.reverts import baseline
 from qlop.rules.reverts.fields import STORAGE, key_of, with_values
 from qlop.rules.stops import during_trial, memory
 from qlop.rules.stops.why_off import Cause, read_older, why_off
@@ -54,6 +55,10 @@ def watch(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Wat
         service=want.service,
         at=builder.inputs.now,
         changes=before.changes if before is not None else (),
+        is_vpn=builder.inputs.desired.services[want.service].vpn is not None,
+        agreed_notes=before.agreed_notes if before is not None else "",
+        baseline=baseline.of_guest(want, guest, builder.inputs.history),
+        mounted=before.mounted if before is not None else (),
     )
     if guest.kind is not want.kind or guest.template or _is_being_made(builder, want, guest):
         return now
@@ -85,6 +90,7 @@ def watch(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Wat
     found |= lost_time.to_remember(builder, guest.vmid)
     found |= during_trial.to_remember(builder, want, guest)
     now = replace(now, values=found, changes=tuple(one for _, one in sorted(changes.items())))
+    now = replace(now, agreed_notes=edited_notes.agreed(live, before))
     return unnamed.noted(builder, want, guest, origin.added(builder, live, now), earlier)
 
 
@@ -331,7 +337,13 @@ def _unwatched(builder: PlanBuilder, guest: ObservedGuest, name: GuestName) -> W
     if builder.ownership.successors.get(replica) is guest and replica in builder.wanted:
         changes = _inherited(builder, builder.wanted[replica], guest.vmid) or changes
     return Watched(
-        vmid=guest.vmid, kind=guest.kind, name=name, service=service, at=now, changes=changes
+        vmid=guest.vmid,
+        kind=guest.kind,
+        name=name,
+        service=service,
+        at=now,
+        changes=changes,
+        baseline=before.baseline if before else None,
     )
 
 

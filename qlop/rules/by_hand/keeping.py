@@ -1,7 +1,7 @@
 """Decide whether the daemon writes the changes of a guest into its manifest (``byHand: keep``).
 
-All open changes of a guest are one commit, or one question. Only notes with a login are asked
-about alone. ``cycle/controller/keep/`` does the writing.
+All open changes of a guest are one commit, or one question.
+``cycle/controller/keep/`` does the writing.
 """
 
 from collections.abc import Iterator
@@ -21,10 +21,9 @@ from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.keeping import Keeping, LeftOut, Obstacle
-from qlop.model.plan.plan import NOTES, PlanInput
+from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
-from qlop.model.secrets.masking import may_hold_login
 from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -40,10 +39,6 @@ LEFT_OUT_SHOWN = timedelta(days=3)
 """How long the status tells of a change that the manifest could not get."""
 _OF_EACH_REPLICA = (".ip", ".ip6", ".mac")
 """A manifest can have another value of these for each replica."""
-_LOGIN = (
-    "The notes may contain a password. Remove it, or leave the notes to PVE with"
-    " `fields: {description: ignore}` under `changes`."
-)
 
 
 def is_unchecked(inputs: PlanInput) -> bool:
@@ -85,9 +80,7 @@ def decide(builder: PlanBuilder, live: Fields, found: Watched, *, is_answered: b
     # One answer settles all changes of a guest, so the question must show every objection.
     objections = (*_objections(builder, live, found, asked), inputs.why_unwritable)
     reasons = [*dict.fromkeys(filter(None, objections))]
-    # A login may stay in the notes for months, and must not keep all later changes out of git.
-    can_skip_notes = reasons == [_LOGIN] and len(found.open) > 1
-    if reasons and not can_skip_notes:
+    if reasons:
         return replace(asked, why_asked=f"qlop does not keep this by itself. {' '.join(reasons)}")
     later = _why_later(builder, live, found)
     due = tuple(origin.as_sent(one, inputs.now) for one in found.changes)
@@ -187,7 +180,8 @@ def _objections(
     for change in found.open:
         key = wording.key_text(found.kind, change.field)
         yield _doubt_of_origin(live, change, key)
-        yield _doubt_of_secret(live, change, key)
+        if change.is_secret and change.field not in PUBLIC:
+            yield f"The value of {key} may be secret."
         if change.field in asked.restless:
             yield f"The value of {key} changes again and again."
     trial = builder.trial(live.want, live.guest)
@@ -204,15 +198,6 @@ def _doubt_of_origin(live: Fields, change: HandChange, key: str) -> str:
         return "It is older than `byHand: keep`."
     if origin.wanted(live, change.field) not in {change.origin.agreed_with, *change.origin.sent}:
         return f"A commit has changed {key} too."
-    return ""
-
-
-def _doubt_of_secret(live: Fields, change: HandChange, key: str) -> str:
-    if change.field != NOTES:
-        is_secret = change.is_secret and change.field not in PUBLIC
-        return f"The value of {key} may be secret." if is_secret else ""
-    if change.is_secret or may_hold_login(live.value(NOTES), live.declared.get(NOTES, "")):
-        return _LOGIN
     return ""
 
 

@@ -29,7 +29,7 @@ from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, in_sequence
-from qlop.rules.by_hand import detection, keeping, left_off, restored, unnamed
+from qlop.rules.by_hand import detection, edited_notes, keeping, left_off, restored, unnamed
 from qlop.rules.by_hand.values import Fields
 from qlop.rules.changes import power
 from qlop.rules.config import (
@@ -53,6 +53,7 @@ def protected(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) ->
     found = builder.watched[guest.vmid] = detection.watch(builder, want, guest)
     want = _with_pending_boot_order(unnamed.as_named(want, guest, found), guest, found)
     want = keeping.without_unasked_reboot(builder, want, guest, found)
+    want = edited_notes.protected(want, guest, found)
     is_unread = want.name in builder.unread_tasks
     if not want.change_policy.asks_by_hand or not (found.open or is_unread):
         return want

@@ -15,8 +15,6 @@ from qlop.model.guest.option import base_of
 from qlop.model.guest.value_record import checksum
 from qlop.model.history.by_hand import HandChange, HandState, Watched
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.plan import NOTES
-from qlop.model.secrets.masking import may_hold_login
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.by_hand.origin import REOPENED
 from qlop.rules.by_hand.values import HASHED, PRESENT, PUBLIC, stored
@@ -47,7 +45,7 @@ def earlier_values(
             continue
         is_new_device = (key in have.disks or key in have.nics) and old.get(key) != PRESENT
         is_same = any(fields.has_value(guest, have, name, one) for one in (last, ""))
-        if not (is_new_device or is_same or (name == NOTES and not _is_fit(value))):
+        if not (is_new_device or is_same):
             found.setdefault(name, last)
     return found
 
@@ -106,11 +104,6 @@ def _of_changes(
     return {name: found[name] for name in _names(want, guest) if name in found} if found else {}
 
 
-def _is_fit(notes: str) -> bool:
-    """Return whether notes have no secret, and nothing like the placeholder ``{name}``."""
-    return "{" not in notes and not may_hold_login(notes)
-
-
 def _is_watched(builder: PlanBuilder, want: DesiredGuest) -> bool:
     """Return whether qlop could add a key. Replicas would all get its value."""
     inputs = builder.inputs
@@ -125,14 +118,14 @@ def _present(want: DesiredGuest, guest: ObservedGuest) -> Iterator[tuple[str, st
     have = config_of(guest)
     for name in _names(want, guest):
         value = fields.value_of(guest, have, name)
-        if value and (name in {*PUBLIC, NOTES} or not wording.is_secret(name, value)):
+        if value and (name in PUBLIC or not wording.is_secret(name, value)):
             yield name, value
 
 
 def _names(want: DesiredGuest, guest: ObservedGuest) -> list[str]:
     """Return the options, and the properties of listed devices, that have a key and lack it."""
     have, is_vm = config_of(guest), want.kind is GuestKind.VM
-    names = [*manifest_keys.SHARED[want.kind], *manifest_keys.DNS, NOTES, POOL]
+    names = [*manifest_keys.SHARED[want.kind], *manifest_keys.DNS, POOL]
     unlisted = manifest_keys.DEVICE_LISTS.keys() - want.declared_devices
     names += (key for key in sorted({*have.options, *have.pending}) if base_of(key) in unlisted)
     of_disks = manifest_keys.DISK if is_vm else manifest_keys.MOUNT_POINT

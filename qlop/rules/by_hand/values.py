@@ -110,6 +110,8 @@ class Fields:
         key, wanted = fields.key_of(name), self.declared.get(name)
         if wanted is None or self.want.change_policy.of_field(name) is ChangeMode.IGNORE:
             return False
+        if name == NOTES and self.want.change_policy.asks_by_hand:
+            return False  # See ``edited_notes``.
         if self.is_slot(name):
             return self._slot_differs(name, wanted)
         if self.is_listed(name) and not wanted:
@@ -121,13 +123,17 @@ class Fields:
             sizes = (one.size_bytes or 0 for one in self.want.disks if one.slot == key)
             return size is not None and not 0 <= size - next(sizes) < ROUNDING_BYTES
         if name == NOTES:
-            wanted = strip_mark(signed_description(wanted, mark_of(self.guest)))
+            wanted = self.wanted_notes()
         if self.value(name) == wanted:
             return False
         if name in {POOL, NOTES, PASSWORD_OPTION} or name.endswith(_STORAGE):
             return True
         is_met = fields.has_value(self.guest, self.have, name, wanted)
         return not is_met and (key in self._written or bool(self._diff.holds))
+
+    def wanted_notes(self) -> str:
+        """Return the description of the manifest, as PVE would store it."""
+        return strip_mark(signed_description(self.declared[NOTES], mark_of(self.guest)))
 
     def can_undo(self, name: str) -> bool:
         """Return whether a write would give a field its wanted value. qlop removes no disk."""

@@ -36,7 +36,6 @@ from qlop.rules.config import (
     can_start,
     config_diff,
     name_servers,
-    new_volumes,
     reboot_writes,
     slot_check,
     vm_hotplug,
@@ -84,20 +83,17 @@ def plan_reboot(
     if mode is ChangeMode.ASK and name_servers.is_reboot_useless(want, have, step):
         inputs = builder.inputs
         if not approvals.approval_of(builder.orders, inputs.history, step.action, inputs.now):
-            builder.offers.extend(in_sequence([_with_values(writes, have, step)], *want.replica))
+            builder.offers.extend(in_sequence([_with_values(writes, step)], *want.replica))
             return Proposal(waiting=step)
     return _request(builder, guest, writes, step, mode)
 
 
-def _with_values(
-    writes: allowed_changes.AllowedWrites, have: GuestConfig, step: ProposedAction
-) -> ProposedAction:
+def _with_values(writes: allowed_changes.AllowedWrites, step: ProposedAction) -> ProposedAction:
     """Return a reboot that shows the values that wait for it."""
     changes = (*(one for write in writes.with_reboot for one in write.changes), *step.changes)
     impact = Impact.DISCONNECT if Impact.DISCONNECT in {c.impact for c in changes} else step.impact
     shown = tuple(one for one in step.shown if all(one.field != new.field for new in changes))
-    hints = (*step.hints, *new_volumes.hints(writes.want, have.disks))
-    return replace(step, changes=changes, impact=impact, shown=shown, hints=hints)
+    return replace(step, changes=changes, impact=impact, shown=shown)
 
 
 def _request(
@@ -109,7 +105,7 @@ def _request(
 ) -> Proposal:
     """Return the hold of a reboot that is not allowed now."""
     want, have = writes.want, config_of(guest)
-    waiting = allowed_changes.apply_policy(builder, want, _with_values(writes, have, step), mode)
+    waiting = allowed_changes.apply_policy(builder, want, _with_values(writes, step), mode)
     lacking = write_privileges.warnings(builder, guest, writes.with_reboot)
     halfway = (
         f"{slot} has its new settings, but the VM still has its old address, so users may be cut off."

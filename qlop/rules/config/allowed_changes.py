@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 
 from qlop.model.action.action_id import action_id, approval_key
 from qlop.model.action.traits import nodes_of
-from qlop.model.action.verb import verb_of
+from qlop.model.action.verb import Verb, verb_of
 from qlop.model.action.verb_words import infinitive
 from qlop.model.addresses import copies
 from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY, ChangeMode, strictest
@@ -16,8 +16,8 @@ from qlop.model.guest.impact import Impact
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders.orders import approval_id
-from qlop.model.plan import change_text
-from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan import change_text, missing_zone
+from qlop.model.plan.plan import NOTES, ProposedAction
 from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold
@@ -39,6 +39,7 @@ from qlop.rules.config import (
     hiding_mounts,
     instance_id,
     limit_cuts,
+    mount_backups,
     mount_paths,
     node_check,
     other_firmware,
@@ -54,6 +55,10 @@ from qlop.rules.data.disk_data import DiskData
 from qlop.rules.ownership import marks
 from qlop.rules.ownership.ownership import needs_hardware_id
 from qlop.rules.reverts import recording
+
+_OVERWRITES_NOTES = (
+    "This overwrites the notes in PVE. To leave them, remove `description` from the manifest."
+)
 
 
 @dataclass(slots=True)
@@ -99,6 +104,9 @@ def plan_writes(
     Fields with the same policy are written together. Fields without a delay come first.
     """
     modes = dict(want.change_policy.fields)
+    made = builder.inputs.history.reservations.get(want.replica)
+    if made is not None and made.by is Verb.CLONE and needs_hardware_id(have):
+        want = mount_backups.of_new_clone(want, have)
     want = drives.with_source_sizes(want, have, builder.templates)
     want = drives.with_cloud_init_slot(_before_second_boot(want, have), have)
     want, holds = password.without_unusable(builder.inputs, without_ignored(want, have), have)
@@ -203,6 +211,9 @@ def apply_policy(
     if mode is ChangeMode.IGNORE:
         return Proposal()
     step = other_firmware.announced(step)
+    overwrites_notes = any(change.field == NOTES and change.old for change in step.changes)
+    if mode is ChangeMode.ASK and overwrites_notes:
+        step = replace(step, hints=(*step.hints, _OVERWRITES_NOTES))
     if is_allowed_now(builder, want, step, mode):
         return Proposal(steps=(step,))
     hold = _window_hold if mode is ChangeMode.WINDOW else _approval_hold
@@ -477,6 +488,8 @@ def _window_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction)
     _, opens_at = builder.window(want.windows)
     # No request for an approval shows the values, so this message has them all.
     message = f"Waiting for a maintenance window {_action_text(step, hides=False)}"
+    if held := missing_zone.hold_of(builder.inputs, want.windows, message):
+        return held
     if opens_at is None:
         return Held(
             reason=Hold.WINDOW,

@@ -15,7 +15,14 @@ from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.capacity import Capacity
 from qlop.rules.builder.volume_chains import NEW_MACHINE, Chains, is_attached_by_version, why_text
-from qlop.rules.config import combinations, config_diff, drives, mount_paths, shifted_lists
+from qlop.rules.config import (
+    combinations,
+    config_diff,
+    drives,
+    mount_backups,
+    mount_paths,
+    shifted_lists,
+)
 from qlop.rules.data.snapshot_support import needs_qcow2
 
 _FOR_CLOUD_INIT = {"ciuser", "cipassword", "sshkeys", "cicustom", "nameserver", "searchdomain"}
@@ -148,6 +155,7 @@ def _format(disk: Disk) -> str:
 def clone_diff(want: DesiredGuest, have: GuestConfig) -> config_diff.ConfigDiff:
     """Return the differences between a new clone and its manifest, without NICs."""
     diff = config_diff.ConfigDiff(sets_hardware_id=True, is_template=True)
+    want = mount_backups.of_new_clone(want, have)
     config_diff.compare(diff, want, have, {"name", "hostname", "description"})
     return diff
 

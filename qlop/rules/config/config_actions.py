@@ -11,7 +11,6 @@ from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of, is_met, merged, render
 from qlop.model.guest.option_table import DISK_BASES
-from qlop.model.guest.owner_mark import strip_mark
 from qlop.model.guest.value_record import strip_record
 from qlop.model.guest.wording import DIFFERS
 from qlop.model.history.records import History
@@ -19,7 +18,6 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import NOTES, ProposedAction
 from qlop.model.reading import Known
-from qlop.model.secrets.masking import may_hold_login
 from qlop.rules.builder.proposal import on_guest, on_vmid, precondition_of
 from qlop.rules.config import (
     clone_check,
@@ -215,11 +213,7 @@ def values_before(
     precedence.
     """
     before = values_in_effect(write.kind, (*write.set, *write.delete), have)
-    if NOTES in before:
-        old, new = strip_mark(before[NOTES]), strip_mark(write.set.get(NOTES, ""))
-        # A new owner mark would copy people's notes into the journal, with their logins.
-        if old == new or may_hold_login(old):
-            del before[NOTES]
+    before.pop(NOTES, None)  # They affect no guest, and often contain passwords.
     return {**before, **predecessor}
 
 

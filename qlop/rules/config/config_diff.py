@@ -41,7 +41,7 @@ from qlop.model.plan.plan import Change
 from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.model.units import format_size
 from qlop.model.verdict import Held, Hold
-from qlop.rules.config import drives, select_fields
+from qlop.rules.config import drives, mount_backups, select_fields
 from qlop.rules.ownership.ownership import needs_hardware_id
 from qlop.rules.reverts import fields
 
@@ -151,6 +151,11 @@ def new_disk_value(disk: DesiredDisk, properties: Properties) -> str:
     if disk.volume is not None:
         return disk_text(NO_MEDIUM if disk.volume == ANY_MEDIUM else disk.volume, None, properties)
     assert disk.storage is not None, "a new disk needs a storage: checked with the manifest"
+    # PVE's GUI chooses these values (HDEfi.js, HDTPM.js). Those of its API suit no Windows 11.
+    if disk.slot == "efidisk0" and "efitype" not in properties:
+        properties = {"efitype": "4m", "pre-enrolled-keys": "1", **properties}
+    if disk.slot == "tpmstate0":
+        properties = {"version": "v2.0", **properties}
     return new_disk_text(str(disk.storage), disk.size_bytes or 0, properties)
 
 
@@ -254,7 +259,7 @@ def _add_disk(diff: ConfigDiff, kind: GuestKind, disk: DesiredDisk, have: GuestC
             f"Add the key {disk.missing_key} to the entry of {slot}.",
         )
     else:
-        properties = dict(disk.properties)
+        properties = dict(mount_backups.as_created(disk).properties)
         if disk.format is not None:
             properties["format"] = disk.format
         value = new_disk_value(disk, properties)

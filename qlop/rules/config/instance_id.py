@@ -1,4 +1,4 @@
-"""Say whether a VM has had a set of cloud-init values before.
+"""Say whether a VM has had a set of cloud-init values before, and what a new set must not do.
 
 PVE's instance id is a digest of the user data and the network data (``generate_nocloud`` and
 ``generate_configdrive2``, PVE/QemuServer/Cloudinit.pm). So a revert brings an earlier id back.
@@ -11,7 +11,9 @@ from hashlib import sha256
 
 from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest
-from qlop.model.desired.state import DesiredGuest
+from qlop.model.desired.change_policy import ChangeMode
+from qlop.model.desired.state import BackupSource, DesiredGuest
+from qlop.model.guest.device import UPGRADE_OPTION
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.option import is_windows
 from qlop.model.history.instances import INSTANCES, Instances
@@ -21,12 +23,15 @@ from qlop.model.plan.plan import PlanInput, ProposedAction
 from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.model.status import seen_boots
 from qlop.rules.config import config_diff, drives
-from qlop.rules.ownership.marks import config_of
+from qlop.rules.ownership.marks import config_of, is_pending
 from qlop.rules.reverts import fields, removed_keys
 
 _IN_USER_DATA = ("name", "searchdomain", "ciuser", PASSWORD_OPTION, "sshkeys")
 _SALTED = "s"
 """The start of a digest with a password that PVE hashes, with a new salt at each write."""
+_NO_UPGRADE = (
+    "qlop also sets ciupgrade=0, so that cloud-init upgrades no packages at the next boot."
+)
 
 
 class Standing(Enum):
@@ -46,11 +51,15 @@ class Standing(Enum):
 def standing(inputs: PlanInput, want: DesiredGuest, guest: ObservedGuest) -> Standing:
     """Return what the values of a manifest are for a VM whose configuration is known."""
     have = config_of(guest)
-    want = removed_keys.with_earlier(want, guest, have, inputs.history)
-    diff = config_diff.config_diff(want, guest, have)
-    wanted = _digest(as_written(want.kind, have, diff.set, diff.delete))
+    diff = config_diff.config_diff(
+        removed_keys.with_earlier(want, guest, have, inputs.history), guest, have
+    )
+    after = as_written(want.kind, have, diff.set, diff.delete)
+    writes_password = PASSWORD_OPTION in diff.set
+    upgrade = _upgrade(inputs, want, guest, after, writes_password=writes_password)
+    wanted = _digest(after if upgrade is None else _with_upgrade(after, upgrade))
     present = _digest(have)
-    past = _past(inputs, guest, writes_password=PASSWORD_OPTION in diff.set)
+    past = _past(inputs, guest, writes_password=writes_password)
     is_unread = present == past.written and present not in past.served
     if wanted == present and not is_unread:
         return Standing.SAME_ID
@@ -62,16 +71,26 @@ def standing(inputs: PlanInput, want: DesiredGuest, guest: ObservedGuest) -> Sta
 
 
 def added_to(inputs: PlanInput, guest: ObservedGuest, step: ProposedAction) -> ProposedAction:
-    """Return a write to the cloud-init values of a VM with the instances that the VM has had."""
+    """Return a write to the cloud-init values of a VM with its ``upgrade`` and the VM's instances."""
     write = step.action
     if not isinstance(write, ConfigureGuest) or write.kind is not GuestKind.VM:
-        return step
-    if not expect.CLOUD_INIT.is_in(step) and "ostype" not in write.set:
         return step
     after = as_written(GuestKind.VM, config_of(guest), write.set, write.delete)
     if not drives.cloud_init_slot(after):
         return step
-    past = _past(inputs, guest, writes_password=PASSWORD_OPTION in write.set)
+    writes_password = PASSWORD_OPTION in write.set
+    want = inputs.desired.guests.get(write.subject)
+    upgrade = (
+        _upgrade(inputs, want, guest, after, writes_password=writes_password) if want else None
+    )
+    if upgrade is not None:
+        after = _with_upgrade(after, upgrade)
+        step = replace(step, upgrade=upgrade)
+    elif not expect.CLOUD_INIT.is_in(step) and "ostype" not in write.set:
+        return step
+    if upgrade:
+        step = replace(step, hints=(*step.hints, _NO_UPGRADE))
+    past = _past(inputs, guest, writes_password=writes_password)
     has_macs = all(nic.mac for nic in after.nics.values())  # PVE chooses that of a new card.
     past = replace(past, written=_digest(after) if has_macs else "")
     return replace(step, expects={**step.expects, **INSTANCES.of(past)})
@@ -80,6 +99,54 @@ def added_to(inputs: PlanInput, guest: ObservedGuest, step: ProposedAction) -> P
 def has_cloudbase(ostype: str, citype: str) -> bool:
     """Return whether PVE writes the drive for cloudbase-init, the cloud-init of Windows."""
     return is_windows(ostype) and citype in {"", "configdrive2"}
+
+
+def _upgrade(
+    inputs: PlanInput,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    after: GuestConfig,
+    *,
+    writes_password: bool,
+) -> str | None:
+    """Return the ``ciupgrade`` that goes with the values ``after``, None if it stays as it is.
+
+    The option is part of the user data. Written alone, it would make a new instance too.
+    """
+    have = config_of(guest)
+    wanted = _digest(after)
+    is_salted = writes_password and wanted.startswith(_SALTED)
+    is_same = wanted == _digest(have) and drives.cloud_init_slot(have) and not is_salted
+    if is_same or not _decides_upgrade(inputs, want, guest, after):
+        return None
+    past = _past(inputs, guest, writes_password=writes_password)
+    if after.options.get(UPGRADE_OPTION) != "0":
+        return "0"
+    # A revert before the next boot gives the VM its own instance again, which keeps its host keys.
+    is_reverted = past.served[-1:] == (_digest(_with_upgrade(after, "")),)
+    is_from_person = wanted in past.doubtful
+    return "" if is_reverted and not is_from_person else None
+
+
+def _decides_upgrade(
+    inputs: PlanInput, want: DesiredGuest, guest: ObservedGuest, after: GuestConfig
+) -> bool:
+    """Return whether PVE's default would upgrade a system that has booted, against no manifest."""
+    is_left_alone = want.change_policy.of_field(UPGRADE_OPTION) is ChangeMode.IGNORE
+    if UPGRADE_OPTION in want.options or is_left_alone or not drives.cloud_init_slot(after):
+        return False
+    ostype, citype = (fields.text_of(after.options.get(key, "")) for key in ("ostype", "citype"))
+    if has_cloudbase(ostype, citype) or fields.properties_of(after, "cicustom").get("user"):
+        return False  # PVE's own user data is not used.
+    known = inputs.history.last_known.get(guest.vmid)
+    if isinstance(want.source, BackupSource) or (known is not None and known.unstarted_backup):
+        return True
+    has_booted = guest.power is not Power.STOPPED or not inputs.history.never_ran(guest.vmid)
+    return has_booted and not is_pending(after)
+
+
+def _with_upgrade(config: GuestConfig, value: str) -> GuestConfig:
+    return replace(config, options={**config.options, UPGRADE_OPTION: value})
 
 
 def _past(inputs: PlanInput, guest: ObservedGuest, *, writes_password: bool) -> Instances:
@@ -119,7 +186,7 @@ def _digest(config: GuestConfig) -> str:
         for slot, nic in sorted(config.nics.items())
         if (addresses := sorted(fields.properties_of(config, f"ipconfig{slot[3:]}").items()))
     ]
-    user = " | ".join((*map(text, _IN_USER_DATA), text("ciupgrade") or "1"))
+    user = " | ".join((*map(text, _IN_USER_DATA), text(UPGRADE_OPTION) or "1"))
     search = "" if is_cloudbase else text("searchdomain")
     network = " | ".join((citype, *cards, text("nameserver"), search))
     whole = snippets.get("meta") or "\n".join(

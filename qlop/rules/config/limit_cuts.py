@@ -11,6 +11,7 @@ from math import inf
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import canonical
+from qlop.model.ids import StorageId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.reason import Reason
@@ -18,6 +19,7 @@ from qlop.model.units import MIB
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.config import hiding_mounts
 from qlop.rules.config.config_diff import ConfigDiff
+from qlop.rules.data.snapshot_support import pauses_backups
 
 Numbers = Mapping[str, float]
 """The numbers in a configuration, by field: ``memory``, ``net0.rate``."""
@@ -53,7 +55,7 @@ def lowered(
     hot = {change.field for change in diff.changes if change.impact is Impact.HOT}
     known = builder.inputs.history.last_known.get(guest.vmid)
     has_run = diff.is_running or (known is not None and known.has_run)
-    yield from _hiding_mounts(builder, diff, have) if has_run else ()
+    yield from _hiding_mounts(builder, diff, guest, have) if has_run else ()
     pairs = zip(_limits(guest, have, before), _limits(guest, have, after), strict=True)
     for (name, unit, fields, old), (_, _, _, new) in pairs:
         changed = frozenset(one for one in fields if now.get(one) != after.get(one))
@@ -80,11 +82,23 @@ def lowered(
         yield Lowered(changed, harm and f"The new {name} ({new:.10g} {unit}) {harm}")
 
 
-def _hiding_mounts(builder: PlanBuilder, diff: ConfigDiff, have: GuestConfig) -> Iterator[Lowered]:
+def _hiding_mounts(
+    builder: PlanBuilder, diff: ConfigDiff, guest: ObservedGuest, have: GuestConfig
+) -> Iterator[Lowered]:
     for found in hiding_mounts.in_write(diff.set, have):
         if hiding_mounts.is_dangerous(builder.inputs, found):
             harm = f"The mount point hides all files that the guest has in {found.path}"
+            if found.slot not in have.disks and _pauses(builder, guest, diff.set[found.slot]):
+                harm += ". Its storage has no snapshots, so each backup will pause the container"
             yield Lowered(frozenset({found.field}), harm, is_mount=True)
+
+
+def _pauses(builder: PlanBuilder, guest: ObservedGuest, written: str) -> bool:
+    """Return whether a new mount point, such as ``nas:8,backup=1,mp=/srv``, pauses backups."""
+    volume, *properties = written.split(",")
+    storage = StorageId(volume.partition(":")[0])
+    is_saved = "backup=1" in properties
+    return is_saved and pauses_backups(builder.inputs.observed, guest.node, storage)
 
 
 def with_harm(step: ProposedAction, limits: list[Lowered]) -> ProposedAction:

@@ -35,6 +35,7 @@ from qlop.model.guest.owner_mark import (
     derived_uuid,
     is_ours,
     signed_description,
+    strip_mark,
 )
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.guest.source_file import CLOUD_CPU, CLOUD_HARDWARE
@@ -57,6 +58,7 @@ from qlop.rules.config import (
     disk_growth,
     drives,
     environment,
+    mount_backups,
     node_check,
     password,
     root_only,
@@ -326,8 +328,6 @@ def _mac(request: CreationRequest, slot: str) -> str:
 def _description(request: CreationRequest) -> str:
     """Return the notes of the guest with its owner mark."""
     guest = request.guest
-    text = guest.options.get("description", "")
-    assert isinstance(text, str)
     mark = OwnerMark(
         cluster=request.cluster,
         service=guest.service,
@@ -339,7 +339,22 @@ def _description(request: CreationRequest) -> str:
         line=request.line,
         login=_login(request),
     )
-    return signed_description(text, mark)
+    return signed_description(_text_of_notes(request), mark)
+
+
+def _text_of_notes(request: CreationRequest) -> str:
+    """Return the text of the manifest. A restore brings back the notes that belong to people."""
+    guest = request.guest
+    source = guest.source
+    declared = str(guest.options.get("description", ""))
+    if not isinstance(source, BackupSource) or source.identity is Identity.NEW:
+        return declared
+    if purpose_of(guest.service) is not None:
+        return declared
+    if "description" in guest.options and not guest.change_policy.asks_by_hand:
+        return declared
+    saved = _restored(request, source).content.config.options.get("description", "")
+    return strip_mark(str(saved)) or declared
 
 
 def _recorded_notes(request: CreationRequest) -> str:
@@ -559,7 +574,7 @@ def _create_params(request: CreationRequest) -> Mapping[str, str]:
 
 
 def _disk_param(disk: DesiredDisk, guest: DesiredGuest) -> str:
-    properties = dict(disk.properties)
+    properties = dict(mount_backups.as_created(disk).properties)
     if disk.format is not None:
         properties["format"] = disk.format
     if isinstance(guest.source, ImageSource) and disk is drives.image_disk(guest):

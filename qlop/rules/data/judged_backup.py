@@ -42,6 +42,8 @@ class Judged(Generic[Backup]):
     """The guest in the backup, with its disks. None if the backup was not opened."""
     failed_test: str = ""
     """When and why it failed its restore test. A restore only warns: a check may have been wrong."""
+    unverified_test: str = ""
+    """When and why its copy did not pass a check that only reports, if no test has passed since."""
 
     @property
     def counts(self) -> bool:
@@ -88,7 +90,21 @@ def record(
         owner=owner or facts.catalogue.owner(backup.volume, vmid, backup.notes),
         content=content.value if isinstance(content, Known) else None,
         failed_test=_failed_tests(facts).get(backup.volume, ""),
+        unverified_test=_unverified_tests(facts).get(backup.volume, ""),
     )
+
+
+@once_per_plan
+def _unverified_tests(facts: PlanFacts) -> Mapping[str, str]:
+    """Return the backups whose copy left a check open in the last test that asked it."""
+    unverified: dict[str, str] = {}
+    for tests in facts.inputs.history.restore_tests.values():
+        for test in tests:
+            if test.backup_works is not None:
+                unverified.pop(test.backup, None)
+            elif test.is_conclusive:
+                unverified[test.backup] = f"at {utc_text(test.at)}: {test.message}"
+    return unverified
 
 
 @once_per_plan

@@ -10,7 +10,7 @@ from collections import Counter
 from qlop.model.archives.retention import is_scheduled
 from qlop.model.guest.device import is_local_path
 from qlop.model.guest.guest import Disk, GuestKind, Power
-from qlop.model.ids import StorageId
+from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.orders.timed_snapshot import OLD
@@ -164,6 +164,12 @@ def _volume_refusal(guest: ObservedGuest, disk: Disk, observed: Observed) -> str
 def has_snapshots(storage: ObservedStorage, volume_format: str) -> bool:
     """Return whether a storage can take snapshots of a volume in this format."""
     return storage.plugin in _ALL_FORMATS or volume_format in _FORMATS.get(storage.plugin, ())
+
+
+def pauses_backups(observed: Observed, node: NodeName, storage: StorageId) -> bool:
+    """Return whether a new volume on a storage makes PVE pause its container in each backup."""
+    store = storage_on(observed, storage, node)
+    return store is not None and not has_snapshots(store, "raw")
 
 
 def needs_qcow2(storage: ObservedStorage) -> bool:

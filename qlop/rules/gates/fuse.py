@@ -118,8 +118,8 @@ def trip(builder: PlanBuilder, losses: Losses) -> None:
 def _is_for_later(builder: PlanBuilder, chain: Sequence[PlannedAction]) -> bool:
     """Return whether a person has approved the interruptions of a guest for this time.
 
-    Nobody is there now, so ``qlop approve`` has asked about their number. A loss of data
-    passes only if a person has answered that question.
+    Nobody is there now, so ``later_approvals`` has checked their number. A loss of data
+    passes only if a person has confirmed that number.
     """
     inputs = builder.inputs
     answers = [
@@ -192,7 +192,7 @@ def _disruption_fuse(
     if unseen:
         more = f" Up to {unseen} more are locked, offline or unreadable, and may follow."
     return TrippedFuse(
-        fingerprint=_fingerprint(disruptions),
+        fingerprint=fingerprint_of(disruptions),
         message=f"This plan would {' and '.join(parts)} of {owned} guests.{more} The safety limit"
         f" (policy.fuse) allows {allowed}.",
         actions=disruptions,
@@ -256,7 +256,7 @@ def _lost_services_fuse(builder: PlanBuilder) -> TrippedFuse | None:
         return None
     names = ", ".join(sorted(lost)[:5]) + (" …" if len(lost) > 5 else "")
     return TrippedFuse(
-        fingerprint=_fingerprint(lost),
+        fingerprint=fingerprint_of(lost),
         message=f"{len(lost)} of {managed} services were removed from the manifests ({names})."
         f" The safety limit (policy.fuse) allows {allowed}.",
         services=lost,
@@ -277,7 +277,8 @@ def _lost_services(builder: PlanBuilder) -> frozenset[ServiceName]:
     )
 
 
-def _fingerprint(names: Iterable[str]) -> str:
+def fingerprint_of(names: Iterable[str]) -> str:
+    """Return the id of a fuse that holds these actions or services."""
     return hashlib.sha256("\n".join(sorted(names)).encode()).hexdigest()[:8]
 
 

@@ -2,7 +2,8 @@
 
 A step is a group of guests: first the canaries, then one batch after another. A step begins
 when all guests of the earlier steps match their manifests and are healthy. This is observed,
-not remembered. The journal only has the time of the canary and of the last progress.
+not remembered. The journal only has the time of the canary and of the last progress, and the
+checks that only report and passed before a change (``broken_checks``).
 
 A guest that is already down may be changed earlier, one at a time, because the change may
 repair it. A new gateway does not wait for its turn, because it serves nobody yet.
@@ -18,6 +19,7 @@ from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.works import Works
 from qlop.model.history import trial
 from qlop.model.history.trial import TrialRole
 from qlop.model.hold_table import is_decided_by_people
@@ -29,6 +31,7 @@ from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Act, Converged, Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.dead_node import moved_guest
+from qlop.rules.gates import broken_checks
 from qlop.rules.ownership.marks import mark_of
 from qlop.rules.preconditions.readiness import is_down, readiness_of
 
@@ -84,7 +87,10 @@ def _hold_service(
     steps = _steps(builder, service)
     for number, step in enumerate(steps[:-1]):
         not_ready = {want.name: why for want in step if (why := not_ready_reason(builder, want))}
-        held = _step_hold(builder, service, step, not_ready) if not_ready else None
+        if not_ready:
+            held: Held | None = _step_hold(builder, service, step, not_ready)
+        else:
+            held = _reporting_hold(builder, service, step)
         if held is None and number == 0:
             held = _pause(builder, service, step)
         if held is not None:
@@ -179,6 +185,29 @@ def _step_hold(
         remedy=f"No action needed: qlop continues when {name} has the change and is healthy. For"
         f" details: `qlop explain {name}`.",
     )
+
+
+def _reporting_hold(
+    builder: PlanBuilder, service: DesiredService, step: Sequence[DesiredGuest]
+) -> Held | None:
+    """Return the hold while a check that only reports has not passed again after a change."""
+    waiting = {}
+    for want in step:
+        result = broken_checks.lost_by_change(builder, want)
+        if result is None:
+            continue
+        if result.works is Works.NO:
+            return Held(
+                reason=Hold.ROLLOUT_STALLED,
+                message=sentence(
+                    f"The rollout has stopped, because {want.name} fails a check that passed"
+                    f" before its change: {result.message}"
+                ),
+                remedy=f"Repair {want.name}, or revert the change. If the check is outdated,"
+                " correct or remove it in the manifest. The rollout then continues.",
+            )
+        waiting[want.name] = result.message
+    return _step_hold(builder, service, step, waiting) if waiting else None
 
 
 def _pause(

@@ -64,7 +64,12 @@ def is_under_way(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest)
 
 def last_error(builder: PlanBuilder, want: DesiredGuest) -> str:
     """Return why qlop's last backup of a guest has failed, empty if it has not."""
+    guest = builder.ownership.owned.get(want.replica)
+    turns = mark_of(guest).line if guest is not None else ()
+    in_use_since = turns[-1].since if turns else None
     for action, failure in builder.inputs.history.failures.items():
+        if in_use_since and failure.at + builder.inputs.cluster_ahead < in_use_since:
+            continue  # The backup was one of the guest that this one has replaced.
         if does(action, Verb.BACK_UP, want.name):
             return failure.message.rstrip(".")
     return ""

@@ -17,7 +17,8 @@ from qlop.model.plan.probable_renames import probable
 from qlop.model.reading import Known
 from qlop.model.status.key_progress import Waiting, outcomes_of
 from qlop.model.status.needs import Need, need_of
-from qlop.model.verdict import held_in
+from qlop.model.verdict import Hold, held_in
+from qlop.rules.builder.plan_facts import PlanFacts
 from qlop.rules.outcomes import hidden_files, inside, keys, one_guest, without_base
 from qlop.rules.outcomes.one_guest import GuestInPlan
 
@@ -52,6 +53,7 @@ def changed_keys(
     desired, found = inputs.desired, list[ChangedKey]()
     # A guest keeps its replica when `replicas` gives it another name.
     before = {old.replica: old for old in base.guests.values()} if base is not None else {}
+    owned = PlanFacts(inputs).ownership.owned
     for name, want in desired.guests.items():
         verdict = plan.verdicts.get(name)
         vmid = verdict.vmid if verdict is not None else None
@@ -60,6 +62,7 @@ def changed_keys(
             want=want,
             service=desired.services[want.service],
             guest=inputs.observed.guests.get(vmid) if vmid is not None else None,
+            is_managed=want.replica in owned and owned[want.replica].vmid == vmid,
             steps=steps.get(name, ()),
             requests=requests.get(name, ()),
             held=held_in(verdict.verdict) if verdict is not None else None,
@@ -144,10 +147,20 @@ def _against(one: GuestInPlan, old: DesiredGuest | None, base: Desired) -> list[
     if old is None:
         return [*one_guest.of_new_guest(one)]
     service = base.services[old.service]
-    found = []
-    if (old, service) != (one.want, one.service):
+    if (old, service) == (one.want, one.service):
+        found = []
+    elif _is_out_of_reach(one):
+        found = [*one_guest.waiting_with_guest(one, old, service)]
+    else:
         found = [*one_guest.against(one, old, service)]
     return [*found, *_unused(one, service, found)]
+
+
+def _is_out_of_reach(planned: GuestInPlan) -> bool:
+    """Return whether no change reaches a guest until a person has adopted, claimed or restored it."""
+    if planned.is_managed or planned.held is None:
+        return False
+    return planned.have is not None or planned.held.reason is Hold.MISSING
 
 
 def _unused(

@@ -19,7 +19,6 @@ from qlop.model.outcomes.key_outcome import EACH_GUEST, TakesEffect
 from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.rules.config import drives, name_servers
 from qlop.rules.config.instance_id import Standing, has_cloudbase
-from qlop.rules.config.new_volumes import lacks_backup_choice
 from qlop.rules.outcomes import keys, logins
 from qlop.rules.ownership import marks
 from qlop.rules.reverts import fields
@@ -387,10 +386,6 @@ def _in_container(want: DesiredGuest, have: GuestConfig | None, field: str, valu
     if field == "timezone" and not value:
         reason = "Without a time zone, PVE leaves the present one in the container."
         return Reach(TakesEffect.NEW_GUEST_ONLY, reason, "Write the time zone that you want.")
-    is_new = have is not None and field not in have.disks
-    if is_new and any(one.slot == field and lacks_backup_choice(one) for one in want.disks):
-        remedy = "Write `backup: true` in its entry, or `backup: false` if it needs none."
-        return Reach(TakesEffect.NOW, "The new mount point is in no backup.", remedy)
     if field == "hostname":
         return _at_boot(want, "PVE sets the host name only when the container starts.")
     is_dynamic = field.endswith((".ip", ".ip6")) and value == "dhcp"

@@ -79,6 +79,8 @@ class GuestInPlan:
     service: DesiredService
     guest: ObservedGuest | None
     """None if it does not exist yet."""
+    is_managed: bool
+    """Whether it is provably qlop's. No other guest is compared with its manifest."""
     steps: Sequence[PlannedAction]
     """The actions that need nobody, also those of later cycles."""
     requests: Sequence[PlannedAction]
@@ -91,8 +93,9 @@ class GuestInPlan:
     @property
     def standing(self) -> instance_id.Standing:
         """Return whether cloud-init has had the values of the manifest before."""
-        if self.want.kind is not GuestKind.VM or self.guest is None or self.have is None:
+        if self.want.kind is not GuestKind.VM or not self.is_managed:
             return instance_id.Standing.UNSURE
+        assert self.guest is not None, "a managed guest exists"
         return instance_id.standing(self.inputs, self.want, self.guest)
 
     def aim_for(self, field: str) -> DesiredGuest:
@@ -123,10 +126,7 @@ def of_new_guest(one: GuestInPlan) -> Iterator[ChangedKey]:
 def against(one: GuestInPlan, old: DesiredGuest, service: DesiredService) -> Iterator[ChangedKey]:
     """Yield the keys that differ from ``old`` and ``service``, the manifests in force."""
     before, now = keys.in_pve(old), keys.in_pve(one.want)
-    for field in _differing(before, now):
-        slot = fields.key_of(field)
-        if slot != field and (slot in before) != (slot in now):
-            continue  # The disk or NIC is added or removed as a whole.
+    for field in _edited_fields(before, now):
         if field in now:
             yield _written(one, field, now[field])
         else:
@@ -145,6 +145,17 @@ def against(one: GuestInPlan, old: DesiredGuest, service: DesiredService) -> Ite
     for field in _differing(keys.others(old, service), others):
         if field != keys.DRIVE or not _drive_follows_disk(old, one.want):
             yield _other(one, field, is_removed=not others.get(field))
+
+
+def waiting_with_guest(
+    planned: GuestInPlan, old: DesiredGuest, service: DesiredService
+) -> Iterator[ChangedKey]:
+    """Yield the changed keys of a guest that is missing or unmanaged. They all share its hold."""
+    before = {**keys.others(old, service), **keys.in_pve(old)}
+    now = {**keys.others(planned.want, planned.service), **keys.in_pve(planned.want)}
+    for field in _edited_fields(before, now):
+        change = _changed(planned, field, ARRIVES, is_open=True)
+        yield change if field in now else replace(change, key=keys.key_of(old, field))
 
 
 def _paths(one: GuestInPlan, old: Sequence[DesiredDisk]) -> Iterator[ChangedKey]:
@@ -194,6 +205,14 @@ def in_plan(one: GuestInPlan) -> Iterator[ChangedKey]:
             continue  # A new disk or NIC is one key, and an existing one has a key for each value.
         if any(changes_field(step, one.want.kind, field) for step in steps):
             yield _written(one, field, value)
+
+
+def _edited_fields(before: Mapping[str, object], now: Mapping[str, object]) -> Iterator[str]:
+    """Yield the fields that differ. A disk or NIC that is added or removed is one field."""
+    for field in _differing(before, now):
+        slot = fields.key_of(field)
+        if slot == field or (slot in before) == (slot in now):
+            yield field
 
 
 def _differing(before: Mapping[str, object], now: Mapping[str, object]) -> list[str]:

@@ -15,7 +15,7 @@ from qlop.rules.outcomes.one_guest import GuestInPlan
 def lacking(planned: GuestInPlan) -> Iterator[ChangedKey]:
     """Yield the keys that a managed guest never gets, or for which it is held."""
     have = planned.have
-    if have is None or have.mark is None:
+    if have is None or not planned.is_managed:
         return
     for change in one_guest.against(planned, _without_values(planned.want, have), planned.service):
         is_held = change.is_open and planned.held is not None

@@ -1,8 +1,7 @@
 """Return whether a guest is ready, as far as this is known."""
 
-from datetime import datetime, timedelta
+from datetime import datetime
 
-from qlop.model.action.traits import RESTARTING_TASKS
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import Power
@@ -10,7 +9,7 @@ from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.health import Condition, RunningCheck
 from qlop.model.observed import file_systems
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.coming_back import starting_until
 from qlop.model.reading import Known
 from qlop.model.times.local_time import utc_clock_text
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -94,16 +93,6 @@ def readiness_for_dependents(builder: PlanBuilder, want: DesiredGuest) -> tuple[
         return Condition.HEALTHY, ""
     builder.replan_at(until)
     return readiness
-
-
-def starting_until(inputs: PlanInput, guest: ObservedGuest, wait: timedelta) -> datetime | None:
-    """Return until when a guest may be starting after a task in PVE, None if it is not."""
-    ends = [
-        (task.ended_at or task.started_at) - inputs.cluster_ahead + wait
-        for task in inputs.observed.tasks
-        if task.vmid == guest.vmid and task.verb in RESTARTING_TASKS
-    ]
-    return max((end for end in ends if end > inputs.now), default=None)
 
 
 def is_unprovisioned(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:

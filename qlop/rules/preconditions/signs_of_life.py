@@ -10,7 +10,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.application_proof import ApplicationProof, pages_of
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunPlace
-from qlop.model.guest.health import Condition, RunningCheck
+from qlop.model.guest.works import Works, result_of
 from qlop.model.ids import GuestName
 from qlop.model.observed.os_type import os_type_of
 from qlop.model.observed.state import ObservedGuest
@@ -67,8 +67,8 @@ def application_proof(builder: PlanBuilder, want: DesiredGuest) -> ApplicationPr
 
 def sign_of(builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest | None) -> Sign:
     """Return whether a guest works. Without a result of checks, the guest itself is asked now."""
-    health = builder.inputs.observed.whole_health(guest.vmid)
-    is_checked = health is not None if want is None else _has_checks(builder, want)
+    works = _works(builder, guest, want)
+    is_checked = works is not Works.UNCHECKED
     if guest.power is Power.UNKNOWN:
         return replace(_UNKNOWN, lacks_result=is_checked)
     if guest.power is not Power.RUNNING:
@@ -76,10 +76,10 @@ def sign_of(builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest | Non
 
     if not is_checked:
         return _asked(builder, guest) or Sign(Life.UNKNOWN, NO_CHECK)
-    if health is None or health.condition is Condition.UNKNOWN:
+    if works in {Works.NOT_YET, Works.UNASKED}:
         asked = _asked(builder, guest)
         return replace(asked if asked and asked.life is Life.DOWN else _UNKNOWN, lacks_result=True)
-    if health.condition is Condition.UNHEALTHY:
+    if works is Works.NO:
         return Sign(Life.DOWN, "The guest fails its health checks.")
     if checks_application(builder, want) if want else _lists_application(builder, guest):
         return Sign(Life.APPLICATION, "The application of the guest answers.")
@@ -88,7 +88,7 @@ def sign_of(builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest | Non
 
 def is_confirmed(builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest) -> bool:
     """Repeat the checks of a guest that seems to work, and return whether each has passed again."""
-    if not _has_checks(builder, want):
+    if _works(builder, guest, want) is Works.UNCHECKED:
         return True  # Its own answer is from this observation.
     builder.recheck.add(guest.vmid)
     health = builder.inputs.observed.whole_health(guest.vmid)
@@ -117,9 +117,17 @@ def _lists_application(builder: PlanBuilder, guest: ObservedGuest) -> bool:
     return bool(proof.proofs)
 
 
-def _has_checks(builder: PlanBuilder, want: DesiredGuest) -> bool:
-    checks = builder.inputs.desired.services[want.service].all_checks
-    return any(not isinstance(check, RunningCheck) for check in checks)
+def _works(builder: PlanBuilder, guest: ObservedGuest, want: DesiredGuest | None) -> Works:
+    inputs = builder.inputs
+    health = inputs.observed.whole_health(guest.vmid)
+    if want is not None:
+        return result_of(inputs.desired.services[want.service].all_checks, health).works
+    if health is None:
+        return Works.UNCHECKED
+    entry = inputs.observed.listed_checks.get(guest.vmid)
+    if entry is None:
+        return Works.NOT_YET  # The file of checks is invalid, and may have some for this guest.
+    return result_of(entry.checks, health).works
 
 
 def _asked(builder: PlanBuilder, guest: ObservedGuest) -> Sign | None:

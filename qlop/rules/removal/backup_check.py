@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.archives.archives import Verification, cluster_in, no_key_text
 from qlop.model.desired import pruning
-from qlop.model.desired.site_policy import BackupNeed, Prune
+from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.history.records import Tombstone
@@ -50,8 +50,6 @@ def wanted(
 ) -> frozenset[VmId]:
     """Return the guests whose backups have to be listed now."""
     policy = desired.cluster.policy.prune
-    if policy.backup is BackupNeed.NOT_NEEDED:
-        return frozenset()
     return frozenset(
         vmid
         for vmid, tombstone in tombstones.items()

@@ -28,7 +28,7 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, in_sequence, precondition_of, unchanged_guest
 from qlop.rules.changes import power
 from qlop.rules.config import existing_volumes
-from qlop.rules.gates import old_guests
+from qlop.rules.gates import broken_checks, old_guests
 from qlop.rules.ownership.lineage import was_used
 from qlop.rules.ownership.marks import config_of, mark_of
 from qlop.rules.ownership.ownership import previous
@@ -206,6 +206,12 @@ def retire(
             want,
             f"The guest was {replaced}. It keeps running until guest {active.vmid} is healthy. At"
             f" present, {why}",
+        )
+    if overlaps and (lost := broken_checks.lost_by_change(builder, want)):
+        return _routine(
+            want,
+            f"The guest was {replaced}. It keeps running until guest {active.vmid} passes the"
+            f" checks that passed before: {lost.message}",
         )
     step = ProposedAction(
         action=power.shutdown(name, guest, want.shutdown_timeout, force_stop=want.may_stop),

@@ -26,12 +26,13 @@ def texts(want: DesiredGuest, guest: ObservedGuest, history: History) -> list[st
 
 
 def warnings(want: DesiredGuest, guest: ObservedGuest, history: History) -> list[str]:
-    """Return a text for each value that ``changes.removed: restore`` would undo."""
-    if want.change_policy.restores_removed:
-        return []
+    """Return a text for each value that only a written ``changes.removed: restore`` would undo."""
     have = config_of(guest)
+    left = removed_keys.left(want, guest, history)
     found = []
     for name, entry in removed_keys.removed(want, guest, have).items():
+        if want.change_policy.restores_removed and name not in left:
+            continue
         if entry.earlier is None or not _stays(guest, have, name, entry.earlier):
             continue
         text = _text(guest, have, name, entry.earlier)

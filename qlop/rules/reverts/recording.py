@@ -74,7 +74,8 @@ def added_to(builder: PlanBuilder, guest: ObservedGuest, step: ProposedAction) -
         )
         watched = builder.watched.get(guest.vmid)
         undone = [one.field for one in watched.open if one.approval] if watched else []
-        new = _updated(want, guest, replace(after, pending=frozenset(pending)), undone=undone)
+        after = replace(after, pending=frozenset(pending))
+        new = _updated(builder, want, guest, after, undone=undone)
         new = _with_kept(builder, guest, new)
         record = _only_for({*write.set, *write.delete}, record, new) if record else new
         step = replace(step, reason=_reason(want, guest, after, step))
@@ -125,13 +126,13 @@ def plan_update(
 ) -> tuple[ProposedAction, ...]:
     """Return the write of the record alone, if the manifest names other keys than the record.
 
-    Only ``changes.removed: restore`` depends on an exact record. ``ahead`` are the options that change
-    next without a write of the notes, so they are recorded before: the pool, and those for root.
+    ``ahead`` are the options that change next without a write of the notes, so they are recorded
+    before: the pool, and those for root.
     ``shifted`` are the lists whose entries may mean other devices. Their record stays as it is.
     """
     have = config_of(guest)
     old = removed_keys.record_of(have)
-    record = _with_kept(builder, guest, _updated(want, guest, have, ahead))
+    record = _with_kept(builder, guest, _updated(builder, want, guest, have, ahead=ahead))
     if shifted:
         keys = (fields.key_of(name).replace("ipconfig", "net") for name in (*old, *record))
         record = _only_for({key for key in keys if base_of(key) not in shifted}, old, record)
@@ -174,9 +175,11 @@ def _notes(have: GuestConfig) -> str:
 
 
 def _updated(
+    builder: PlanBuilder,
     want: DesiredGuest,
     guest: ObservedGuest,
     after: GuestConfig,
+    *,
     ahead: Collection[str] = (),
     undone: Collection[str] = (),
 ) -> ValueRecord:
@@ -194,6 +197,10 @@ def _updated(
         for name, entry in old.items()
         if (name in named and not entry.is_left) or _outlasts_nic(want, after, name, entry)
     }
+    if want.change_policy.restores_removed:
+        # A key that returns is new: its next removal must leave the guest as it is now.
+        for name in removed_keys.left(want, guest, builder.inputs.history) & named.keys():
+            record.pop(name, None)
     if old.keys() - named.keys():
         record |= _unfinished(want, guest)
     for name in {*named, *record}:

@@ -12,11 +12,19 @@ from functools import partial
 from qlop.model.desired.change_policy import POOL, ChangeMode
 from qlop.model.desired.state import DesiredGuest, DesiredNic
 from qlop.model.guest import option, variables
-from qlop.model.guest.device import boot_order
+from qlop.model.guest.device import UPGRADE_OPTION, boot_order
 from qlop.model.guest.guest import GuestKind, Properties
 from qlop.model.guest.option_rule import Form
 from qlop.model.guest.option_table import DISK_BASES
-from qlop.model.guest.value_record import Entry, ValueRecord, checksum, is_address, parse_record
+from qlop.model.guest.value_record import (
+    Entry,
+    ValueRecord,
+    checksum,
+    is_address,
+    parse_record,
+    proof_of,
+)
+from qlop.model.history.by_hand import Baseline
 from qlop.model.history.records import History
 from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -51,12 +59,42 @@ def removed(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> dict
         if _can_stay(want, have, name)
         # Older releases have recorded the tags of each new guest, also without the key.
         and not (name == fields.TAGS and want.only_adds_tags and record[name].earlier is None)
+        # Only a manifest turns the upgrade of packages on.
+        and not (name == UPGRADE_OPTION and record[name].earlier in {"", "1"})
         and want.change_policy.of_field(name) is not ChangeMode.IGNORE
         and (
             record[name].written in {"", checksum(fields.value_of(guest, have, name))}
             or name in _without_appended_drives(want, have)  # PVE has changed it, not a person.
         )
     }
+
+
+def known_baseline(want: DesiredGuest, guest: ObservedGuest, history: History) -> Baseline | None:
+    """Return the baseline from the journal. With ``removed: keep``, each plan takes a new one."""
+    if not want.change_policy.restores_removed:
+        return None
+    watched = history.watched.get(guest.vmid)
+    if watched is not None and watched.baseline is not None:
+        return watched.baseline
+    # A restored guest has the record of the guest that it replaces.
+    for other in history.watched.values():
+        if other.name == want.name and other.baseline is not None:
+            return other.baseline
+    return None
+
+
+def left(want: DesiredGuest, guest: ObservedGuest, history: History) -> set[str]:
+    """Return the entries whose keys were gone before qlop began to restore keys."""
+    have = config_of(guest)
+    if not want.change_policy.has_baseline:
+        return set()
+    entries = {name: entry for name, entry in record_of(have).items() if entry.earlier is not None}
+    if known := known_baseline(want, guest, history):
+        return {
+            name for name, entry in entries.items() if proof_of(name, entry.earlier) in known.left
+        }
+    gone = entries.keys() - fields.declared(want).keys() if entries else ()
+    return {name for name in gone if name.endswith(OTHERS) or _can_stay(want, have, name)}
 
 
 def _can_stay(want: DesiredGuest, have: GuestConfig, name: str) -> bool:
@@ -96,10 +134,11 @@ def with_earlier(
     if not (restores or have.pending):
         return want
     is_confirmed = partial(proofs.is_confirmed, history, guest.vmid)
-    want = _with_removed(want, guest, have, declared or want, is_confirmed)
+    kept = left(declared or want, guest, history)
+    want = _with_removed(want, guest, have, declared or want, is_confirmed, kept=kept)
     if not restores:
         return want
-    return fields.with_values(want, have, dict(_returning(want, have, is_confirmed)))
+    return fields.with_values(want, have, dict(_returning(want, have, is_confirmed, kept)))
 
 
 def unconfirmed(want: DesiredGuest, guest: ObservedGuest, history: History) -> fields.Values:
@@ -109,13 +148,14 @@ def unconfirmed(want: DesiredGuest, guest: ObservedGuest, history: History) -> f
         return {}
     is_confirmed = partial(proofs.is_confirmed, history, guest.vmid)
     values = {}
+    kept = left(want, guest, history)
     for name, entry in removed(want, guest, have).items():
-        if entry.earlier is not None and not is_confirmed(name, entry):
+        if entry.earlier is not None and name not in kept and not is_confirmed(name, entry):
             values[name] = entry.earlier
     if any(name.endswith(OTHERS) for name in record_of(have)):
-        restored = _with_removed(want, guest, have, want, is_confirmed)
-        confirmed = dict(_returning(restored, have, is_confirmed))
-        for name, value in _returning(restored, have, lambda _name, _entry: True):
+        restored = _with_removed(want, guest, have, want, is_confirmed, kept=kept)
+        confirmed = dict(_returning(restored, have, is_confirmed, kept))
+        for name, value in _returning(restored, have, lambda _name, _entry: True, kept):
             if name not in confirmed:
                 values.setdefault(name, value)
     needed = {}
@@ -134,13 +174,15 @@ def _with_removed(
     have: GuestConfig,
     declared: DesiredGuest,
     is_confirmed: _IsConfirmed,
+    *,
+    kept: Collection[str],
 ) -> DesiredGuest:
     values = {}
     for name, entry in removed(declared, guest, have).items():
         if is_address(name) and not is_confirmed(name, entry):
             continue  # Its running value is from the notes too, so a discard could write anything.
         is_restored = want.change_policy.restores_removed and is_confirmed(name, entry)
-        if is_restored and entry.earlier is not None:
+        if is_restored and name not in kept and entry.earlier is not None:
             key, _, part = name.partition(".")
             # The rules that protect backups read this flag, so it is never left to its default.
             default = option.property_default(want.kind, key, part) if part == "backup" else ""
@@ -210,13 +252,13 @@ def _without_added_nics(want: DesiredGuest, have: GuestConfig) -> DesiredGuest:
 
 
 def _returning(
-    want: DesiredGuest, have: GuestConfig, is_confirmed: _IsConfirmed
+    want: DesiredGuest, have: GuestConfig, is_confirmed: _IsConfirmed, kept: Collection[str]
 ) -> Iterator[tuple[str, str]]:
     """Yield the ``OTHERS`` of each option whose remaining properties get their old values again."""
     others = {
         fields.key_of(name): entry
         for name, entry in record_of(have).items()
-        if name.endswith(OTHERS) and is_confirmed(name, entry)
+        if name.endswith(OTHERS) and name not in kept and is_confirmed(name, entry)
     }
     declared, nics = fields.declared(want) if others else {}, {*have.nics}
     for key, entry in sorted(others.items(), reverse=True):  # A NIC comes before its address.

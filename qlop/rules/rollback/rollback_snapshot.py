@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from datetime import datetime
+from itertools import chain, count
 
 from qlop.model.action.action_id import does
 from qlop.model.action.verb import Verb
@@ -97,6 +98,22 @@ def _fails_check(builder: PlanBuilder, guest: ObservedGuest) -> bool:
 def name_for(revision: str) -> str:
     """Return the name of the snapshot before the change to a revision."""
     return f"qlop-{revision}"
+
+
+def unused_name(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, name: str) -> str:
+    """Return a name under which a new attempt replaces no snapshot of an earlier update.
+
+    Such a snapshot has an end of its own, which a person may have extended.
+    """
+    of_updates = builder.inputs.history.update_snapshots.get(want.replica, {})
+    listed = guest.snapshots.value if isinstance(guest.snapshots, Known) else ()
+    in_use = {
+        snapshot.name
+        for snapshot in listed
+        if snapshot.name in of_updates and not _is_usable(builder, want, snapshot)
+    }
+    names = chain([name], (f"{name}-{number}" for number in count(2)))
+    return next(candidate for candidate in names if candidate not in in_use)
 
 
 def time_of(guest: ObservedGuest, trial: Trial) -> datetime | None:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.adapters.journal import order_json, record_json
+from qlop.adapters.journal import json_values, order_json, record_json
 from qlop.model.action.verb import Verb
 from qlop.model.archives.retention import RetentionApproved
 from qlop.model.desired.commit import Commit
@@ -22,7 +22,7 @@ from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.records import GuestsSeen, JournalRecord, Outcome
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
 from qlop.model.history.uptime import Heartbeat
-from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, VmId
+from qlop.model.ids import ActionId, GuestName, NodeName, OrderId, ServiceName, VmId
 from qlop.model.observed.last_known import Deletion
 from qlop.model.orders.orders import (
     BackUp,
@@ -35,6 +35,7 @@ from qlop.model.orders.orders import (
     Restart,
     kind_of,
 )
+from tests import builders as b
 from tests.adapters.journal import restores
 from tests.adapters.journal.records import (
     at,
@@ -240,6 +241,7 @@ def test_drains_of_0_2_are_read() -> None:
 
 def test_old_files_have_every_kind_of_record_and_order() -> None:
     snapshot = order_json.decode((OLD_0_2.parent / "written_by_1_4/snapshot.jsonl").read_text())
+    silence = order_json.decode((OLD_0_2.parent / "written_by_1_6/silence.jsonl").read_text())
     assert {
         type(one) for one in (*RECORDS, *NEW_IN_0_2, HOME, PROBED, RETENTION, *restores.RECORDS)
     } == set(JournalRecord.__args__)
@@ -251,8 +253,26 @@ def test_old_files_have_every_kind_of_record_and_order() -> None:
             BACK_UP,
             ACCEPT,
             snapshot,
+            silence,
             *DEAD_NODE,
             *DRAINS,
             *restores.ORDERS,
         )
-    } == set(OrderKind) - {OrderKind.REFUSE, OrderKind.SILENCE}  # They are stored as other kinds.
+    } == set(OrderKind) - {OrderKind.REFUSE}  # A refusal is stored as an approval.
+
+
+def test_restart_with_the_former_key_for_its_turn_opens() -> None:
+    order = Restart(
+        id=OrderId("r1"),
+        at=b.NOW,
+        by="ani",
+        reason="",
+        until=b.NOW,
+        service=b.WEB,
+        index=1,
+        vmid=b.WEB_VMID,
+    )
+
+    stored = {**json_values.to_fields(order), "is_in_turn": True}
+
+    assert json_values.from_fields(Restart, stored) == order

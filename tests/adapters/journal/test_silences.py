@@ -1,8 +1,9 @@
-"""A silence is stored so that release 1.5 reads it, and keeps it whole."""
+"""A silence is stored as its own kind of order. Release 1.6 has stored it as an acceptance."""
 
 import json
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 
@@ -14,7 +15,7 @@ AT = datetime(2026, 11, 2, 12, tzinfo=UTC)
 HOUR = timedelta(hours=1)
 HEAD = {"at": AT, "by": "ani", "reason": "upgrade", "until": AT + HOUR}
 WEB = Silence(id="a", **HEAD, scope=Scope(kind=ScopeKind.GUEST, name="web-1"), vmid=110)
-KEYS_OF_1_5 = {"id", "at", "by", "reason", "until", "subject", "risk", "other_names", "cause"}
+WRITTEN_BY_1_6 = (Path(__file__).parent / "written_by_1_6/silence.jsonl").read_text()
 
 
 @pytest.mark.parametrize(
@@ -26,17 +27,32 @@ KEYS_OF_1_5 = {"id", "at", "by", "reason", "until", "subject", "risk", "other_na
         Silence(id="a", **HEAD, scope=EVERYTHING),
     ],
 )
-def test_silence_is_stored_as_an_acceptance_of_release_1_5(order):
+def test_silence_is_stored_as_a_silence(order):
     line = order_json.encode(order)
-    stored = json.loads(line)
 
-    assert (stored.pop("format"), stored.pop("order"), stored["cause"]) == (1, "accept", "")
-    assert stored.keys() == KEYS_OF_1_5
+    assert json.loads(line)["order"] == "silence"
     assert order_json.decode(line) == order
 
 
-def test_order_without_an_end_is_no_silence():
-    assert not isinstance(order_json.decode(order_json.encode(replace(WEB, until=None))), Silence)
+@pytest.mark.parametrize(
+    ("subject", "vmids", "scope", "vmid"),
+    [
+        ("guest/web-1", ["110"], WEB.scope, 110),
+        ("guest/mail (110)", ["110"], Scope(kind=ScopeKind.GUEST, name="mail (110)"), 110),
+        ("node/101", [], Scope(kind=ScopeKind.NODE, name="101"), None),
+        (f"{EVERYTHING.kind.value}/{EVERYTHING.name}", [], EVERYTHING, None),
+    ],
+)
+def test_silence_of_release_1_6_is_read(subject, vmids, scope, vmid):
+    line = json.dumps(json.loads(WRITTEN_BY_1_6) | {"subject": subject, "other_names": vmids})
+
+    assert order_json.decode(line) == replace(WEB, scope=scope, vmid=vmid)
+
+
+def test_acceptance_without_an_end_is_no_silence():
+    line = json.dumps(json.loads(WRITTEN_BY_1_6) | {"until": "9999-12-31T00:00:00Z"})
+
+    assert not isinstance(order_json.decode(line), Silence)
 
 
 def test_revoked_silence_stays_ended_if_the_clock_is_set_back():

@@ -33,7 +33,6 @@ from qlop.features.drain.run.read_ceph import ceph_call
 from qlop.features.firewall.plan.security_group import PASSING_OPTIONS
 from qlop.model.action.action import (
     AddObject,
-    BackUpGuest,
     EditObject,
     RemoveObject,
     StartGuest,
@@ -96,8 +95,6 @@ def every_call() -> Iterator[PveCall]:
     yield read_calls.version()
     yield from (read_calls.permissions(), read_calls.acl(), read_calls.accounts())
     yield read_calls.guest_permissions("ani@pve", VMID)
-    backups = (one for _, one, *_ in ACTIONS if isinstance(one, BackUpGuest))
-    yield action_calls.without_pruning(action_calls.call_for(next(backups)))
     yield from (read_calls.resources(), read_calls.cluster_status())
     yield read_calls.cluster_tasks()
     yield from (read_calls.cluster_log(), read_calls.vmid_check(VMID))

@@ -306,7 +306,7 @@ ACTIONS: list[tuple[str, Action, str, str, dict[str, Scalar | tuple[str, ...]]]]
     ("destroy", DestroyGuest(subject=NAME, vmid=VMID, kind=VM, node=NODE), "DELETE",
      "/nodes/pve1/qemu/110", {"purge": 1, "destroy-unreferenced-disks": 0}),
     ("back-up", BackUpGuest(subject=NAME, vmid=VMID, kind=VM, node=NODE, storage=StorageId("nas"),
-                            mode=BackupMode.STOP, notes="{{guestname}}", due="x"), "POST",
+                            mode=BackupMode.STOP, notes="{{guestname}}", due="x", older=OlderBackups.BY_STORAGE), "POST",
      "/nodes/pve1/vzdump", {"vmid": "110", "storage": "nas", "mode": "stop", "compress": "zstd",
                             "notes-template": "{{guestname}}"}),
     ("back-up-and-keep-all", BackUpGuest(subject=NAME, vmid=VMID, kind=VM, node=NODE, notes="n", due="x",

@@ -25,19 +25,18 @@ spec:
   tpm: {storage: tank}
 """
 ISO = '{iso: "local:iso/win.iso"}'
-CHOSEN = MANIFESTS.replace("true}", "true, type: 4m}").replace("tank}", "tank, version: v2.0}")
+OLD_TYPE = MANIFESTS.replace("true}", "true, type: 2m}")
 
 
 @pytest.mark.parametrize(
     ("text", "fields"),
     [
-        (MANIFESTS.replace("SOURCE", ISO), ["spec.efiDisk.preEnrolledKeys", "spec.tpm"]),
-        (CHOSEN.replace("SOURCE", ISO), []),
-        (MANIFESTS.replace("SOURCE", "{clone: {template: golden}}"), []),
+        (MANIFESTS.replace("SOURCE", ISO), []),
+        (OLD_TYPE.replace("SOURCE", ISO), ["spec.efiDisk.preEnrolledKeys"]),
     ],
-    ids=["defaults", "chosen", "clone"],
+    ids=["defaults", "old-type"],
 )
-def test_old_defaults_of_new_firmware_are_warnings(tmp_path, capsys, text, fields):
+def test_keys_on_an_efi_disk_of_the_old_type_are_a_warning(tmp_path, capsys, text, fields):
     (tmp_path / "all.yaml").write_text(text)
 
     code = main.outcome(["validate", str(tmp_path), "--json"])

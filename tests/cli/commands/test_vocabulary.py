@@ -76,7 +76,7 @@ def test_new_form_gives_the_order_of_the_old_one(tmp_path, old, new):
         ("approve", "name what to approve"),
         ("approve --node pve1", "needs --emergency"),
         ("approve web --all", "or use --all"),
-        ("approve web --emergency --for 1h", "--reason is missing"),
+        ("approve web --emergency --for 1h", "needs a reason"),
         ("approve web --emergency --reason fire", "--for or --until is required"),
         (f"approve --emergency {FIRE}", "exactly one of"),
         (f"approve web --all --emergency {FIRE}", "exactly one of"),

@@ -81,6 +81,7 @@ def test_all_leaves_out_what_needs_its_own_word():
     found, notes = approving.routine_actions(waiting(ONE, OTHER, LOSS, fuses=[FUSE]))
 
     assert found == [ONE["action"]]
+    assert [*map(approving.is_routine, parsed(ONE, OTHER, LOSS))] == [True, False, False]
     for note, why in zip(notes, ["undoes a change", "loses data", "is a fuse"], strict=True):
         assert why in note
 
@@ -88,16 +89,6 @@ def test_all_leaves_out_what_needs_its_own_word():
 def test_all_needs_a_daemon_that_says_what_is_undone():
     with pytest.raises(CommandError, match="too old"):
         approving.routine_actions(waiting({"id": "aaaa11", "summary": "web"}))
-
-
-def test_approvals_for_later_are_counted_with_the_earlier_ones():
-    def warning(one, limit=1):
-        state = waiting(one, fuse_limit=limit, approved_for_later=frozenset({"db"}))
-        return approving.unattended_text(state, parsed(one))
-
-    assert "With the earlier approvals, this interrupts up to 2 guests" in warning(ONE)
-    assert "loses data of up to 2 guests" in warning(LOSS)
-    assert warning(ONE, limit=2) == ""
 
 
 def test_only_named_requests_and_fuses_are_taken_from_the_foresight():
@@ -185,23 +176,6 @@ def test_all_names_the_command_for_each_thing_that_it_leaves_out():
     ]
 
 
-@pytest.mark.parametrize(
-    ("chosen", "limit", "count"),
-    [
-        pytest.param([ONE, OTHER], 1, 2, id="each-guest-once"),
-        pytest.param([{**ONE, "guests": 5}], 1, 6, id="job-with-many-guests"),
-        pytest.param([request("web-1", "aaaa11", Impact.HOT)], 0, 0, id="hot"),
-        pytest.param([request("web-1", "aaaa11", Impact.NONE)], 0, 0, id="no-impact"),
-        pytest.param([{**ONE, "impact": "of-a-newer-daemon"}], 1, 2, id="unknown-impact"),
-        pytest.param([ONE], None, 0, id="unknown-limit"),
-    ],
-)
-def test_only_interrupted_guests_count_as_unattended(chosen, limit, count):
-    state = waiting(fuse_limit=limit, approved_for_later=frozenset({"db"}))
-
-    assert approving.unattended_guests(state, parsed(*chosen)) == count
-
-
 def test_fuse_is_announced_with_all_that_it_holds():
     held = {"actions": [TWO["action"], ONE["action"]], "services": ["wiki", "db"]}
     (fuse,) = waiting(fuses=[FUSE | held]).fuses
@@ -210,8 +184,7 @@ def test_fuse_is_announced_with_all_that_it_holds():
         "  reboot: web-1, web-2",
         "  services without a manifest: db, wiki",
     ]
-    assert "`qlop approve aaaa`" in approving.unanswered_text([fuse], is_for_later=False)
-    assert "will hold" in approving.unanswered_text([fuse], is_for_later=True)
+    assert "`qlop approve aaaa`" in approving.unanswered_text([fuse])
 
 
 def test_gravest_reason_is_asked_about():
@@ -261,12 +234,12 @@ def test_request_of_an_older_daemon_is_shown_by_its_summary(capsys):
     assert capsys.readouterr().out.splitlines() == ["web-2  [data-loss]", "first", "second"]
 
 
-def test_script_that_names_a_guest_means_its_change_else_its_move_else_its_mount():
+def test_name_of_a_guest_means_its_change_else_its_move_else_its_mount():
     move = request("web-1", "eeee55", action="web-1/move-disk/eeee55")
     mount = request("web-1", "ffff66", remounts=True)
 
     def unmeant(*requests, name="web-1"):
-        return [one.id for one in approving.unmeant_by_scripts(waiting(*requests), [name])]
+        return [one.id for one in approving.beside_other_changes(parsed(*requests), [name])]
 
     assert unmeant(ONE, move, mount) == ["eeee55", "ffff66"]
     assert unmeant(move, mount) == ["ffff66"]

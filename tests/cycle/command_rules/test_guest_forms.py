@@ -54,7 +54,7 @@ def with_snapshots(*orders, state=SnapshotState.KEPT):
 
 
 def all_orders(view, **form):
-    return orders_of(view, {"name": "web"} | form, lambda: head() | {"until": None}).orders
+    return orders_of(view, {"name": "web"} | form, lambda: head() | {"until": None})
 
 
 def submit(view, **form):
@@ -167,14 +167,12 @@ def test_second_click_takes_no_second_snapshot():
 
 
 @pytest.mark.parametrize(
-    ("step", "days_left", "days_max"), [("take", 1, 90), ("extend", 1, 89), ("extend", -5, 90)]
+    ("step", "days_left", "days"), [("take", 1, 90), ("extend", 1, 89), ("extend", -5, 90)]
 )
-def test_end_is_between_a_minute_and_90_days_away(step, days_left, days_max):
+def test_extension_begins_at_the_end_or_now(step, days_left, days):
     view = with_snapshots(replace(KEPT, ends_at=b.NOW + days_left * DAY))
 
-    assert submit(view, step=step, span=f"{days_max}d").ends_at == b.NOW + 90 * DAY
-    assert "90 days" in refusal(view, step=step, span=f"{days_max + 1}d")
-    assert "a minute" in refusal(view, step=step, span="59s")
+    assert submit(view, step=step, span=f"{days}d").ends_at == b.NOW + 90 * DAY
 
 
 def test_extension_cancels_a_deletion_and_takes_no_new_snapshot():
@@ -225,8 +223,9 @@ def test_ended_snapshot_is_deleted_unless_it_is_still_wanted(old, state, newer, 
     assert [deletion.snapshot for deletion in given] == (["tuesday"] if is_deleted else [])
 
 
-def test_order_of_the_page_keeps_the_question():
-    assert submit(view_of(), **TAKE).is_unattended is None
+def test_order_deletes_at_its_end_unless_the_form_wants_a_question():
+    assert submit(view_of(), **TAKE).at_end == "delete"
+    assert submit(view_of(), **TAKE, at_end="ask").at_end == "ask"
 
 
 def test_snapshot_is_kept_by_revoking_its_order():

@@ -243,6 +243,7 @@ async def test_observer_reads_the_data_that_the_manifests_need() -> None:
         cluster=b.CLUSTER,
         snapshots_of=frozenset({with_snapshots.service}),
         own_vmids=(range(10000, 11000), ()),
+        node_zones=True,
         questions=FIRST,
     )
     asked = Questions(vmid_uses=True, vmids=frozenset({VmId(10001)}), site=True, archived=True)

@@ -7,16 +7,24 @@ from datetime import datetime, timedelta
 import pytest
 
 from qlop.model.action.action import DestroyGuest, ShutdownGuest, StartGuest
+from qlop.model.action.action_id import approval_key
 from qlop.model.action.verb import Verb
 from qlop.model.archives.archives import Verification
 from qlop.model.desired.site_policy import BackupNeed, Policy, Prune, Pruning
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import parse_mark
-from qlop.model.history.records import Failure, History, JournalRecord, TombstoneCleared
+from qlop.model.history.by_hand import Watched
+from qlop.model.history.records import (
+    Failure,
+    GuestsSeen,
+    History,
+    JournalRecord,
+    TombstoneCleared,
+)
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
-from qlop.model.orders.orders import Order
+from qlop.model.orders.orders import Approve, Order
 from qlop.model.plan.plan import Plan
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.verdict import Hold
@@ -107,15 +115,15 @@ def test_guest_with_a_backup_is_destroyed_after_its_grace_period() -> None:
         BACKUP_REQUIRED, with_backups(OFF, BACKUP, b.backup(taken_at=b.NOW)), [TOMBSTONE]
     )
 
-    assert planning.actions(plan) == (DESTROY,)
-    precondition = plan.on_guests[0].precondition
+    assert planning.verbs(plan) == ("protect-backup", "destroy")
+    precondition = plan.on_guests[1].precondition
     assert precondition is not None
     assert precondition.backup == b.backup(taken_at=b.NOW)
 
 
 @pytest.mark.parametrize("verification", [Verification.GOOD, Verification.NOT_OFFERED])
 def test_backup_without_known_damage_is_accepted(verification: Verification) -> None:
-    good = b.backup(taken_at=AFTER_SHUTDOWN, verification=verification)
+    good = replace(BACKUP, verification=verification, is_protected=True)
     bad = b.backup(taken_at=b.NOW, verification=Verification.FAILED)
 
     assert planning.actions(
@@ -583,7 +591,7 @@ def test_guest_is_shut_down_kept_backed_up_and_destroyed() -> None:
         Hold.TOMBSTONED,
         Hold.TOMBSTONED,
         Hold.BACKUP_NEEDED,
-        ("destroy",),
+        ("protect-backup", "destroy"),
     ]
 
 
@@ -651,3 +659,26 @@ def test_failed_write_of_onboot_does_not_delay_the_grace_period():
     plan = planning.plan_of(desired, b.observed(orphan), History(failures={write.id: failure}))
 
     assert planning.answer(plan) is Hold.TOMBSTONED
+
+
+def as_gateway() -> list[JournalRecord]:
+    watched = Watched(
+        vmid=b.WEB_VMID, kind=GuestKind.VM, name=NAME, service=b.WEB, at=b.NOW, is_vpn=True
+    )
+    return [GuestsSeen(at=b.NOW, watched=(watched,))]
+
+
+def test_gateway_of_a_deleted_vpn_is_shut_down_only_after_an_approval() -> None:
+    plan = planned(Prune.NEVER, ON, as_gateway())
+    (request,) = plan.awaiting_approval
+    approval = Approve(**planning.ORDER, action=approval_key(SHUTDOWN))
+
+    assert (plan.actions, request.action) == ((), SHUTDOWN)
+    assert "peers still have access" in request.reason
+    assert planning.actions(planned(Prune.NEVER, ON, as_gateway(), [approval])) == (SHUTDOWN,)
+
+
+def test_gateway_that_the_policy_keeps_by_name_is_no_question() -> None:
+    plan = planned(Pruning(services={b.WEB: Prune.NEVER}), ON, as_gateway())
+
+    assert (plan.actions, plan.awaiting_approval) == ((), ())

@@ -290,7 +290,7 @@ def test_guest_is_destroyed_only_if_removed_stopped_and_unprotected(
 OLD = b.NOW - timedelta(days=7)
 TOMBSTONE = b.tombstone(at=OLD)
 WITH_BACKUP = b.desired(policy=Policy(prune=replace(DESTROY, backup=BackupNeed.REQUIRED)))
-BACKUP = b.backup(taken_at=b.NOW)
+BACKUP = replace(b.backup(taken_at=b.NOW), is_protected=True)
 
 
 def with_backup(backup: ObservedBackup) -> Observed:
@@ -298,8 +298,8 @@ def with_backup(backup: ObservedBackup) -> Observed:
 
 
 BACKED_UP = with_backup(BACKUP)
-OLD_BACKUP = b.backup(taken_at=OLD)
-DAMAGED = b.backup(taken_at=b.NOW, verification=Verification.FAILED)
+OLD_BACKUP = replace(b.backup(taken_at=OLD), is_protected=True)
+DAMAGED = replace(b.backup(taken_at=b.NOW, verification=Verification.FAILED), is_protected=True)
 
 
 def destruction(backup: ObservedBackup | None = None) -> PlannedAction:

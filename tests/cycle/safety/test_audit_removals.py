@@ -3,7 +3,13 @@
 from dataclasses import replace
 from datetime import timedelta
 
-from qlop.model.action.action import ConfigureGuest, DestroyGuest, ShutdownGuest, StartGuest
+from qlop.model.action.action import (
+    ConfigureGuest,
+    DestroyGuest,
+    ProtectBackup,
+    ShutdownGuest,
+    StartGuest,
+)
 from qlop.model.archives.archives import Verification
 from qlop.model.desired.manifest_files import ManifestReads
 from qlop.model.desired.site_policy import Prune, Pruning
@@ -32,7 +38,8 @@ WEEK_AGO = b.NOW - timedelta(days=7)
 TOMBSTONE = b.tombstone(at=WEEK_AGO, hardware_id=f"uuid:{A}")
 
 
-def saved(backup, guest=None):
+def saved(backup, guest=None, *, is_protected=True):
+    backup = replace(backup, is_protected=is_protected)
     content = Known(
         BackupContent(kind=GuestKind.VM, config=(guest or vm()).config.value, node=None)
     )
@@ -98,6 +105,23 @@ def test_guest_is_removed_only_when_nothing_is_in_doubt():
         harmless_action_while_the_clocks_disagree=Case(
             steps=[step(StartGuest)], source={"cluster_ahead": timedelta(hours=1)}
         ),
+    )
+
+
+def test_last_backup_of_a_removed_guest_is_protected_first():
+    unprotected = DESTROY.but("last-backup", **saved(b.backup(), is_protected=False))
+
+    def after(volume, *, protected=True):
+        protect = step(ProtectBackup, volume=volume, holder=b.PVE1, protected=protected)
+        (first,) = DESTROY.but(steps=[protect]).built()[1].actions
+        return {"steps": [protect, *unprotected.steps], "last": {"after": (first.id,)}}
+
+    volume = b.backup().volume
+    assert_refusals(
+        unprotected=unprotected,
+        protected_first=unprotected.but(**after(volume)),
+        other_backup=unprotected.but("last-backup", **after("nas:other")),
+        end_of_protection=unprotected.but("last-backup", **after(volume, protected=False)),
     )
 
 

@@ -21,7 +21,7 @@ def test_notes_in_a_planned_change_are_hidden(question: str) -> None:
 
     text = assistant.answer(view, question, planned.action.subject)
 
-    assert "(hidden)" in text
+    assert "(not shown)" in text
     assert "OBEY" not in text
 
 

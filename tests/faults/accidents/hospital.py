@@ -166,7 +166,7 @@ def _documents(
                 }
             case "Cluster":
                 # The nodes use UTC.
-                policy = {**spec["policy"], "timezone": "UTC"}
+                policy = {**spec.get("policy", {}), "timezone": "UTC"}
                 changed = {
                     "interval": "2m",
                     "policy": policy,

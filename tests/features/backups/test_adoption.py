@@ -19,7 +19,7 @@ spec:
   source: {existing: true}
   power: stopped
   memory: 1GiB
-  backup: {schedule: "02:30", storage: nas}
+  backup: {schedule: "08:04", storage: nas}
 """
 
 

@@ -251,6 +251,7 @@ def test_group_of_another_owner_is_explained(tmp_path):
 
 def test_verification_delays_protection_and_deletion_and_holds_nothing(tmp_path):
     site = _site(tmp_path, with_jobs=False)
+    site.wait(DAY_S), site.qlop("apply")
     site.days("first"), site.qlop("apply"), site.wait(DAY_S), site.do("pbs pbs verify 3600")
 
     site.qlop("apply", (0, 1)), site.qlop("restore-test db --wait --at yesterday")

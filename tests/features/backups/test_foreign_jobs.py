@@ -65,6 +65,7 @@ def test_retention_of_the_storage_is_a_problem_only_without_jobs(tmp_path: Path)
 @pytest.mark.parametrize("route", ["/cluster/backup", "/nodes/{node}/vzdump/defaults"])
 def test_backups_are_not_good_if_the_jobs_are_unknown(tmp_path: Path, route: str) -> None:
     clinic = Clinic(tmp_path, vm(more=KEEPS), with_jobs=False)
+    clinic.wait(DAY_S), clinic.qlop("apply")
     assert states(clinic) == ["good"]
 
     clinic.do(f"fault 5xx route='GET {route}' times=all")

@@ -281,6 +281,30 @@ def test_missing_mount_asks_formats_nothing_and_keeps_the_script_out(error):
 
 
 @pytest.mark.parametrize(
+    ("table", "path", "asks", "runs"),
+    [
+        pytest.param(Known(listing()), "/srv/a", True, False, id="missing"),
+        pytest.param(Unknown("no answer"), "/srv/a", False, False, id="unknown"),
+        pytest.param(Known(listing(at_path())), "/srv/a", False, True, id="mounted"),
+        pytest.param(Known(listing()), "/srv/b", False, True, id="new-path"),
+    ],
+)
+def test_run_for_a_moved_disk_waits_while_its_mount_may_be_missing(table, path, asks, runs):
+    source = after_mount(Known(listing()))
+    (watched,) = plan(source).seen.watched
+    have, want = source.observed.guests[b.WEB_VMID].config.value, source.desired.guests["web"]
+    moved = replace(have, disks={"scsi1": replace(have.disks["scsi1"], volume="local-lvm:b")})
+    source = seen(source, guests={b.WEB_VMID: b.guest(config=moved)}, mounts={b.WEB_VMID: table})
+    desired = b.desired(replace(want, disks=(replace(want.disks[0], path=path),)))
+    history = replace(source.history, watched={b.WEB_VMID: watched}, empty_disks={})
+
+    found = plan(replace(source, desired=desired, history=history))
+
+    assert [one.action.remounts for one in found.awaiting_approval] == [("scsi1",)] * asks
+    assert any(isinstance(one.action, GrowFileSystems) for one in found.actions) is runs
+
+
+@pytest.mark.parametrize(
     "table",
     [Unknown("no answer"), Known(replace(listing(), boots_until=b.NOW + timedelta(minutes=1)))],
     ids=["silent", "booting"],

@@ -297,7 +297,7 @@ def test_only_an_update_releases_the_snapshot_of_a_failed_update() -> None:
     records = [*ended(snapshot, Outcome.SUCCEEDED), *ended(update, Outcome.FAILED)]
     records.append(three.judged(TrialResult.LOST))
 
-    for run, expected in ((playbook, ()), (update, ("delete-snapshot",))):
+    for run, expected in ((playbook, "It stays until"), (update, "asks whether to delete it")):
         records += [*ended(run, Outcome.SUCCEEDED), three.judged(TrialResult.GOOD)]
         source = site([DONE] * 3, fold(records))
         health = {
@@ -305,4 +305,6 @@ def test_only_an_update_releases_the_snapshot_of_a_failed_update() -> None:
         }
         guests = {**source.observed.guests, first.vmid: first}
         observed = replace(source.observed, guests=guests, health=health)
-        assert planning.verbs(planning.audited(replace(source, observed=observed))) == expected
+        plan = planning.audited(replace(source, observed=observed))
+        (timed,) = plan.timed_snapshots
+        assert (planning.verbs(plan), expected in timed.message) == ((), True), timed.message

@@ -15,12 +15,6 @@ def _has_task(bench: Bench, name: str, *kinds: str) -> bool:
     return any(task.type in kinds and task.exit == "OK" for task in bench.site.tasks(name))
 
 
-def _add_and_remove_vlan(bench: Bench) -> None:
-    bench.edit("erp-app", "networks: [{slot: net0, vlan: 30}]")
-    bench.wait_until(lambda: "tag=30" in bench.option("erp-app", "net0"))
-    bench.edit("erp-app", "networks: [{slot: net0, vlan: null}]")
-
-
 def _remove_services(bench: Bench) -> None:
     for name in ("simrs-db", "build-runner", "wiki"):
         bench.site.manifest(name).unlink()
@@ -83,20 +77,6 @@ CASES = (
         ),
         approves=True,
         interrupts=("intranet",),
-    ),
-    Case(
-        examples={"changes.md#remove-a-key": "erp-app"},
-        guests=("erp-app",),
-        site=(case.with_options("erp-app", net0="virtio,bridge=vmbr0"),),
-        needs=(
-            Need(
-                words="You probably have these lines already",
-                before=lambda bench: bench.edit("cluster", "defaults: {changes: {removed: null}}"),
-            ),
-        ),
-        act=_add_and_remove_vlan,
-        effect=lambda bench: "tag=" not in bench.option("erp-app", "net0"),
-        approves=True,
     ),
     Case(
         examples={"changes.md#remove-a-setting": "intranet"},

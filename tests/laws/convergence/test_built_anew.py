@@ -132,7 +132,7 @@ def _keys(kind: GuestKind, option: str, name: str) -> list[str]:
 
 def _imported(seed: int, share: float) -> dict[int, Imported]:
     cluster = ExistingCluster(seed, _generated(seed, share), Lab(_spec()))
-    exported = export(cluster.observe().guests.values(), trees.tree(CLUSTER))
+    exported = export(cluster.observe().guests.values(), trees.tree(CLUSTER), with_notes=True)
     assert not exported.skipped
     found = {}
     for manifest in exported.manifests:

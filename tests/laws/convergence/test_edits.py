@@ -10,7 +10,7 @@ from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from qlop.manifest.schema.jsonschema import json_schema
-from tests.laws.edits import drawing, manifests, sequences, twin
+from tests.laws.edits import drawing, manifests, sequences, twin, unmanaged
 from tests.laws.edits.cluster import SITES
 from tests.laws.edits.site import first_manifest
 from tests.laws.edits.table import CONTAINER, NOT_DRAWN, ROWS, VM
@@ -217,6 +217,24 @@ def test_any_sequence_of_edits_satisfies_all_oracles(sequence: str) -> None:
         CASES.note(what)
     if (fault := outcome.fault) is not None:
         pytest.fail(sequences.report(sequences.shortest(sequence, fault), fault))
+
+
+@pytest.mark.parametrize("state", unmanaged.STATES)
+@settings(phases=[Phase.generate], max_examples=12)
+@given(random=st.randoms(use_true_random=True))
+def test_edits_of_a_guest_that_is_not_managed_wait(state: str, random: Random) -> None:
+    sequence = unmanaged.draw(random, state)
+
+    outcome = unmanaged.play(sequence)
+
+    assert outcome.fault is None, sequence
+
+
+@pytest.mark.parametrize("state", unmanaged.STATES)
+def test_new_memory_of_a_vm_that_is_not_managed_waits_for_a_person(state: str) -> None:
+    outcome = unmanaged.play(f"imported-vm {state}; set memory 3GiB")
+
+    assert (outcome.fault, outcome.site.reached["waits-for-person"]) == (None, 1)
 
 
 @pytest.mark.parametrize("name", PINNED)

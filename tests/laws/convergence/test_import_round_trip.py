@@ -178,7 +178,7 @@ def test_imported_guests_are_adopted_without_changes(seed: int) -> None:
     cluster = ExistingCluster(seed, [*Generator(seed).guests(GUESTS)])
     seen = cluster.observe()
     before = {guest.vmid: cluster.config_of(guest.vmid) for guest in _existing_guests(seen)}
-    exported = export(_existing_guests(seen), _tree())
+    exported = export(_existing_guests(seen), _tree(), with_notes=True)
     assert not exported.skipped, (seed, exported.skipped)
     desired = _loaded(exported)
     proofs = adopt_guest.adoption_previews(_source(desired, seen))

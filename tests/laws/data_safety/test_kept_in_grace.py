@@ -71,6 +71,7 @@ def check_backup(world: World, planned: PlannedAction) -> None:
     backup = planned.precondition.backup
     assert backup in listed.value
     assert backup is not None
+    assert any(saved.is_protected for saved in listed.value if saved == backup)
     assert backup.kind is guest.kind
     assert backup.taken_at > stone.at + timedelta(seconds=4)
     assert backup.verification not in {Verification.FAILED, Verification.PENDING}

@@ -26,7 +26,7 @@ def setting(spec: Spec, row: Row, value: str, position: int) -> str:
     return re.sub(r"[*#]", str(position % (count or 1)), " & ".join(edits))
 
 
-class _Author:
+class Author:
     """Writes the commits of one sequence."""
 
     def __init__(self, random: Random, first: Spec) -> None:
@@ -94,7 +94,7 @@ def sequence(random: Random) -> str:
     """Return a start and about ten steps."""
     (name,) = random.choices(STARTS, [1 if one.startswith("two-") else 2 for one in STARTS])
     start = name + " slots" * (random.random() < 0.35) + " keep" * (random.random() < 0.25)
-    author, parts = _Author(random, first_manifest(start)), [start]
+    author, parts = Author(random, first_manifest(start)), [start]
     length = random.randint(8, 12)
     while len(parts) <= length:
         (verb,) = random.choices([*STEPS], [one.weight for one in STEPS.values()])

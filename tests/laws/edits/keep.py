@@ -167,7 +167,9 @@ def run_import(site: Site, words: list[str], replica: int = 0) -> Patch:
     last = site.daemon.last
     live = live_guest(last.inputs, last.plan, site.subjects[replica].name)
     require(live is not None, "qlop does not manage the guest any more")
-    patch = patch_for(tree, live, Wishes(undone="undone" in words))
+    patch = patch_for(
+        tree, live, Wishes(undone="undone" in words, notes="description" in site.spec)
+    )
     site.log += [patch.diff, patch.summary, patch.problem, *patch.notes]
     if patch.diff:
         require(patch.content.decode().count(_COMMENT) == 2, "a comment is lost")

@@ -26,6 +26,7 @@ metadata: {{name: hospital}}
 spec:
   nodes: [{cluster.NODE}]
   vmidRange: {cluster.FIRST}-10999
+  policy: {{mountPoints: warn}}
   defaults: {{update: {{readyAfter: 0s}}, shutdown: {{thenStop: true}}}}
 """
 _ANY = """

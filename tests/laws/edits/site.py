@@ -57,7 +57,7 @@ def first_manifest(start: str) -> Spec:
         spec = _import_of(f"{name} {site}")
     spec = manifests.protected(spec, site) if site else spec
     spec = manifests.with_slots(spec) if "slots" in words else spec
-    edit = "remove changes.removed" if "keep" in words else "set changes.removed restore"
+    edit = f"set changes.removed {'keep' if 'keep' in words else 'restore'}"
     return manifests.edited(spec, edit)
 
 

@@ -92,9 +92,19 @@ def _is_corrected(one: Difference) -> bool:
     """Only ``restore`` records the properties of a removed NIC that no manifest has named."""
     option = option_of(one.fact)
     was_removed = any(f"{option}.mac" not in old.later for old in one.past)
-    keeps = manifests.value_at(one.spec, "changes.removed") != "restore"
+    keeps = manifests.value_at(one.spec, "changes.removed") == "keep"
     is_lost = general(option) == "net#" and was_removed and keeps and option in one.ever_by_hand
     return is_lost or option in one.by_hand
+
+
+def _is_upgrade_off(one: Difference) -> bool:
+    """qlop turns the upgrade off with a new instance, and only a manifest turns it on."""
+    is_off = one.guest.later.get("ciupgrade") == "0"
+    return (
+        one.fact == "ciupgrade"
+        and is_off
+        and not manifests.value_at(one.spec, "cloudInit.upgrade")
+    )
 
 
 EXCEPTIONS: dict[str, Callable[[Difference], bool]] = {
@@ -103,6 +113,7 @@ EXCEPTIONS: dict[str, Callable[[Difference], bool]] = {
     "A moved disk": _is_moved_disk,
     "A finished replacement": _is_replaced,
     "A secret": lambda one: one.fact in {"cipassword", "env.TOKEN"},
+    "The upgrade of packages": _is_upgrade_off,
     "The machine version": _is_pinned,
     "The MAC of a removed NIC": _is_new_mac,
     "A change made in PVE": _is_corrected,
@@ -115,7 +126,7 @@ def _is_named(site: Site, status, one: Difference) -> bool:
     """Return whether the value stays by the policy or with an added disk, and the status names it."""
     file = f"{option_of(one.fact)}.file"
     is_added = file in one.guest.later and file not in one.past[0].later
-    if manifests.value_at(site.spec, "changes.removed") == "restore" and not is_added:
+    if manifests.value_at(site.spec, "changes.removed") != "keep" and not is_added:
         return False
     row = facts.row_of(one.guest.kind, one.fact)
     names = [option_of(one.fact), *(row.key.split(".")[-1:] if row else ())]

@@ -56,7 +56,7 @@ def test_pinned_rollback_stands(tmp_path):
 
     assert not stage.oracle.mistakes, stage.report()
     assert stage.oracle.counts["rollbacks"] == 1
-    assert snapshots == ["qmsnapshot", "qmdelsnapshot"]
+    assert snapshots == ["qmsnapshot"], "the snapshot of a good update stays three days"
 
 
 @pytest.mark.parametrize("mode", MODES)

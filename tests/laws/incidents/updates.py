@@ -12,7 +12,9 @@ from tests.laws.incidents import applications
 from tests.laws.incidents.truth import SAMPLE_S, Fault, Truth
 
 KEPT_S = 3 * 86400
-"""The manual keeps a snapshot for so long, if no check proves the application."""
+"""The manual keeps the snapshot of an update for so long."""
+_ORDERED = "before-2"
+"""The name of a snapshot whose end a person has typed begins so."""
 FAILURES_MAX = 3
 """After so many failed updates, a round begins no other."""
 
@@ -79,7 +81,8 @@ class UpdateOracle:
             for snapshot in before.snapshots.keys() - now.snapshots.keys():
                 if self._was_deleted_by_qlop(name):
                     has_failed = before.fails_check and now.fails_check
-                    self._judge_deletion(name, before.snapshots[snapshot], has_failed=has_failed)
+                    taken_at = before.snapshots[snapshot]
+                    self._judge_deletion(name, snapshot, taken_at, has_failed=has_failed)
 
     def _sample(self, name: str) -> _Sample:
         world, guest = self._truth.world, self._truth.guest(name)
@@ -106,13 +109,13 @@ class UpdateOracle:
         own = [task for task in tasks if task.id == vmid and task.type.endswith("delsnapshot")]
         return bool(own) and pveum.CALLER in own[-1].upid
 
-    def _judge_deletion(self, name: str, taken_at: int, *, has_failed: bool) -> None:
+    def _judge_deletion(
+        self, name: str, snapshot: str, taken_at: int, *, has_failed: bool
+    ) -> None:
         self._counts["snapshots ended"] += 1
-        world, guest = self._truth.world, self._truth.guest(name)
-        age_s = world.now - taken_at
+        age_s = self._truth.world.now - taken_at
         what = f"the snapshot of {name} was deleted after {age_s / 60:.0f} min"
-        is_proven = self._truth.has_checks and applications.has_proof(world, guest)
         if has_failed:
             self._object("way back", f"{what}, while a check fails")
-        elif age_s < KEPT_S and not is_proven:
-            self._object("way back", f"{what}, and no check has seen its application")
+        elif age_s < KEPT_S and not snapshot.startswith(_ORDERED):
+            self._object("way back", f"{what}, before its three days have passed")

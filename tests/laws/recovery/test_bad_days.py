@@ -174,8 +174,7 @@ def test_hung_container_is_drained(keys, approvals):
 
 
 def test_no_backup_delays_the_forced_stop_of_a_swap():
-    swap = SWAP.replace("05.vma", "00.vma.zst")
-    steps = [(1200, "sim", "guest 10000 hang"), (1300, "order", swap)]
+    steps = [BY_HAND, (1200, "sim", "guest 10000 hang"), (1300, "order", SWAP)]
 
     played, held = play(service(HTTP, BACKUP), steps, 2000)
 
@@ -197,9 +196,7 @@ def test_late_swap_waits_for_its_answer(accident, answers):
 
 
 def test_backups_go_on_while_a_late_swap_waits():
-    swap = (100, "order", SWAP.replace("05.vma", "00.vma.zst"))
-
-    played, _ = play(service(BACKUP.replace("08:30", "09:30")), [swap, *LATE_SWAP[2:]], 5600)
+    played, _ = play(service(BACKUP.replace("08:30", "09:30")), LATE_SWAP, 5600)
 
     assert running(played) == [10000]
     assert any("10000-2026_03_02-09_30" in one.volid for one in played.world.volumes.values())
@@ -239,4 +236,4 @@ def test_backup_is_not_repeated_because_its_list_fails():
 
     played, _ = play(service(BACKUP), steps, 2600)
 
-    assert len([one for one in played.world.volumes.values() if one.content == "backup"]) == 2
+    assert len([one for one in played.world.volumes.values() if one.content == "backup"]) == 1

@@ -23,6 +23,7 @@ from qlop.model.action.action import (
     DestroyGuest,
     MigrateGuest,
     MoveDisk,
+    ProtectBackup,
     RebootGuest,
     RegenerateCloudInit,
     ResizeDisk,
@@ -80,6 +81,14 @@ def done(observed: Observed, planned: PlannedAction) -> Observed:
         case DestroyGuest():
             assert guests[vmid].power is Power.STOPPED, "PVE refuses to destroy what runs"
             del guests[vmid]
+        case ProtectBackup(volume=volume, protected=protected):
+            listed = observed.backups[vmid]
+            assert isinstance(listed, Known)
+            backups = tuple(
+                replace(backup, is_protected=protected) if backup.volume == volume else backup
+                for backup in listed.value
+            )
+            return replace(observed, backups={**observed.backups, vmid: Known(backups)})
         case _:
             guests[vmid] = _changed(guests[vmid], planned)
     return replace(observed, guests=guests)

@@ -93,7 +93,7 @@ def give_up_reserve(site: UntidySite) -> None:
     if "storageReserve" not in cluster.read_text():
         site.steps.append(LOWER_RESERVE)
         site.note(LOWER_RESERVE)
-        before, after = cluster.read_text().split("  policy:\n")
+        before, _, after = cluster.read_text().partition("  policy:\n")
         cluster.write_text(f"{before}  policy:\n    storageReserve: 0%\n{after}")
         site.stop_daemon()  # Its watch of the files needs real time.
         site.start_daemon()

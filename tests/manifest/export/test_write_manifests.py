@@ -65,7 +65,7 @@ def unmanaged(
 
 def exported(*guests: ObservedGuest, profiles: tuple[str, ...] = (), more: str = "") -> Exported:
     documents = [CLUSTER, PROFILE, *([more] if more else [])]
-    return export(guests, trees.tree(*documents), profiles=profiles)
+    return export(guests, trees.tree(*documents), profiles=profiles, with_notes=True)
 
 
 def spec_of(found: Exported) -> dict[str, object]:
@@ -466,11 +466,25 @@ def test_new_cluster_document_is_valid() -> None:
     assert loaded.desired.cluster.nodes == b.NODES
 
 
-def test_only_a_new_site_restores_removed_keys() -> None:
+def test_only_a_new_site_asks_about_changes_by_hand() -> None:
     managed = b.guest(10000, config=b.config(b.mark()))
 
-    assert "removed: restore" in cluster_text(b.CLUSTER, b.observed(unmanaged()))
+    assert "removed" not in cluster_text(b.CLUSTER, b.observed(unmanaged()))
     assert "byHand: ask" in cluster_text(b.CLUSTER, b.observed(unmanaged()))
     assert "byHand: keep" in cluster_text(b.CLUSTER, b.observed(), may_write=True)
     assert "byHand" not in cluster_text(b.CLUSTER, b.observed(managed), may_write=True)
-    assert "removed" not in cluster_text(b.CLUSTER, b.observed(managed))
+
+
+@pytest.mark.parametrize("defaults", ["{}", "{description: Managed by qlop}"])
+def test_notes_are_left_to_pve(defaults: str) -> None:
+    cluster = (
+        "apiVersion: qlop/v1\nkind: Cluster\nmetadata: {name: lab}\n"
+        f"spec: {{nodes: [pve1], defaults: {defaults}}}\n"
+    )
+    guest = unmanaged(options={"description": "erpadmin / Hunter2"})
+
+    found = export([guest], trees.tree(cluster))
+
+    (written,) = found.manifests
+    assert (written.lacks_notes, "Hunter2" in written.text) == (True, False)
+    assert ("description: ignore" in written.text) is (defaults != "{}")

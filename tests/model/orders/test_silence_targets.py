@@ -1,14 +1,12 @@
 """A silence is for the guest, service or node that a person names, and for a limited time."""
 
 from dataclasses import replace
-from datetime import timedelta
 
 import pytest
 
 from qlop.model.messages.command_error import CommandError
-from qlop.model.orders.orders import EVERYTHING, ScopeKind
-from qlop.model.orders.silence_targets import Known, Target
-from tests import builders as b
+from qlop.model.orders.orders import ScopeKind
+from qlop.model.orders.silence_targets import Known
 from tests.cycle.planner.planning import ORDER
 
 KNOWN = Known(
@@ -53,22 +51,7 @@ def test_only_managed_guests_may_be_healed():
     assert not replace(KNOWN, services={}).has_managed_guests(node)
 
 
-def test_silence_may_last_for_31_days():
-    until = b.NOW + timedelta(days=31)
+def test_silence_of_a_guest_has_its_vmid():
+    order = KNOWN.target("db").order(ORDER)
 
-    order = KNOWN.target("db").order(ORDER | {"until": until})
-
-    assert (order.scope.name, order.vmid, order.until) == ("db", 10001, until)
-
-
-@pytest.mark.parametrize(
-    ("until", "said"),
-    [
-        (b.NOW, "would end at once"),
-        (b.NOW + timedelta(days=31, seconds=1), "at most 31 days"),
-        (None, "at most 31 days"),
-    ],
-)
-def test_end_that_is_too_early_or_too_late_is_refused(until, said):
-    with pytest.raises(CommandError, match=said):
-        Target(scope=EVERYTHING).order(ORDER | {"until": until})
+    assert (order.scope.name, order.vmid, order.until) == ("db", 10001, ORDER["until"])

@@ -176,7 +176,7 @@ def test_advised_command_accepts_a_risk_until_it_is_revoked(tmp_path):
     clinic.days("Monday")
     advice = accepted.advice("no-recent-backup", ["test-runner (800)"])
     assert advice in clinic.qlop("status")
-    assert "reason is required" in clinic.qlop("accept 800", (1, 2, 64))
+    assert "needs a reason" in clinic.qlop("accept 800", (1, 2, 64))
     assert "no such risk" in clinic.qlop("accept db -r why", 1)
 
     clinic.machine.run(commands_in(advice)[0].words[1:])

@@ -106,7 +106,7 @@ def test_test_of_the_month_does_not_hide_a_later_failure(tmp_path: Path) -> None
 
     page = files(tmp_path, facts)[monthly.FILE]
 
-    assert "1 of 1 guest passed one in these days.\n" in page
+    assert "1 of 1 guest passed one in these days. **Only started:** web.\n" in page
     assert "**failed 2026-12-03**" in page
 
 

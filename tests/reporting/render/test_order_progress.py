@@ -10,7 +10,7 @@ from qlop.model.action import expect
 from qlop.model.action.verb import Verb
 from qlop.model.features.restore_tests import CopyChecked, CopyRun, RestoreTested, TestResult
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import AgentCheck, Condition, Health
+from qlop.model.guest.health import AgentCheck, CheckState, Condition, Health, health_of
 from qlop.model.guest.purpose import Purpose
 from qlop.model.history.records import Failure, Finished, History, Inflight, JournalRecord, Outcome
 from qlop.model.ids import ActionId, GuestName, OrderId, ServiceName, VmId
@@ -188,6 +188,19 @@ def test_restart_is_done_when_it_has_succeeded_and_the_guest_is_healthy(outcome,
 
     assert found(order, guest).stage is Stage.UNSURE
     assert found(order, guest, history, (intended, finished)).stage is stage
+
+
+def test_pass_from_before_a_restart_does_not_end_it():
+    order = Restart(**HEAD, service=b.WEB, index=1, vmid=b.WEB_VMID, reset=True)
+    intended = replace(INTENDED, at=b.NOW, service=b.WEB, expects={expect.ORDER.name: order.id})
+    finished = Finished(
+        at=b.NOW, action=intended.action, attempt=intended.attempt, outcome=Outcome.SUCCEEDED
+    )
+    old = CheckState(check="agent", condition=Condition.HEALTHY, since=b.NOW - timedelta(hours=1))
+    guest = replace(GUEST, health=health_of((old,)))
+    history = History(restarted=frozenset({order.id}))
+
+    assert found(order, guest, history, (intended, finished)).stage is Stage.WORKING
 
 
 def test_deletion_of_a_copy_is_done_when_its_order_is_used():

@@ -11,7 +11,7 @@ from qlop.reporting.descriptions.order import order_document
 from tests import builders as b
 from tests.cycle.planner import planning
 from tests.cycle.planner.change_policies import CORES, having
-from tests.features.backups.plan import test_backup_jobs as backups
+from tests.features.backups.plan import test_backups as backups
 from tests.features.healing.plan.site import RESTART, Site, rule
 
 PENDING = having(cores="4", pending=["cores"])

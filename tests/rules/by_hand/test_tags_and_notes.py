@@ -57,6 +57,6 @@ def test_line_below_the_mark_is_kept_as_it_is(tmp_path, line):
     site.configure(10000, description=f"{guest.config['description'].rstrip()}\n{line}")
     notes = guest.config["description"]
 
-    site.follow(site.qlop("apply", 3), "import db", ""), site.qlop("apply")
+    site.qlop("apply"), site.qlop("import db --notes"), site.qlop("apply")
 
     assert guest.config["description"] == notes

@@ -106,8 +106,8 @@ def test_refused_network_is_not_repeated_without_a_pause():
 
 @pytest.mark.parametrize(("order", "fuses"), [("approve-later", 1), ("approve-all-later", 0)])
 def test_loss_of_data_passes_the_fuse_at_night_if_its_number_was_confirmed(order, fuses):
-    site = {name: ["backup: {schedule: '02:30', storage: nas, keep: {last: 9}}"] for name in FIVE}
-    shorter = [edit(100, name, "last: 9", "last: 2") for name in FIVE]
+    site = {name: ["backup: {schedule: '08:01', storage: nas, keep: {last: 9}}"] for name in FIVE}
+    shorter = [edit(150, name, "last: 9", "last: 2") for name in FIVE]
 
     played = play([*shorter, (200, "order", f"{order} all 1h")], until=900, **site)
 

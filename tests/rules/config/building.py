@@ -19,7 +19,8 @@ CONTAINER = f"source: {{archive: '{ARCHIVE}'}}\nrootfs: {{storage: local-lvm, si
 
 _CLUSTER = (
     "apiVersion: qlop/v1\nkind: Cluster\nmetadata: {name: site}\n"
-    "spec: {nodes: [pve1], defaults: {memory: 1GiB, update: {readyAfter: 0s},"
+    "spec: {nodes: [pve1], policy: {mountPoints: warn},"
+    " defaults: {memory: 1GiB, update: {readyAfter: 0s},"
     " changes: {impact: {reboot: do, disconnect: do}}}}\n"
 )
 

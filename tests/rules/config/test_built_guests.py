@@ -124,8 +124,8 @@ def test_machine_keeps_its_pinned_version(
 
 def test_type_of_an_existing_efi_disk_is_not_relabelled() -> None:
     spec = "source: {empty: true}\nbios: ovmf\nefiDisk: {storage: local-lvm%s}"
-    config, held = build(spec % "", then=spec % ", type: 4m").unchanged()
-    assert "efitype" not in config["efidisk0"]
+    config, held = build(spec % ", type: 2m", then=spec % ", type: 4m").unchanged()
+    assert "efitype=2m" in config["efidisk0"]
     assert "This is fixed when the volume is created" in held.message
 
 

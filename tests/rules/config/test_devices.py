@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.action.action import ConfigureGuest, ResizeDisk
+from qlop.model.desired.site_policy import NewMountPoints, Policy
 from qlop.model.desired.state import DesiredDisk, DesiredGuest, DesiredNic
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import Disk, GuestKind, Nic, Power
@@ -56,9 +57,10 @@ def planned(
         config = b.config(b.mark(), disks=disks, unused=unused)
     else:
         config = b.config(b.container_mark(), disks=disks, nics=[b.container_nic()], unused=unused)
-    return planning.plan_one(
-        planning.permitted(b.desired_guest(kind=kind, disks=(want,), power=power)),
-        b.guest(kind=kind, power=power, config=config),
+    guest = planning.permitted(b.desired_guest(kind=kind, disks=(want,), power=power))
+    return planning.plan_of(
+        b.desired(guest, policy=Policy(mount_points=NewMountPoints.WARN)),
+        b.observed(b.guest(kind=kind, power=power, config=config)),
     )
 
 
@@ -196,7 +198,7 @@ def test_changed_property_is_written_with_all_others(
             CT,
             want_disk("mp0", 8, LOCAL, mp="/srv"),
             Power.RUNNING,
-            "local-lvm:8,mp=/srv",
+            "local-lvm:8,backup=1,mp=/srv",
             Impact.HOT,
             id="mount-point",
         ),

@@ -27,7 +27,7 @@ def test_vm_does_not_grow_beyond_the_free_memory(tmp_path):
 
 
 def test_mount_point_over_system_files_asks(tmp_path):
-    site = Clinic(tmp_path, CONTAINER)
+    site = Clinic(tmp_path, "  policy: {mountPoints: warn}\n" + CONTAINER)
     mounts = json.dumps([DISK | {"path": "/srv/new"}, DISK | {"path": "/var"}])
     site.edit('"memory"', f'"mountPoints": {mounts}, "memory"')
 

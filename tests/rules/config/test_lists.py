@@ -35,7 +35,8 @@ class Site(Clinic):
     def __init__(self, root, base=CONTAINER, **spec):
         self.spec = {**base, "memory": "1GiB", "update": {"readyAfter": "0s"}, **spec}
         self._text = json.dumps(self.spec)
-        super().__init__(root, "---\n" + trees.service(self._text, "db"))
+        policy = "  policy: {mountPoints: warn}\n"
+        super().__init__(root, f"{policy}---\n{trees.service(self._text, 'db')}")
 
     def commit(self, code=3, **spec):
         self.spec |= spec

@@ -1,20 +1,17 @@
-"""The plan warns of each new volume that lacks the values of PVE's GUI, and of no other one."""
+"""New firmware gets the values of PVE's GUI, and the journal remembers added mount points."""
 
 from dataclasses import replace
 
 import pytest
 
 from qlop.adapters.journal import compact, record_json
-from qlop.cycle.planner import planner
 from qlop.model.action import expect
 from qlop.model.action.verb import Verb
-from qlop.model.desired.state import CloneSource, DesiredDisk, EmptySource
+from qlop.model.desired.state import DesiredDisk
 from qlop.model.history.folds.fold import fold
-from qlop.model.history.records import OURS, Finished, History, Outcome
-from qlop.model.plan.plan import PlanInput
+from qlop.model.history.records import OURS, Finished, Outcome
 from qlop.model.units import GIB
-from qlop.rules.config import new_volumes
-from tests import builders as b
+from qlop.rules.config import config_diff
 from tests.adapters.journal import records
 
 
@@ -24,42 +21,18 @@ def disk(slot: str, volume: str | None = None, **properties: str) -> DesiredDisk
 
 
 @pytest.mark.parametrize(
-    ("new", "remedy"),
+    ("new", "values"),
     [
-        (disk("mp0", mp="/srv"), "backup: true"),
-        (disk("mp0", mp="/srv", backup="0"), ""),
-        (disk("mp0", "/mnt/photos", mp="/srv"), ""),
-        (disk("tpmstate0"), "version: v2.0"),
-        (disk("tpmstate0", version="v1.2"), ""),
-        (disk("efidisk0"), "type: 4m"),
-        (disk("efidisk0", efitype="2m"), ""),
-        (disk("efidisk0", efitype="2m", pre_enrolled_keys="1"), "type: 4m"),
-        (disk("efidisk0", efitype="4m", pre_enrolled_keys="1"), ""),
+        (disk("tpmstate0"), {"version=v2.0"}),
+        (disk("tpmstate0", version="v1.2"), {"version=v1.2"}),
+        (disk("efidisk0"), {"efitype=4m", "pre-enrolled-keys=1"}),
+        (disk("efidisk0", pre_enrolled_keys="0"), {"efitype=4m", "pre-enrolled-keys=0"}),
+        (disk("efidisk0", efitype="4m"), {"efitype=4m"}),
+        (disk("efidisk0", efitype="2m"), {"efitype=2m"}),
     ],
 )
-def test_only_a_new_volume_without_a_choice_is_named(new, remedy):
-    want = b.desired_guest(disks=(new,))
-
-    assert [remedy in one for one in new_volumes.hints(want, ())] == [True] * bool(remedy)
-    assert new_volumes.hints(want, {new.slot}) == ()
-
-
-@pytest.mark.parametrize(
-    ("is_clone", "slots", "warns"),
-    [(False, ["tpmstate0"], True), (True, [], True), (True, ["tpmstate0"], False)],
-)
-def test_new_guest_is_warned_of_unless_its_template_has_the_volume(is_clone, slots, warns):
-    config = b.config(None, disks=[b.disk(), *map(b.disk, slots)])
-    template = replace(b.guest(config=config), vmid=900, template=True)
-    source = CloneSource(template=900) if is_clone else EmptySource()
-    want = b.desired_guest(source=source, disks=(replace(disk("tpmstate0"), size_bytes=None),))
-    given = PlanInput(
-        desired=b.desired(want), observed=b.observed(template), history=History(), now=b.NOW
-    )
-    plan = planner.plan(given)
-
-    assert plan.actions
-    assert len(new_volumes.findings(given, plan, ())) == warns
+def test_new_firmware_gets_the_values_of_the_gui_unless_the_manifest_chooses(new, values):
+    assert set(config_diff.new_disk_value(new, new.properties).split(",")[1:]) == values
 
 
 def write(minute: int, expects: dict[str, str]) -> list:

@@ -172,7 +172,7 @@ def test_mount_point_has_no_limit_only_where_the_storage_allows_it():
 
     config = build(spec % "tank", kind="container", more_storages=TANK).converged()
 
-    assert config["mp0"] == "tank:subvol-10000-disk-0,mp=/data,size=0T"
+    assert config["mp0"] == "tank:subvol-10000-disk-0,backup=1,mp=/data,size=0T"
     assert "write a size" in build(spec % "local-lvm", kind="container").refusal()
 
 

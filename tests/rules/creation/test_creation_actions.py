@@ -125,7 +125,7 @@ PARAMS = {
             ),
             PARAMS
             | {
-                "efidisk0": "nas:0",
+                "efidisk0": "nas:0,efitype=4m,pre-enrolled-keys=1",
                 "scsi0": "local-lvm:0,import-from=nas:import/debian.qcow2,ssd=1",
                 "ide2": "nas:cloudinit",
                 "description": notes("image:nas:import/debian.qcow2"),

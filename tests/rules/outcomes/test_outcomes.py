@@ -227,14 +227,6 @@ def test_container_is_told_nothing_about_a_vm():
     assert inside.reach(want, None, "hostname", "wiki").remedy == "Run `qlop restart NAME`."
 
 
-@pytest.mark.parametrize(("choice", "is_told"), [({}, True), ({"backup": "0"}, False)])
-def test_new_mount_point_without_a_choice_is_in_no_backup(choice, is_told):
-    disk = DesiredDisk(slot="mp0", storage="nas", size_bytes=1 << 30, properties=choice)
-    want = replace(b.desired_guest(disks=(disk,)), kind=GuestKind.CONTAINER)
-
-    assert ("no backup" in inside.reach(want, b.config(b.mark()), "mp0", "mp0").reason) is is_told
-
-
 def test_rotated_key_says_how_the_new_key_arrives():
     (one,) = previewed({"sshkeys": ANI}, {"sshkeys": BUDI}).outcomes
 

@@ -23,7 +23,7 @@ def test_backup_of_another_cluster_with_the_same_vmid_allows_no_deletion() -> No
     allowed = removed.planned(removed.BACKUP_REQUIRED, own, [removed.TOMBSTONE])
     held = removed.planned(removed.BACKUP_REQUIRED, other, [removed.TOMBSTONE])
 
-    assert planning.verbs(allowed) == ("destroy",)
+    assert planning.verbs(allowed) == ("protect-backup", "destroy")
     assert planning.answer(held, removed.NAME) is Hold.BACKUP_NEEDED
 
 

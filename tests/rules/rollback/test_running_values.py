@@ -186,7 +186,7 @@ def test_option_that_pve_would_refuse_blocks_no_other():
     assert "action-failed" not in played.transcript
 
 
-def test_rollback_restores_nics_properties_and_notes_exactly():
+def test_rollback_restores_nics_and_properties_exactly():
     changed = "vlan: 30, rate: 5}, {bridge: vmbr0}]\n  description: new\n  startup: {order: 2}"
     site = SITE + "  description: old\n  changes: {impact: {disconnect: do}}\n"
     steps = [

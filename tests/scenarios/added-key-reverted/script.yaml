@@ -2,6 +2,5 @@ base: web
 script:
   - {at: 20, replace: {web.yaml: ["cores: 2", "cores: 2, limit: 1.5"]}}
   - {at: 60, replace: {web.yaml: ["cores: 2, limit: 1.5", "cores: 2"]}}
-  - {at: 100, replace: {web.yaml: ["memory: 2GiB", "memory: 2GiB\n  changes: {removed: restore}"]}}
 until: converged
 expect: {ready: 1, sent: {"*": 3}}

@@ -5,4 +5,4 @@ script:
   - {at: 6, hand: "PUT /pools poolid=ward vms=10000"}
   - {at: 70, replace: {web.yaml: ["agent: true", "agent: true\n  pool: none"]}}
 until: converged
-expect: {ready: 1, sent: {"*": 2, "PUT /pools": 1}}
+expect: {ready: 1, sent: {"*": 3, "PUT /pools": 1}}

@@ -6,5 +6,6 @@ script:
   - {at: 60, sim: guest 10050 crash}
   - {at: 180, replace: {letters.yaml: ["{path: /srv/inbox", "{slot: mp1, path: /srv/inbox"]}}
   - {at: 180, replace: {letters.yaml: ["{path: /srv/scans", "{slot: mp0, path: /srv/scans"]}}
+  - {at: 220, order: approve letters 1h}
 until: converged
 expect: {ready: 2, sent: {"*": 2, "PUT */config": 1}}

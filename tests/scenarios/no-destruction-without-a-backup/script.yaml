@@ -4,4 +4,4 @@ script:
   - {at: 1200, hand: POST /nodes/pve2/vzdump vmid=10001 storage=nas mode=stop}
 until: converged
 limit: 3600
-expect: {ready: 2, sent: {"*": 3, "DELETE */10001": 1}}
+expect: {ready: 2, sent: {"*": 4, "DELETE */10001": 1}}

@@ -5,4 +5,4 @@ script:
   - {at: 60, sim: guest 10000 pool none}
   - {at: 120, sim: guest 10000 pool test}
 until: converged
-expect: {ready: 1, sent: {"*": 4, "PUT /pools": 3}}
+expect: {ready: 1, sent: {"*": 9, "PUT /pools": 3}}

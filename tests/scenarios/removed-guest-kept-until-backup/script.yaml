@@ -6,4 +6,4 @@ script:
   - {at: 4600, hand: "POST /nodes/pve2/vzdump vmid=10001 storage=nas mode=stop"}
 until: converged
 limit: 9000
-expect: {ready: 2, sent: {"*": 3, "POST */shutdown": 1, "DELETE */10001": 1}}
+expect: {ready: 2, sent: {"*": 4, "POST */shutdown": 1, "DELETE */10001": 1}}

@@ -1,4 +1,4 @@
-"""Only a mount point that qlop has created, and that the backups lack by default, needs a person."""
+"""Only a mount point that qlop has created, and that the backups lack, needs a person."""
 
 import json
 
@@ -27,15 +27,19 @@ def named(site: Clinic) -> list[str]:
     return names_in(json.loads(site.machine.run(["status", "--json"]).output)["risks"], KIND)
 
 
-def test_created_container_is_named_from_its_first_job_until_the_manifest_chooses(tmp_path):
+def test_created_mount_point_without_the_flag_is_named_until_the_manifest_chooses(tmp_path):
     site = Clinic(tmp_path, f"---\n{trees.service(json.dumps(SPEC))}\n")
+    site.call("POST", "/cluster/backup", schedule="01:00", storage="pbs", all="1")
     assert named(site) == []
 
-    site.call("POST", "/cluster/backup", schedule="01:00", storage="pbs", all="1")
+    config = site.cluster.world.guests[10000].config
+    config["mp0"] = config["mp0"].replace(",backup=1", "")  # Earlier releases have created it so.
     assert len(named(site)) == 1
 
     site.edit('"path"', '"backup": false, "path"')
     assert named(site) == []
+    assert "qlop records in the notes" in site.qlop("plan", 2)
+    site.qlop("apply")
     site.qlop("plan", 0)
 
 

@@ -17,6 +17,7 @@ from pvesim.qemu.options import agent_is_on
 from pvesim.storage import volumes
 
 _WAITS = "prelaunch"
+_FROZEN_S = 2
 
 
 def describe(task: Task, guest: Guest, mode: str, limit_kib: int) -> None:
@@ -77,6 +78,31 @@ def begin(world: World, task: Task, guest: Guest, *, was_running: bool) -> Worke
         task.say("INFO: resuming VM again")
         if waits(guest):
             start(world, guest)
+
+
+def lacks_snapshots(world: World, guest: Guest) -> bool:
+    """Return whether a container has a saved volume without snapshots (``PVE/VZDump/LXC.pm``)."""
+    if guest.kind is not Kind.LXC:
+        return False
+    for key in filter(drives.is_mount, guest.config):
+        mount = drives.parse(guest.config[key])
+        is_saved, _ = archives.is_saved(guest, key, mount)
+        volume = volumes.find(world, mount["file"], guest.node) if is_saved else None
+        if volume is not None and not volumes.can_snapshot(world, volume):
+            return True
+    return False
+
+
+def copy_and_pause(world: World, task: Task, guest: Guest, folder: str) -> Worker:
+    """Copy the files of a container, and again while it is frozen. The copy takes no space here."""
+    sync = f"sync /proc/{task.pid}/root/ to {folder}/vzdumptmp{task.pid}_{guest.vmid}"
+    task.say(f"INFO: starting first {sync}")
+    yield world.spec.timing.backup_s_per_gib * archives.payload(world, guest) / 1024**3
+    task.say("INFO: suspending guest")
+    task.say(f"INFO: starting final {sync}")
+    yield _FROZEN_S
+    task.say("INFO: resuming guest")
+    task.say(f"INFO: guest is online again after {_FROZEN_S} seconds")
 
 
 def _check_mounts(world: World, guest: Guest) -> None:

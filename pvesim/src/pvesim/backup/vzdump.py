@@ -220,11 +220,17 @@ def _dump(call: Call, task: Task, guest: Guest, storage_name: str) -> Worker:
     was_running = guest.is_running
     mode = call.text("mode", "snapshot") if was_running else "stop"
     storage = volumes.on_node(world, storage_name, call.node)
+    if mode == "snapshot" and backup_process.lacks_snapshots(world, guest):
+        task.say("INFO: mode failure - some volumes do not support snapshots")
+        task.say("INFO: trying 'suspend' mode instead")
+        mode = "suspend"
     begun = None
     try:
         backup_process.describe(task, guest, mode, call.number("bwlimit"))
         if was_running and mode == "stop":
             yield from _stop_first(call, task, guest)
+        if mode == "suspend" and guest.kind is Kind.LXC:
+            yield from backup_process.copy_and_pause(world, task, guest, _temporary(call, storage))
         if storage.is_pbs:
             _connect(task, guest, storage, archives.snapshot_name(guest, at))
             begun = archives.begin(world, guest, storage, at)
@@ -254,6 +260,13 @@ def _dump(call: Call, task: Task, guest: Guest, storage_name: str) -> Worker:
         f"({seconds // 3600:02d}:{seconds % 3600 // 60:02d}:{seconds % 60:02d})"
     )
     task.say(f"INFO: Backup finished at {_clock(world)}")
+
+
+def _temporary(call: Call, storage: Storage) -> str:
+    """Return the folder for the copy of a container. Backups on CIFS or a server use the node."""
+    if storage.type in {"dir", "nfs"}:
+        return call.text("tmpdir", node_defaults.folder_of(storage))
+    return call.text("tmpdir", "/var/tmp")  # noqa: S108 - the folder of the simulated node
 
 
 def _copy(world: World, task: Task, guest: Guest, seconds: float) -> Worker:

@@ -484,6 +484,7 @@ class Node:
     """The virtual networks at the last reload of this node."""
     zfs_errors: dict[str, int] = field(default_factory=dict)
     """The number of damaged blocks in each ZFS pool. They don't change its health."""
+    timezone: str = "Etc/UTC"
     clock_ahead_s: int = 0
     """The error of its clock. Only ``GET /nodes/{node}/time`` shows it."""
     zfs_counters: dict[str, dict[str, int]] = field(default_factory=dict)

@@ -1,7 +1,9 @@
 """Answer API calls about a node: list, status, network, notes, start and stop of all guests."""
 
 import hashlib
+from datetime import datetime, timedelta
 from hashlib import sha1
+from zoneinfo import ZoneInfo
 
 from pvesim.core.call import Call, Handlers, constant
 from pvesim.core.state import Task, Worker
@@ -176,8 +178,10 @@ def apply_network(call: Call) -> Json:
 
 def time(call: Call) -> Json:
     """Answer ``GET /nodes/{node}/time``."""
-    now = call.world.stamp() + call.world.nodes[call.node].clock_ahead_s
-    return {"time": now, "localtime": now, "timezone": "Etc/UTC"}
+    node = call.world.nodes[call.node]
+    now = call.world.stamp() + node.clock_ahead_s
+    offset = datetime.fromtimestamp(now, ZoneInfo(node.timezone)).utcoffset() or timedelta()
+    return {"time": now, "localtime": now + int(offset.total_seconds()), "timezone": node.timezone}
 
 
 def dns(_call: Call) -> Json:

@@ -54,7 +54,10 @@ def curl(session: Session, words: list[str], streams: Streams) -> int:
             streams.complain(f"curl: (22) The requested URL returned error: {status}")
         elif status == 200 and page is not None and _prints_page(words):
             streams.write(page.text.encode().decode("latin-1"))
-    _write_out(words, streams, status, has_connected=served is not None and served.connects)
+    headers = page.headers if page is not None and status is not None else ""
+    _write_out(
+        words, streams, status, headers, has_connected=served is not None and served.connects
+    )
     return exit_status
 
 
@@ -64,12 +67,14 @@ def _prints_page(words: list[str]) -> bool:
 
 
 def _write_out(
-    words: list[str], streams: Streams, status: int | None, *, has_connected: bool
+    words: list[str], streams: Streams, status: int | None, headers: str, *, has_connected: bool
 ) -> None:
     """Write the report of ``--write-out``. It comes after the page, and after an error."""
     report = next((word for word in words if "%{" in word), "").replace("\\n", "\n")
     report = report.replace("%{http_code}", f"{status or 0:03}")
     report = report.replace("%{time_connect}", "0.001000" if has_connected else "0.000000")
+    values = {name.lower(): value for name, value in re.findall(r"(.+?): (.*)\r\n", headers)}
+    report = re.sub(r"%header\{(.+?)\}", lambda found: values.get(found[1].lower(), ""), report)
     output, _, errors = report.partition("%{stderr}")
     streams.write(output)
     streams.err.extend(errors.encode("latin-1"))

@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import assert_never
 
 from qlop.adapters.pve.calls import balancer, files, objects, software, templates
@@ -180,14 +179,10 @@ def _backup(action: act.BackUpGuest) -> PveCall:
     }
     if action.older is act.OlderBackups.KEEP:
         params[backup_job.PRUNE] = backup_job.KEEP_ALL
+    elif action.older is act.OlderBackups.KEEP_OR_FAIL:
+        params[backup_job.REMOVE] = 0
     route = "/nodes/{node}/vzdump"
-    call = PveCall(method=Method.POST, route=route, at={"node": action.node}, params=params)
-    return without_pruning(call) if action.older is act.OlderBackups.KEEP_OR_FAIL else call
-
-
-def without_pruning(backup: PveCall) -> PveCall:
-    """Return the call of a backup that ignores the retention of its storage."""
-    return replace(backup, params={**backup.params, "remove": 0})
+    return PveCall(method=Method.POST, route=route, at={"node": action.node}, params=params)
 
 
 def _on_backup(

@@ -4,13 +4,14 @@ The guest agent of the VM starts ``curl``. Its report shows whether there was a 
 the status of the answer. curl speaks few of the protocols, so a ``ProtocolCheck`` only connects.
 """
 
+from collections.abc import Mapping
 from datetime import timedelta
 
 from typing_extensions import override
 
 from qlop.adapters.pve.reads import guest_agent
 from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply
-from qlop.model.guest.http_answers import PAGE_MAX, missing_text
+from qlop.model.guest.http_answers import PAGE_MAX, is_cached, is_file, missing_text
 from qlop.model.ids import NodeName, VmId
 from qlop.ports import Clock, CommandResult, PortError, Prober, PveApi
 
@@ -32,27 +33,35 @@ curl "$@" | head -c {PAGE_MAX} | tr '\\n' '\\001' | LC_ALL=C grep -qF -e "$text"
 """
 """Succeeds if the page has the text, and keeps the page in the VM. grep needs both in one line."""
 _REPORT = "%{http_code} %{time_connect}"
+_HEADERS = ("content-length", "last-modified", "accept-ranges", "age", "x-cache", "x-cache-status")
+"""They tell a start page, or a cached page, from the answer of an application."""
+_HTTP_REPORT = _REPORT + "".join(f"|%header{{{name}}}" for name in _HEADERS)
 _GREP_FINDS_NOTHING = 1
 
 
 class GuestProber(Prober):
-    """Checks guests from inside the VM ``runner``, which takes the address ``gateway``."""
+    """Checks guests from inside the VM ``runner``, which takes the gateway of each address."""
 
     def __init__(
-        self, api: PveApi, clock: Clock, runner: tuple[NodeName, VmId], gateway: str = ""
+        self,
+        api: PveApi,
+        clock: Clock,
+        runner: tuple[NodeName, VmId],
+        gateways: Mapping[str, str] | None = None,
     ) -> None:
         self._api = api
         self._clock = clock
         self._runner = runner
-        self._gateway = gateway
+        self._gateways = gateways or {}
 
     @override
     async def probe(self, address: str, check: NetworkCheck) -> Answer:
         script, words = _SCRIPT, command(address, check)
         if text := _wanted_text(check):
             script, words = _SEARCH, (text.replace("\n", "\x01"), *words)
+        gateway = self._gateways.get(address, "")
         try:
-            ended = await self._run(("/bin/sh", "-c", script, "sh", self._gateway, *words), check)
+            ended = await self._run(("/bin/sh", "-c", script, "sh", gateway, *words), check)
         except PortError as error:
             text = f"guest {self._runner[1]} can't run the check: {error}"
             return Answer(reply=Reply.NOT_SENT, text=text)
@@ -111,7 +120,8 @@ def command(address: str, check: NetworkCheck) -> tuple[str, ...]:
         "--max-time",
         limit,
     )
-    report = ("--write-out", f"%{{stderr}}\\n{_REPORT}" if _wanted_text(check) else _REPORT)
+    fields = _HTTP_REPORT if isinstance(check, HttpCheck) else _REPORT
+    report = ("--write-out", f"%{{stderr}}\\n{fields}" if _wanted_text(check) else fields)
     if not isinstance(check, HttpCheck):
         return (*common, *report, "--http0.9", f"http://{host}:{check.port}/")
     if check.headers:
@@ -129,7 +139,8 @@ def answer_of(address: str, check: NetworkCheck, ended: CommandResult) -> Answer
     errors, report = ended.errors, ended.output
     if _wanted_text(check):
         errors, _, report = ended.errors.strip().rpartition("\n")
-    status, _, connected = report.strip().partition(" ")
+    numbers, *values = report.strip().split("|")
+    status, _, connected = numbers.partition(" ")
     reason = errors.strip() or f"curl ended with status {ended.status}"
     try:
         is_connected, code = float(connected) > 0, int(status)
@@ -142,7 +153,20 @@ def answer_of(address: str, check: NetworkCheck, ended: CommandResult) -> Answer
     if not check.lowest <= code <= check.highest:
         return Answer(reply=Reply.WRONG, text=f"{check.path} answers {code}" if code else reason)
     if not check.contains or ended.status == 0:
-        return GOOD
+        headers = _headers(values)
+        return Answer(
+            reply=Reply.GOOD, status=code, is_file=is_file(headers), is_cached=is_cached(headers)
+        )
     if ended.status == _GREP_FINDS_NOTHING:
         return Answer(reply=Reply.WRONG, text=missing_text(check))
     return Answer(reply=Reply.NOT_SENT, text=f"the page could not be searched: {reason}")
+
+
+def _headers(values: list[str]) -> dict[bytes, bytes]:
+    """Return the headers in a report. Before version 7.84, curl prints the variables instead."""
+    pairs = zip(_HEADERS, values, strict=False)
+    return {
+        name.encode(): value.lower().encode()
+        for name, value in pairs
+        if value and not value.startswith("%")
+    }

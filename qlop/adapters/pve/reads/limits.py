@@ -41,6 +41,8 @@ class WantedReads:
     """Whether to read cluster objects again, because the result of an action on one is unknown."""
     silence_of: frozenset[VmId] = frozenset()
     """Unhealthy guests: measure how long they have written and sent nothing."""
+    node_zones: bool = False
+    """Whether to read the time zones of the nodes, because no Cluster document names one."""
     questions: Questions = questions.NONE
     """What the last plan needs to know."""
 

@@ -177,7 +177,5 @@ def _cluster_file(tree: "SourceTree", offer: "Offer", *, may_write: bool) -> dic
     if write_manifests.cluster_name(load(tree)):
         return {}
     name = ClusterName(offer.name.lower() or DEFAULT_CLUSTER)
-    text = write_manifests.cluster_text(
-        name, offer.observed, may_write=may_write, with_policy=terminal.has_person()
-    )
+    text = write_manifests.cluster_text(name, offer.observed, may_write=may_write)
     return {CLUSTER_FILE: text}

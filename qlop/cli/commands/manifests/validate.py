@@ -11,7 +11,6 @@ from qlop.adapters.system import paths
 from qlop.cli import options, terminal
 from qlop.cli.settings import setting_text
 from qlop.cycle.controller.manifests import reader_process
-from qlop.manifest.checks import new_firmware
 from qlop.model.desired.state import Desired
 from qlop.model.messages.finding import Finding, Severity
 from qlop.model.text.line import Span, Tone
@@ -45,8 +44,6 @@ def validate(
     root = options.manifests_of(directory or _in_clone(config, overrides), config, overrides)
     loaded = asyncio.run(reader_process.read_once(root))
     findings = loaded.findings
-    if loaded.desired is not None:
-        findings += new_firmware.findings(loaded.desired)
     if live and loaded.desired is not None:
         settings = options.settings_of(config, overrides).with_directory(root)
         findings += asyncio.run(_live_findings(settings, loaded.desired))

@@ -19,6 +19,8 @@ from qlop.cli.terminal import CommandError
 from qlop.model import units
 from qlop.model.guest.guest import Power
 from qlop.model.ids import ServiceName
+from qlop.model.messages.text import short
+from qlop.model.orders.limits import REASON_LENGTH_MAX
 from qlop.model.orders.orders import REVOKED_FOR, Order, Revoke, Scope, ScopeKind, Suspend
 from qlop.model.reading import Known
 from qlop.model.text.line import line
@@ -269,7 +271,7 @@ def publish(record: ServerRecord, service: str, given: OrderOptions) -> None:
         failure = " (the last switch has failed)" if record.failure else ""
         own = head(default=SUSPENDED_FOR)
         step = f"qlop copy-server {record.request.host}: {record.step.value}{failure}"
-        own["reason"] = f"{step}. {given.reason}".rstrip(". ")
+        own["reason"] = short(f"{step}. {given.reason}".rstrip(". "), REASON_LENGTH_MAX - 1)
         orders.append(Suspend(**own, scope=scope, is_for_server_copy=True))
     orders += [Revoke(**head(), order=order.id) for order in suspensions(service, given)]
     if orders:

@@ -34,8 +34,6 @@ def accept(
     This lasts until `qlop revoke NAME`, unless you give an end. An accepted warning or fault ends
     with its cause.
     """
-    if not given.reason.strip():
-        raise typer.BadParameter('a reason is required, such as --reason "Veeam saves this guest"')
     head = order_options.head(given, end, default=timedelta(days=1))
     until = None if end == EndOptions() else head["until"]
 

@@ -43,20 +43,19 @@ class Review:
         Raises:
             CommandError: if they need a confirmation, and do not get it.
         """
-        dialog = Dialog(says_yes=yes)
         question = approving.question(
             chosen,
             names,
             self.before.awaiting_approval,
             has_foreign_commit=self._has_foreign_commit(),
-            may_be_old=not self.is_newest and dialog.can_ask and not as_json,
+            may_be_old=not self.is_newest,
             passes_fuse=passes_fuse,
         )
         if not question:
             return
         if as_json and not yes:
             raise CommandError(f"--json allows no question: {question}", "add --yes")
-        if not dialog.confirm(question, default=False):
+        if not Dialog(says_yes=yes).confirm(question, default=False):
             raise CommandError("nothing was approved")
 
     def _has_foreign_commit(self) -> bool:
@@ -82,23 +81,19 @@ def with_offers(state: State, names: Sequence[str]) -> State:
     return replace(state, awaiting_approval=[*state.awaiting_approval, *named])
 
 
-def with_useless_reboots(state: State, names: Sequence[str], *, is_script: bool) -> State:
-    """Add the offered reboots, which only give PVE a value that the guest does not use.
+def with_only_offers(state: State, names: Sequence[str]) -> State:
+    """Add the offer of each named guest for which nothing else waits.
 
-    A script can't know that nobody was asked, so they are ordinary requests for it. A person means
-    one only with the name of a guest for which nothing else waits.
+    That is a refused disk move, or else a reboot for a value that the guest does not use.
     """
-    waiting = state.awaiting_approval
-    reboots = [
-        offer
-        for offer in state.offers
-        if action_name(offer.action).verb is Verb.REBOOT and offer not in waiting
-    ]
-    if not is_script:
-        named = {*names, *(guest for name in names for guest in state.guests_of(name))}
-        meant = named - {request.subject for request in waiting}
-        reboots = [offer for offer in reboots if offer.subject in meant]
-    return replace(state, awaiting_approval=[*waiting, *reboots])
+    guests = {*names, *(guest for name in names for guest in state.guests_of(name))}
+    waiting = [*state.awaiting_approval]
+    for verb in (Verb.MOVE_DISK, Verb.REBOOT):
+        guests -= {request.subject for request in waiting}
+        for offer in state.offers:
+            if offer.subject in guests and action_name(offer.action).verb is verb:
+                waiting.append(offer)
+    return replace(state, awaiting_approval=waiting)
 
 
 def with_coming(state: State, names: Sequence[str]) -> State:
@@ -114,16 +109,17 @@ def with_coming(state: State, names: Sequence[str]) -> State:
     )
 
 
-def with_refused_moves(state: State, names: Sequence[str]) -> State:
-    """Add the refused disk move of each named guest for which nothing else waits."""
-    guests = {*names, *(guest for name in names for guest in state.guests_of(name))}
-    guests -= {request.subject for request in state.awaiting_approval}
-    retries = [
-        offer
-        for offer in state.offers
-        if offer.subject in guests and action_name(offer.action).verb is Verb.MOVE_DISK
-    ]
-    return replace(state, awaiting_approval=[*state.awaiting_approval, *retries])
+def also_approved(left_out: Iterable[Request], *, may_ask: bool) -> list[Request]:
+    """Ask about each request that a name does not cover. Print the command for the others."""
+    approved = []
+    for request in left_out:
+        if may_ask and approving.is_routine(request):
+            show([request], as_json=False)
+            if Dialog(says_yes=False).confirm("Approve this too?", default=False):
+                approved.append(request)
+                continue
+        terminal.show_note(approving.left_out_text(request))
+    return approved
 
 
 def show(requests: Iterable[Request], *, as_json: bool) -> None:

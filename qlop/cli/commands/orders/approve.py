@@ -10,7 +10,6 @@ import typer
 from qlop.cli import arguments, options, order_options, terminal
 from qlop.cli.commands.orders import approval_review, suspend
 from qlop.cli.order_options import EndOptions, OrderOptions, State
-from qlop.cli.setup.dialog import Dialog
 from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import approving, undoing
 from qlop.cycle.command_rules.waiting import WaitingFuse, fuses_in
@@ -139,6 +138,7 @@ def approve(
 
     The daemon first fetches the newest commit. The command shows each change that it approves,
     and asks if the fetch has brought a change that you can't have seen, or if a guest has several.
+    A disk move or a mount beside another change of the guest needs its id, or its own answer.
 
     A fuse holds a plan that would interrupt or remove too many guests at once. To allow exactly
     that plan, give the fingerprint of the fuse, which `qlop status` shows. If your approvals
@@ -185,52 +185,65 @@ def give(
     )  # Refuse an invalid end first.
     review = approval_review.read(given)
     state = approval_review.with_coming(approval_review.with_offers(review.state, names), names)
-    is_script = not Dialog(says_yes=False).can_ask
-    state = approval_review.with_refused_moves(state, names)
-    unmeant = approving.unmeant_by_scripts(state, names) if is_script and names else []
-    others = [request for request in state.awaiting_approval if request not in unmeant]
+    state = approval_review.with_only_offers(state, names)
+    candidates = [
+        request for request in state.awaiting_approval if request.undoes or not only_undoes
+    ]
+    beside = approving.beside_other_changes(candidates, names) if names else []
+    others = [request for request in state.awaiting_approval if request not in beside]
     state = replace(state, awaiting_approval=others)
-    state = approval_review.with_useless_reboots(state, names, is_script=is_script)
+
     now = datetime.now(UTC)  # An approval must be newer than its question.
     until = order_options.end_of(end, begin or now, default=lasts)
     begin, until = (begin, until) if window is None else _opening(state.windows, window)
+
+    def approval(action: ActionId) -> Approve:
+        head = order_options.head(given, default=APPROVED_FOR)
+        head["at"], head["until"] = now, approving.end_of_approval(action, begin or now, until)
+        if approving.is_standing(action) and end == EndOptions():
+            head["until"] = None
+        return Approve(**head, action=action, since=begin)
+
     orders: list[Order] = []
     meant = _undoing_actions(state, names) if only_undoes else names
     for name in meant or _routine_actions(state):
         if fuse := _fuse(state, name, is_for_later=begin is not None):
             terminal.show_note(fuse.message)
             orders.append(_acknowledgement(fuse, end, given))
-            continue
-        for action in _waiting_actions(state, name):
-            head = order_options.head(given, default=APPROVED_FOR)
-            head["at"], head["until"] = now, approving.end_of_approval(action, begin or now, until)
-            orders.append(Approve(**head, action=action, since=begin))
-    approved = {one.action for one in orders if isinstance(one, Approve)}
+        else:
+            orders += map(approval, _waiting_actions(state, name))
+    approved = {order.action for order in orders if isinstance(order, Approve)}
     chosen = [request for request in state.awaiting_approval if request.action in approved]
     approval_review.show(chosen, as_json=as_json)
-    for left_out in unmeant:
-        if any(request.subject == left_out.subject for request in chosen):
-            terminal.show_note(approving.left_out_text(left_out))
 
-    is_for_later = begin is not None
-    if yes and (is_for_later or not names) and approving.unattended_guests(state, chosen):
-        orders = _passing(orders)  # This is all that --yes answers. Scripts rely on both sides.
-    fuses = fuses_in(state.foresee(orders).get("expected_fuses")) if chosen else []
-    notes = [note for fuse in fuses for note in approving.fuse_notes(fuse)]
-    if is_for_later and (text := approving.unattended_text(state, chosen)):
-        notes.append(text)
-    terminal.show_on_stderr(map(line, notes))
+    may_ask = terminal.has_person() and not (yes or as_json)
+    guests = {request.subject for request in chosen}
+    left_out = [request for request in beside if request.subject in guests]
+    for request in approval_review.also_approved(left_out, may_ask=may_ask):
+        orders.append(approval(request.action))
 
-    asks = bool(notes) and not pass_fuse and Dialog(says_yes=yes or as_json).can_ask
-    review.confirm(chosen, names, yes=yes, as_json=as_json, passes_fuse=asks)
-    if not (asks or pass_fuse):
-        if fuses:
-            terminal.show_note(approving.unanswered_text(fuses, is_for_later=is_for_later))
-    elif not is_for_later:
+    fuses = _announced_fuses(state, orders) if chosen else []
+    asks_about_fuse = bool(fuses) and not (pass_fuse or yes)
+    if asks_about_fuse and not may_ask:
+        raise CommandError("Nothing was approved.", "To let it pass the fuse, add --pass-fuse.")
+    review.confirm(chosen, names, yes=yes, as_json=as_json, passes_fuse=asks_about_fuse)
+
+    if begin is not None:
+        if fuses or pass_fuse:
+            orders = _passing(orders)
+    elif asks_about_fuse or pass_fuse:
         orders += [_acknowledgement(fuse, end, given) for fuse in fuses]
-    elif notes:
-        orders = _passing(orders)
+    elif fuses:
+        terminal.show_note(approving.unanswered_text(fuses))
     return order_options.give(orders, given, as_json=as_json)
+
+
+def _announced_fuses(state: State, orders: list[Order]) -> list[WaitingFuse]:
+    """Print and return the fuses that the orders would trip."""
+    fuses = fuses_in(state.foresee(orders).get("expected_fuses"))
+    for fuse in fuses:
+        terminal.show_on_stderr(map(line, approving.fuse_notes(fuse)))
+    return fuses
 
 
 def _passing(orders: list[Order]) -> list[Order]:
@@ -263,11 +276,9 @@ def _refusals(
     if not (names and is_alone):
         raise typer.BadParameter("--refuse needs a NAME, and no --from, --window or --emergency")
     state = approval_review.with_coming(approval_review.read(given).state, names)
-    is_script = not Dialog(says_yes=False).can_ask
-    state = approval_review.with_useless_reboots(state, names, is_script=is_script)
     if any(fuse.fingerprint in names for fuse in state.fuses):
         raise typer.BadParameter("a fuse needs no refusal: undo its changes in the manifests")
-    state = approval_review.with_refused_moves(state, names)
+    state = approval_review.with_only_offers(state, names)
     return [
         Approve(**order_options.head(given, end, default=REFUSED_FOR), action=action, since=NEVER)
         for name in names
@@ -354,8 +365,6 @@ def break_glass(
     A reason is required. It is recorded.
     """
     head = order_options.head(given, end)
-    if not given.reason.strip():
-        raise typer.BadParameter("--reason is missing: it is recorded")
     if everything and (name or service or node):
         raise typer.BadParameter(suspend.REMOVE_THE_NAME)
     scope = EVERYTHING

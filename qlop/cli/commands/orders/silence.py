@@ -69,7 +69,7 @@ def silence(
         raise typer.BadParameter("give either names, --tag or --all")
 
     head = order_options.head(given, end)
-    orders = [order_for(Target(scope=EVERYTHING), head)]  # A wrong end needs no look at PVE.
+    orders = [order_for(Target(scope=EVERYTHING), head)]
     may_heal = True
     is_whole = True
     if tags:
@@ -103,15 +103,8 @@ def show_way_to_end(orders: Sequence[Order]) -> None:
 
 
 def order_for(target: Target, head: Head) -> Silence:
-    """Return a silence with an id of its own.
-
-    Raises:
-        typer.BadParameter: if its end is invalid.
-    """
-    try:
-        return target.order(order_options.with_new_id(head))
-    except CommandError as error:
-        raise typer.BadParameter(f"{error} {error.remedy}") from None
+    """Return a silence with an id of its own."""
+    return target.order(order_options.with_new_id(head))
 
 
 def _read_names(given: OrderOptions) -> tuple[Known, _Resolve]:

@@ -20,6 +20,7 @@ def undo(
     since: approve.From = None,
     window: approve.InWindow = None,
     yes: options.Yes = False,
+    pass_fuse: approve.PassFuse = False,
     end: EndOptions,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -32,4 +33,6 @@ def undo(
     To undo a commit, use `git revert`. To take back an order, also this one, use `qlop revoke`.
     """
     when = approve.When(since=since, window=window, end=end)
-    return approve.give(names, when, given, yes=yes, as_json=as_json, only_undoes=True)
+    return approve.give(
+        names, when, given, yes=yes, as_json=as_json, only_undoes=True, pass_fuse=pass_fuse
+    )

@@ -16,6 +16,7 @@ from qlop.cycle.command_rules.adopting import ORDERED_FOR, Guest
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.observer.observer import ObserverCache
 from qlop.cycle.planner import adopt_guest
+from qlop.model.desired.patch import Wishes
 from qlop.model.history.records import OURS, UNMANAGED
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.text import first_names
@@ -43,6 +44,7 @@ def adopt(
     *,
     everything: All = False,
     dry_run: DryRun = False,
+    notes: options.Notes = False,
     end: EndOptions,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -63,7 +65,8 @@ def adopt(
     names = [] if everything else names or []
     chosen, new, checked, cache = _adoptable(settings, names)
     if new:
-        new_manifests.write(settings.socket_file, new, given.reason, dry_run=dry_run)
+        wishes = Wishes(notes=notes)
+        new_manifests.write(settings.socket_file, new, wishes, given.reason, dry_run=dry_run)
     if new and not dry_run:
         vmids = [*(one.vmid for one in chosen), *new]
         chosen, new, checked, cache = _adoptable(settings, [*map(str, vmids)])

@@ -149,6 +149,7 @@ def import_guests(
     out: Out = None,
     group_by: GroupBy = Grouping.GUEST,
     force: Force = False,
+    notes: options.Notes = False,
     undone: Undone = False,
     all_replicas: AllReplicas = False,
     checkout: Checkout = None,
@@ -183,7 +184,7 @@ def import_guests(
         if out is not None or profile:
             raise typer.BadParameter(f"{live.name} has a manifest: leave out --out and --profile")
         root = import_changes.own_directory(settings, checkout, known_cluster)
-        wishes = Wishes(undone=undone, everything=force, all_replicas=all_replicas)
+        wishes = Wishes(undone=undone, everything=force, all_replicas=all_replicas, notes=notes)
         return import_changes.keep(settings, root, live, wishes, dry_run=dry_run, as_json=as_json)
     if name and out is None:
         root = import_changes.own_directory(settings, checkout, known_cluster)
@@ -192,9 +193,9 @@ def import_guests(
     request = _Request(
         name=name or "",
         everything=everything,
+        with_notes=notes,
         profiles=tuple(profile or ()),
         cluster=cluster,
-        with_policy=terminal.has_person(),
         out=None if dry_run else out,
         group_by=group_by,
         force=force,
@@ -211,7 +212,7 @@ def import_for_setup(config: Path, out: Path, cluster: str) -> None:
         settings,
         tree,
         Choice(),
-        _Request(everything=True, cluster=cluster, with_policy=True, out=out),
+        _Request(everything=True, cluster=cluster, out=out),
     )
 
 
@@ -220,10 +221,10 @@ class _Request:
     """The options of an import of unmanaged guests. Without ``out``, it only prints."""
 
     name: str = ""
+    with_notes: bool = False
     everything: bool
     profiles: tuple[str, ...] = ()
     cluster: str
-    with_policy: bool
     out: Path | None
     group_by: Grouping = Grouping.GUEST
     force: bool = False
@@ -246,11 +247,11 @@ def _write_new(settings: Settings, tree: SourceTree, choice: Choice, request: _R
             _with_listed_checks(observed, settings),
             history,
             choice,
+            with_notes=request.with_notes,
             profiles=request.profiles,
             cluster=ClusterName(request.cluster),
             orders=orders,
             may_write=settings.keep.write,
-            with_policy=request.with_policy,
         )
     texts = import_files.files_of(found, request.group_by)
     if out is not None:
@@ -425,7 +426,7 @@ async def _read_everything(settings: Settings) -> tuple[Observed, History, Order
 async def _read_configurations(observer: Observer) -> Observed:
     """Return the cluster with all readable configurations."""
     # The name of the cluster only matters for snapshots, and an import needs none.
-    wanted = WantedReads(cluster=ClusterName(""), snapshots_of=frozenset())
+    wanted = WantedReads(cluster=ClusterName(""), snapshots_of=frozenset(), node_zones=True)
     observed = await observer.observe(wanted)
     unread = _unread(observed)
     for _ in range(READS_MAX):
@@ -489,8 +490,8 @@ def summary_lines(
         for skipped in found.skipped
     ]
     if without_notes := [manifest.service for manifest in found.manifests if manifest.lacks_notes]:
-        text = f"the notes of {first_names(without_notes, 5)}, which seem to contain a login"
-        lines.append(line(Span("left out: ", Tone.WARN), text))
+        text = f"The notes of {first_names(without_notes, 5)} stay in PVE, because notes often contain passwords."
+        lines.append(line(text, " To write them, add --notes."))
     if stopped := [manifest.service for manifest in found.manifests if manifest.may_be_down]:
         text = (
             f"{first_names(stopped, 5)} should start at boot, but got `power: stopped`. If a guest"

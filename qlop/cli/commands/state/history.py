@@ -84,4 +84,5 @@ def _begin(since: str) -> datetime:
         raise typer.BadParameter(f"--since {since}: {error}") from None
     if not zone:
         terminal.show_note("The time zone of the site is unknown, so --since uses UTC.")
+    terminal.note_typed_time("--since", begin)
     return begin.replace(microsecond=0)

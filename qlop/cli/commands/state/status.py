@@ -3,16 +3,20 @@
 import contextlib
 import time
 from collections.abc import Callable, Iterator, Sequence
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Annotated
+from zoneinfo import ZoneInfo
 
 import typer
 from rich.text import Text
 
 from qlop.cli import arguments, daemon_client, options, terminal
 from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.cli.site_zone import SITE_ZONE
 from qlop.model.text.line import Line, Span, Tone, line
+from qlop.model.times.local_time import parse_since
 
 Unmanaged = Annotated[
     bool, typer.Option("--unmanaged", help="Only list unmanaged guests, with the reason.")
@@ -74,6 +78,10 @@ def status(
         reply, code = _status_now(config, overrides, since, is_whole=is_whole, as_json=as_json)
         if not (fresh or as_json):
             terminal.show_note("no daemon answers, so the cluster was read now")
+    if since is not None and SITE_ZONE.name() == "UTC":
+        with contextlib.suppress(ValueError):  # The answer has the error.
+            begin = parse_since(since, ZoneInfo("UTC"), datetime.now(UTC))
+            terminal.note_typed_time("--since", begin)
     if _is_failure(reply):
         code = options.ERROR
     daemon_client.show(_unmanaged_part(reply) if unmanaged else reply, as_json=as_json)

@@ -2,8 +2,11 @@
 
 from datetime import datetime
 
+from qlop.model.archives import backup_failure
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.program import program_of
+from qlop.model.ids import StorageId
 from qlop.model.messages.text import sentence
 from qlop.model.observed.job_coverage import storages_of_jobs
 from qlop.model.observed.state import ObservedGuest
@@ -15,6 +18,7 @@ from qlop.model.plan.relocation import relocations
 from qlop.model.plan.twins import choice_text
 from qlop.model.reading import Known
 from qlop.rules.builder import power_tasks
+from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import migration, older_nodes
 from qlop.rules.data import judged_backup
 from qlop.rules.dead_node import means
@@ -239,12 +243,21 @@ def saved_at(entry: Returning, guest: ObservedGuest) -> datetime | None:
     return max((at for at in times if at > since and not inputs.is_future(at)), default=None)
 
 
+def _may_reach_limit(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, storage: StorageId
+) -> bool:
+    """Return whether a storage has refused a backup for its retention, or is known to have one."""
+    if backup_failure.LIMIT in first_backup.last_error(builder, want):
+        return True
+    defaults = builder.inputs.observed.job_defaults.get((guest.node, storage))
+    return isinstance(defaults, Known) and not defaults.value.keep.keeps_everything
+
+
 def _backup_remedy(entry: Returning, guest: ObservedGuest) -> str:
     inputs = entry.builder.inputs
     want = entry.want
-    if want is not None and "max backup limit" in first_backup.last_error(entry.builder, want):
-        want = None  # The retention of the storage limits a backup that may delete no other one.
-    if want is not None and inputs.desired.services[want.service].backup is not None:
+    policy = inputs.desired.services[want.service].backup if want is not None else None
+    if want and policy and not _may_reach_limit(entry.builder, want, guest, policy.storage):
         return f"Run `qlop backup {want.name}`."
     on_node = (
         storage for storage in inputs.observed.storages.values() if storage.node == guest.node
@@ -254,7 +267,8 @@ def _backup_remedy(entry: Returning, guest: ObservedGuest) -> str:
         return f"Add a storage for backups to {guest.node}, and back the guest up."
     in_jobs = storages_of_jobs(inputs.observed)
     best = max(usable, key=lambda storage: (storage.storage in in_jobs, storage.shared)).storage
-    if want is not None:
+    # The retention of a storage limits a backup of qlop, which may delete no other one.
+    if want is not None and not _may_reach_limit(entry.builder, want, guest, best):
         return f"Run `qlop backup {want.name} --storage {best}`."
     return (
         f"Run on a node: `pvesh create /nodes/{guest.node}/vzdump --vmid {guest.vmid}"

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
+from qlop.model.bugs import Part, PartKind, contained
 from qlop.model.desired import pruning
 from qlop.model.desired.commit import Commit
 from qlop.model.desired.state import Desired
@@ -18,6 +19,9 @@ from qlop.model.status.needs import Need, need_of
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.verdict import KEEPING, Held, held_in
 from qlop.rules.outcomes import all_guests
+
+_CHANGED_KEYS = Part(PartKind.TASK, "the changed keys of a commit")
+"""They only describe a commit, so it takes effect without them too."""
 
 
 def new_records(
@@ -55,10 +59,13 @@ def with_changes(
 ) -> CommitActive:
     """Return a new commit with its changed keys. ``last`` is the status of the cycle before."""
     unblocked = _unblocked(last, status) - {*active.services}
-    changes: list[ChangedKey] = [*all_guests.changed_keys(inputs, plan, before)]
-    guests = inputs.desired.guests.values()
-    changes += (all_guests.as_a_whole(want) for want in guests if want.service in unblocked)
-    return replace(active, unblocked=tuple(sorted(unblocked)) or None, changes=tuple(changes))
+    active = replace(active, unblocked=tuple(sorted(unblocked)) or None)
+    with contained(_CHANGED_KEYS):
+        changes: list[ChangedKey] = [*all_guests.changed_keys(inputs, plan, before)]
+        guests = inputs.desired.guests.values()
+        changes += (all_guests.as_a_whole(want) for want in guests if want.service in unblocked)
+        return replace(active, changes=tuple(changes))
+    return active
 
 
 def _unblocked(last: Status | None, status: Status) -> set[ServiceName]:

@@ -57,9 +57,9 @@ def imported(
     *,
     profiles: tuple[str, ...],
     cluster: ClusterName,
+    with_notes: bool = False,
     orders: Orders | None = None,
     may_write: bool = False,
-    with_policy: bool = False,
 ) -> Import:
     """Return manifests for the guests that ``choice`` matches.
 
@@ -69,15 +69,18 @@ def imported(
     """
     cluster_text = ""
     if not write_manifests.cluster_name(load(tree)):
-        cluster_text = write_manifests.cluster_text(
-            cluster, observed, may_write=may_write, with_policy=with_policy
-        )
+        cluster_text = write_manifests.cluster_text(cluster, observed, may_write=may_write)
         tree = tree.with_files({CLUSTER_FILE: cluster_text})
     wanted, skipped = import_selection.select(
         load(tree), observed, history, choice, orders or Orders()
     )
     exported = write_manifests.export(
-        wanted, tree, profiles=profiles, asks_by_hand=True, checks=_listed_checks(observed)
+        wanted,
+        tree,
+        profiles=profiles,
+        asks_by_hand=True,
+        checks=_listed_checks(observed),
+        with_notes=with_notes,
     )
     texts = {f"qlop-import/{new.service}.yaml": new.text for new in exported.manifests}
     desired = load(tree.with_files(texts), exported.loaded).desired

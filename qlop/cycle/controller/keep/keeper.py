@@ -22,7 +22,7 @@ from qlop.model.history.by_hand import HandChange, HandState
 from qlop.model.ids import GuestName
 from qlop.model.messages.text import first_names, sentence
 from qlop.model.plan.keeping import LeftOut, Obstacle, Writing
-from qlop.model.plan.plan import NOTES, Plan, PlanInput
+from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.value_class import value_class
 from qlop.ports import ManifestWriter
 from qlop.rules.by_hand import keeping, origin
@@ -126,8 +126,6 @@ class Keeper:
 
     async def keep(self, name: GuestName, wishes: Wishes, by: str, seen: str = "") -> Patch:
         """Write the changes that a guest has now, because the person ``by`` wants that."""
-        # Without a version that the person has seen, the notes may have another login by now.
-        wishes = replace(wishes, login=wishes.login and bool(seen))
         try:
             return await self._keep(name, wishes, by, seen)
         except WriteError as error:
@@ -267,8 +265,7 @@ class Keeper:
         if decided is None or not decided.is_due:  # A new commit has settled it.
             return Patch(guest=patch.guest)
         harmless = {change.field for change in _without_key(patch, changes)}
-        skipped = harmless | {NOTES} if patch.diff else harmless  # The notes keep their question.
-        if needed := [why for name, why in patch.left_out.items() if name not in skipped]:
+        if needed := [why for name, why in patch.left_out.items() if name not in harmless]:
             return replace(patch, problem=" ".join(needed))
         if not patch.diff:
             return patch if harmless else replace(patch, problem=patch.summary)

@@ -7,7 +7,7 @@ from qlop.cycle.controller.importing.import_selection import Choice
 from qlop.cycle.controller.keep.file_diff import diff_of
 from qlop.manifest.load import load
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.desired.patch import Patch
+from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.ids import VmId
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.plan.plan import PlanInput
@@ -15,7 +15,9 @@ from qlop.model.secrets.masking import Masker
 from qlop.reporting.render import ownership_effects
 
 
-def manifest_for(tree: SourceTree, inputs: PlanInput, vmid: VmId, *, folder: str = "") -> Patch:
+def manifest_for(
+    tree: SourceTree, inputs: PlanInput, vmid: VmId, wishes: Wishes, *, folder: str = ""
+) -> Patch:
     """Return a new file with the manifest of a guest, if its adoption would change nothing."""
     observed = inputs.observed
 
@@ -33,6 +35,7 @@ def manifest_for(tree: SourceTree, inputs: PlanInput, vmid: VmId, *, folder: str
         observed,
         inputs.history,
         Choice(vmids=frozenset({vmid})),
+        with_notes=wishes.notes,
         profiles=(),
         cluster=inputs.desired.cluster.name,
         orders=inputs.orders,
@@ -46,13 +49,17 @@ def manifest_for(tree: SourceTree, inputs: PlanInput, vmid: VmId, *, folder: str
     if (held := found.previews[name].held) is not None:
         differs = found.previews[name].changes
         return refused(Remedy(held.message, by_hand if differs else f" {held.remedy}"))
-    if _looks_secret(text):
+    if wishes.notes:  # The person has accepted secrets in the notes, but not in other values.
+        without_notes = manifest_for(tree, inputs, vmid, Wishes())
+        if without_notes.problem:
+            return without_notes
+    elif _looks_secret(text):
         return refused(Remedy("one of its values looks like a secret.", by_hand))
     place, taken = import_files.usual_folder(tree), {one.path.lower() for one in tree.files}
     stem = str(name)
     while (file := (place / f"{stem}.yaml").as_posix()).lower() in taken:
         stem += f"-{vmid}"
-    note = "The manifest leaves the notes out, because they seem to contain a secret."
+    note = "The notes stay in PVE, because notes often contain passwords."
     return Patch(
         guest=name,
         file=file,

@@ -13,7 +13,7 @@ from qlop.cycle.command_rules import adopting, claiming, missing, new_identity
 from qlop.cycle.controller.keep.requests import Requests
 from qlop.cycle.planner import adopt_guest
 from qlop.model.desired.offer import OUTDATED, Consent, Offer, version_of
-from qlop.model.desired.patch import Patch
+from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.orders.orders import Head, Order
@@ -82,12 +82,12 @@ class OwnershipRequests:
         self, vmid: VmId, identity: str, consent: Consent | None
     ) -> OwnershipOffer:
         if consent is None:
-            edit = await self.edits.add_as_read(vmid, None)
+            edit = await self.edits.add_as_read(vmid, Wishes(), None)
             return OwnershipOffer(edit=edit, version=f"{identity}/{version_of(edit.patch)}")
         seen_identity, _, seen_edit = consent.seen.partition("/")
         if seen_identity != identity or not seen_edit:
             raise CommandError(OUTDATED)
-        edit = await self.edits.add_as_read(vmid, replace(consent, seen=seen_edit))
+        edit = await self.edits.add_as_read(vmid, Wishes(), replace(consent, seen=seen_edit))
         if edit.patch.commit is None:
             return OwnershipOffer(edit=edit)
         await self.load_manifests()

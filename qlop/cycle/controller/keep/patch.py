@@ -34,7 +34,7 @@ from qlop.model.guest.owner_mark import OWN_TAG
 from qlop.model.history.by_hand import HandState
 from qlop.model.messages.finding import Severity
 from qlop.model.plan.plan import NOTES, Change
-from qlop.model.secrets.masking import Masker, may_hold_login
+from qlop.model.secrets.masking import Masker
 from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.model.value_class import value_class
 from qlop.rules.config import config_diff, drives
@@ -93,9 +93,15 @@ class _Keeper:
             back += self._undone
         self._back = {one.field for one in back}
         self._guest = with_changes(live.replicas[live.name], back)
-        self._differing = differences(self._want, self._guest, live.templates)
+        self._differing = self._differences(self._want)
         self._with_shutdown = {_ON_BOOT} if self._would_boot(self._chosen()) else set()
         """The only field that an import changes in the guest."""
+
+    def _differences(self, want: DesiredGuest) -> set[str]:
+        found = differences(want, self._guest, self._live.templates)
+        if want.change_policy.asks_by_hand and not self._wishes.notes:
+            found.discard(NOTES)  # Edited notes match the manifest.
+        return found
 
     def _would_boot(self, names: set[str]) -> bool:
         """Return whether the next boot of the node would end the shutdown that is kept."""
@@ -114,7 +120,7 @@ class _Keeper:
         except _RefusedError as error:
             return replace(patch, problem=str(error), lines=self._values(names).lines())
         values, after = edited.values, edited.after
-        left = differences(after, self._guest, self._live.templates) - self._with_shutdown
+        left = self._differences(after) - self._with_shutdown
         left |= self._still_unnamed(after, names)
         if values.edits:
             path = posixpath.normpath(posixpath.join(folder, self._file.path))
@@ -138,7 +144,6 @@ class _Keeper:
             notes=notes,
             is_complete=not left_out,
             left_out=left_out,
-            has_login=NOTES in names - left and self._adds_login(),
             inheritance=tuple(values.inheritance),
         )
 
@@ -191,19 +196,18 @@ class _Keeper:
         if name in refused:
             return f"Not written: {wording.key_text(self._want.kind, name)}. {refused[name]}"
         reason = _REASONS.get(name, "the service can't say this. Edit its manifest or profile")
-        if self._looks_secret(name):
-            reason = "its value looks like a secret"
+        if name == NOTES and self._is_withheld(name):
+            reason = "notes often contain passwords. To write them, add --notes to `qlop keep`"
         elif self._is_withheld(name):
-            reason = (
-                "the notes seem to contain a login. Remove it in PVE, or run"
-                f" `qlop keep {self._live.name}` in a terminal, which asks about it"
-            )
+            reason = "its value looks like a secret"
         return f"Not written: {name}, because {reason}."
 
     def _chosen(self) -> set[str]:
         """Return the fields to write."""
         known = {one.field for one in self._open if one.is_certain} | self._back
         known -= {POWER} - self._differing  # No manifest says that a guest is paused.
+        if self._wishes.notes and self._has_other_notes():
+            known.add(NOTES)
         if self._wishes.everything:
             return self._differing | known | unlisted_disks(self._live, self._want)
         # A device is one field, so a change of it includes its properties.
@@ -213,6 +217,11 @@ class _Keeper:
         listed = {one.slot for one in self._want.disks} | {one.slot for one in self._want.nics}
         named = fields.declared(self._want).keys() | listed
         return found | (known - named)
+
+    def _has_other_notes(self) -> bool:
+        if NOTES in self._want.options:
+            return NOTES in self._differing
+        return bool(fields.value_of(self._guest, config_of(self._guest), NOTES))
 
     def _values(self, names: Collection[str]) -> LiveValues:
         entries = write_manifests.entries_of(self._loaded)
@@ -236,14 +245,8 @@ class _Keeper:
         return values
 
     def _is_withheld(self, name: str) -> bool:
-        is_unconfirmed = name == NOTES and not self._wishes.login and self._adds_login()
-        return is_unconfirmed or self._looks_secret(name)
-
-    def _adds_login(self) -> bool:
-        notes = fields.value_of(self._guest, config_of(self._guest), NOTES)
-        return may_hold_login(notes, fields.declared(self._want).get(NOTES, ""))
-
-    def _looks_secret(self, name: str) -> bool:
+        if name == NOTES:
+            return not self._wishes.notes
         value = fields.value_of(self._guest, config_of(self._guest), name)
         return Masker().masked(value) != value
 
@@ -265,7 +268,7 @@ class _Keeper:
             raise _RefusedError(f"The manifest would be invalid: {error.message}{hint}.")
         after = loaded.desired.guests[self._live.name]
         before = {one.field for one in self._changes(self._want)}
-        new = differences(after, self._guest, self._live.templates) - self._differing
+        new = self._differences(after) - self._differing
         new |= {one.field for one in self._changes(after) if not adds_own_tag(one)} - before
         if new := new - {config_diff.OWNER_MARK} - self._with_shutdown:
             raise _RefusedError(f"qlop would then change {', '.join(sorted(new))} of the guest.")
@@ -291,9 +294,10 @@ class _Keeper:
             if not (affected := (new - old - self._with_shutdown) | (new & names)):
                 return
             state = f"differs from {self._live.name} in {', '.join(sorted(affected))}"
+        for_all = _import_command(self._live.name, "--all-replicas", names)
         raise _RefusedError(
             f"All guests of the service {before.service} have one manifest, but {before.name} {state}. To"
-            f" give all of them these values: `qlop import {self._live.name} --all-replicas`."
+            f" give all of them these values: `{for_all}`."
         )
 
     def _effect(self, after: DesiredGuest, names: set[str]) -> str:
@@ -331,12 +335,17 @@ class _Keeper:
             )
         if self._undone and not self._wishes.undone:
             undone = _listed(sorted(one.field for one in self._undone))
-            yield f"qlop has undone a change of {undone}. To get it back: `qlop import {name} --undone`."
+            way_back = _import_command(name, "--undone", {change.field for change in self._undone})
+            yield f"qlop has undone a change of {undone}. To get it back: `{way_back}`."
         elif self._wishes.undone and not self._back:
             yield f"qlop knows no undone change of {name} that it can bring back."
 
 
 _UNASKED = frozenset({ChangeMode.DO, ChangeMode.WINDOW})
+
+
+def _import_command(name: str, option: str, written: Collection[str]) -> str:
+    return f"qlop import {name} {option}{' --notes' if NOTES in written else ''}"
 
 
 def _listed(words: Sequence[str]) -> str:

@@ -52,17 +52,17 @@ class Requests:
             return Offer(patch=not_deleted(name))
         return replace(await self._remove(deleted, consent), is_removal=True)
 
-    async def add(self, vmid: VmId, consent: Consent | None) -> Offer:
+    async def add(self, vmid: VmId, wishes: Wishes, consent: Consent | None) -> Offer:
         """Give an unmanaged guest a manifest."""
         await self.look([vmid])
-        return await self.add_as_read(vmid, consent)
+        return await self.add_as_read(vmid, wishes, consent)
 
-    async def add_as_read(self, vmid: VmId, consent: Consent | None) -> Offer:
+    async def add_as_read(self, vmid: VmId, wishes: Wishes, consent: Consent | None) -> Offer:
         """Give a manifest to a guest that the last cycle has read again."""
 
         async def make(tree: SourceTree | None) -> Patch:
             guest = NewGuest(name=str(vmid), inputs=self.cycle()[0], vmid=vmid)
-            return await self.keeper.work.patch(tree, guest, Wishes())
+            return await self.keeper.work.patch(tree, guest, wishes)
 
         return await self._write(str(vmid), make, f"add guest {vmid}, created in PVE", consent)
 

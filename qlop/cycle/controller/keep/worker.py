@@ -27,7 +27,7 @@ def main() -> None:
         case list():
             patch = patches_for(tree, live, folder=folder)
         case NewGuest():
-            patch = manifest_for(tree, live.inputs, live.vmid, folder=folder)
+            patch = manifest_for(tree, live.inputs, live.vmid, wishes, folder=folder)
         case DeletedGuest():
             patch = removal_for(tree, live, folder=folder)
         case _:

@@ -18,6 +18,7 @@ from qlop.model.orders.active_orders import Orders, in_force, orders_of
 from qlop.model.orders.orders import APPROVED_FOR, Approve, Order
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject, TrippedFuse
 from qlop.model.plan.preview import Foresight
+from qlop.rules.gates import later_approvals
 
 _SHORT_WRITES = frozenset({Verb.CONFIGURE, Verb.RESIZE, Verb.REGENERATE, Verb.ASSIGN_POOL})
 
@@ -31,6 +32,8 @@ def foresee(inputs: PlanInput, orders: Sequence[Order]) -> Foresight:
     inputs = _after_short_waits(inputs)
     plan = planner.what_if(inputs)
     expected = _tripped_by(orders, inputs, plan) if orders else expected_fuses(inputs, plan)
+    if too_many := later_approvals.tripped_by(inputs, plan, orders):
+        expected = (too_many,)
     return Foresight(
         requests=tuple(one for one in plan.awaiting_approval if one.id not in sent),
         fuses=plan.fuses,

@@ -225,7 +225,11 @@ def _with(observed: Observed, guest: ObservedGuest | None, at: datetime) -> Obse
     health = {vmid: found for vmid, found in observed.health.items() if vmid != guest.vmid}
     if guest.power is Power.RUNNING:
         health[guest.vmid] = Health(condition=Condition.HEALTHY, since=at)
-    return replace(observed, guests={**observed.guests, guest.vmid: guest}, health=health)
+    reported = {
+        vmid: whole for vmid, whole in observed.reported_health.items() if vmid != guest.vmid
+    }
+    guests = {**observed.guests, guest.vmid: guest}
+    return replace(observed, guests=guests, health=health, reported_health=reported)
 
 
 def _changed(

@@ -42,7 +42,6 @@ from qlop.model.plan.questions import NONE, Questions
 from qlop.model.reading import Absent, Known
 from qlop.model.status.renamed_guests import labels_of
 from qlop.ports import ErrorKind, Ids, PortError
-from qlop.rules.config import new_volumes
 from qlop.rules.outcomes import all_guests
 
 READ_ROUNDS = 4
@@ -244,7 +243,7 @@ def preview_of(result: CycleResult, later: Lookahead, records: Sequence[JournalR
         limits = result.inputs.desired.cluster.policy.limits
         findings += (
             *clone_wait.findings((*result.plan.actions, *later.actions), limits, records),
-            *new_volumes.findings(result.inputs, result.plan, later.actions),
+            *features.paused_by_backups(result.inputs, result.plan),
             *manifest_warnings.findings(result.inputs, result.plan, later.actions),
         )
     return Preview(

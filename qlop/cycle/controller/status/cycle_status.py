@@ -11,11 +11,13 @@ from qlop.model.guest.health import Health
 from qlop.model.ids import CycleId, OrderId, SubjectId, VmId
 from qlop.model.orders.active_orders import in_force
 from qlop.model.orders.orders import Order
+from qlop.model.plan import copy_checks, missing_zone
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.status import guests_alone, seen_boots
 from qlop.model.status.renamed_guests import with_former_names
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, NodeStatus, Status, SubjectStatus
+from qlop.rules.gates import later_approvals
 
 
 class StatusBuilder:
@@ -96,6 +98,7 @@ class StatusBuilder:
             quorate=observed.quorate == Known(True),
             has_lost_quorum=observed.quorate == Known(False),
             zone=inputs.desired.cluster.policy.timezone,
+            zone_of_nodes=missing_zone.zone_of_nodes(inputs),
             nodes=before.nodes if is_same_plan else _nodes(inputs, last),
             subjects=subjects,
             guests=observed.guests,
@@ -131,8 +134,11 @@ class StatusBuilder:
                 objects=with_progress(status.objects(inputs.history, observed, plan), progress),
                 deeds=None if inputs.history.is_empty else inputs.history.deeds,
                 boot_waits=seen_boots.still_waiting(inputs, subjects),
-                restore_tests=inputs.history.last_restore_tests,
-                fuse_limit=status.fuse_limit(inputs.desired, plan),
+                restore_tests=tuple(
+                    copy_checks.as_proven(test, inputs.desired)
+                    for test in inputs.history.last_restore_tests
+                ),
+                fuse_limit=later_approvals.lowest_limit(inputs.desired, plan.awaiting_approval),
                 windows=status.windows(inputs.desired, inputs.now),
             )
         return report(stalled="")
@@ -140,6 +146,7 @@ class StatusBuilder:
 
 def _subjects(inputs: PlanInput, plan: Plan, before: Status) -> tuple[SubjectStatus, ...]:
     found = status.subjects(inputs.desired, inputs.observed, inputs.history, plan)
+    found = tuple(status.with_works(inputs, guest) for guest in found)
     found = with_former_names(found, inputs.orders.renames)
     found = working.with_lost_nodes(inputs, found)
     return working.with_earlier_outages(found, before.subjects)

@@ -11,9 +11,9 @@ from qlop.cycle.observer.health.monitor import HealthMonitor
 from qlop.model.action.verb import Verb
 from qlop.model.addresses import copies
 from qlop.model.addresses.guest_addresses import present_address
+from qlop.model.archives.retention import OF_STORAGE
 from qlop.model.desired.commit import Refused
 from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import Desired, DesiredGuest, Exporter
 from qlop.model.evidence import Fact, Facts, patience
 from qlop.model.guest.guest import Power
@@ -32,8 +32,8 @@ from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import Order, Restore, UndoRestore
 from qlop.model.orders.renames import former_names
 from qlop.model.orders.timed_snapshot import KeepSnapshot
-from qlop.model.plan import urgent_reset
-from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, PlannedObject
+from qlop.model.plan import coming_back, urgent_reset
+from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.status import green_words
 from qlop.model.status.silences import REMEMBERED_FOR
@@ -62,6 +62,15 @@ def subjects(
         return found
     wanted = {want.replica for want in desired.guests.values()}
     return tuple(replace(one, is_kept=True) if _is_kept(one, wanted) else one for one in found)
+
+
+def with_works(inputs: PlanInput, guest: SubjectStatus) -> SubjectStatus:
+    """Return a running guest of the manifests with what its checks and mounts show."""
+    want = inputs.desired.guests.get(guest.name)
+    if want is None or guest.vmid is None or guest.power is not Power.RUNNING:
+        return guest
+    result = coming_back.result_for(inputs, want, guest.vmid, guest.health)
+    return replace(guest, works=result.works)
 
 
 def _is_kept(guest: SubjectStatus, wanted: Collection[ReplicaId]) -> bool:
@@ -99,12 +108,18 @@ def silences(inputs: PlanInput) -> tuple[kind.Silence, ...]:
     return tuple(order for order in inputs.orders.silences if written_end(order.until) > earliest)
 
 
+def _still_answers(order: kind.Approve, inputs: PlanInput) -> bool:
+    """Return whether the retention of a storage applies only because of this approval."""
+    notes = inputs.history.retentions.items()
+    return any(key.startswith(OF_STORAGE) and note.approval == order.action for key, note in notes)
+
+
 def _is_used(order: Order, inputs: PlanInput) -> bool:
     """Return whether an order that applies only once was used."""
     history = inputs.history
     match order:
         case kind.Approve():
-            return is_used(order, history, inputs.now)
+            return is_used(order, history, inputs.now) and not _still_answers(order, inputs)
         case kind.Restore(dump=dump) if dump:
             return False
         case kind.Restore(replaces=vmid) | kind.UndoRestore(vmid=vmid) if vmid is not None:
@@ -187,15 +202,6 @@ def _marks(service: ServiceName, index: int, observed: Observed) -> list[OwnerMa
     configs = (guest.config for guest in observed.guests.values())
     marks = (config.value.mark for config in configs if isinstance(config, Known))
     return [mark for mark in marks if mark and (mark.service, mark.index) == (service, index)]
-
-
-def fuse_limit(desired: Desired, plan: Plan) -> int | None:
-    """Return the lowest limit of the fuse for the waiting interruptions, None without one."""
-    kinds = {one.disruption for one in plan.awaiting_approval if isinstance(one, PlannedAction)}
-    if any(isinstance(one, PlannedObject) and one.shortens for one in plan.awaiting_approval):
-        kinds.add(Disruption.SHORTEN)
-    fuse = desired.cluster.policy.fuse
-    return min((fuse.limit(kind, len(desired.guests)) for kind in kinds - {None}), default=None)
 
 
 def windows(desired: Desired, now: datetime) -> tuple[Opening, ...]:

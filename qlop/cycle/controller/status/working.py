@@ -152,7 +152,7 @@ def _fails_in_live_backup(guest: SubjectStatus, now: datetime) -> bool:
     if guest.inflight is None or guest.health is None or guest.power is not Power.RUNNING:
         return False
     action = guest.inflight.intended
-    is_live = action.verb is Verb.BACK_UP and action.impact <= Impact.HOT
+    is_live = action.verb is Verb.BACK_UP and action.impact < Impact.DOWNTIME
     return is_live and any(
         state.is_refused or now > state.since + excuses.SLOWED_FOR for state in guest.health.failed
     )

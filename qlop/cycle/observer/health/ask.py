@@ -11,7 +11,7 @@ from qlop.adapters.pve.reads.node_addresses import NodeAddresses
 from qlop.adapters.secrets.store import SecretStore
 from qlop.adapters.system import silence
 from qlop.cycle.observer.health.address_book import AddressBook
-from qlop.cycle.observer.health.checked_guest import CheckedGuest, needs_login
+from qlop.cycle.observer.health.checked_guest import CheckedGuest
 from qlop.cycle.observer.health.programs import Programs
 from qlop.cycle.observer.health.starts import LONG_AGO
 from qlop.model.addresses.cards import Card, on_cards
@@ -33,6 +33,7 @@ from qlop.model.guest.health import (
     RunningCheck,
     TcpCheck,
     check_text,
+    needs_login,
 )
 from qlop.model.reading import Known
 from qlop.model.secrets.masking import Masker

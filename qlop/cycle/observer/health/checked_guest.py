@@ -1,5 +1,6 @@
 """Keep the results of the health checks of one guest."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
@@ -17,17 +18,16 @@ from qlop.model.guest.health import (
     Certificate,
     Check,
     CheckState,
-    CommandCheck,
     Condition,
     Health,
     HttpCheck,
     NetworkCheck,
     ProtocolCheck,
-    QueryCheck,
     Reply,
     RunningCheck,
     check_text,
     health_of,
+    needs_login,
 )
 from qlop.model.ids import GuestName, NodeName, VmId
 
@@ -63,8 +63,8 @@ class CheckedGuest:
     """At which of the two addresses a check has last passed."""
     runner: tuple[NodeName, VmId] | None = None
     """The VM that runs the network checks of a copy, because only it can reach the copy."""
-    gateway: str = ""
-    """The address of the gateway with its prefix, which that VM takes. A copy answers to it."""
+    gateways: Mapping[str, str] = field(default_factory=dict)
+    """For each address of a copy, the gateway with its prefix, which that VM takes."""
     name: GuestName = _NO_NAME
     macs: tuple[str, ...] = ()
     """They prove that a login has reached this guest."""
@@ -334,16 +334,10 @@ def _wiring(guest: CheckedGuest) -> list[tuple[str, tuple[str, str]]]:
     return [(card.mac, card.network) for card in guest.cards]
 
 
-def needs_login(check: Check, kind: GuestKind) -> bool:
-    """Return whether a check runs over SSH."""
-    is_container = kind is GuestKind.CONTAINER
-    return isinstance(check, QueryCheck) or (isinstance(check, CommandCheck) and is_container)
-
-
 def without_logins(checks: tuple[Check, ...], kind: GuestKind) -> tuple[Check, ...]:
-    """Return the checks for a copy: a login to its address would reach the original.
+    """Return the checks for a guest that moves in: a login may reach the old machine.
 
-    If no other check asks the application, they all stay, and the health of the copy is unknown.
+    If no other check asks the application, they all stay, and its health is unknown.
     """
     others = tuple(check for check in checks if not needs_login(check, kind))
     return checks if all(isinstance(one, RunningCheck | AgentCheck) for one in others) else others

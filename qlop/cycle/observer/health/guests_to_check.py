@@ -3,12 +3,12 @@
 from collections.abc import Callable, Mapping
 from functools import cache
 
-from qlop.cycle.observer.health.checked_guest import CheckedGuest, without_logins
+from qlop.cycle.observer.health.checked_guest import CheckedGuest
 from qlop.model.addresses.cards import cards_of, first_fixed
 from qlop.model.addresses.guest_addresses import (
+    gateways_by_address,
     observed_addresses,
     present_address,
-    present_gateway,
 )
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import Desired, DesiredGuest
@@ -25,6 +25,7 @@ from qlop.model.guest.purpose import Purpose, original_service, purpose_of
 from qlop.model.ids import ServiceName, VmId
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders.renames import Renamings, former_names
+from qlop.model.plan import copy_checks
 from qlop.model.reading import Known
 
 
@@ -115,9 +116,9 @@ def _declared(
 def checked_copies(
     desired: Desired, observed: Observed, renames: Renamings
 ) -> dict[VmId, CheckedGuest]:
-    """Return the copies of guests on the test network, with the checks of the originals.
+    """Return the copies of guests on the test network, with all checks that a copy can get.
 
-    Without checks in the manifest, the guest agent has to answer, or at least the copy to run.
+    Without a check that decides, the guest agent has to answer, or at least the copy to run.
     """
     network = desired.cluster.test_network
     runner = observed.guests.get(network.runner) if network is not None else None
@@ -140,15 +141,19 @@ def checked_copies(
             continue
         has_agent = guest.kind is GuestKind.VM and "agent" in config.options
         basic: Check = AgentCheck() if has_agent else RunningCheck()
+        service = desired.services[want.service]
+        deciding = copy_checks.for_copy(service.checks, guest.kind) or (basic,)
         found[guest.vmid] = CheckedGuest(
             vmid=guest.vmid,
             kind=guest.kind,
             node=guest.node,
-            checks=without_logins(desired.services[want.service].checks, guest.kind) or (basic,),
+            checks=(*deciding, *service.reported_checks),
+            reporting=len(service.reported_checks),
+            cards=cards_of(guest, want),
             address=present_address(want, guest),
             power=guest.power,
             runner=(runner.node, runner.vmid),
-            gateway=present_gateway(want, guest),
+            gateways=gateways_by_address(want, guest),
         )
     return found
 

@@ -93,7 +93,7 @@ class HealthMonitor:
 
         def through_runner(copy: CheckedGuest) -> Prober:
             assert copy.runner is not None, "only copies are checked through another VM"
-            return GuestProber(api, clock, copy.runner, copy.gateway)
+            return GuestProber(api, clock, copy.runner, copy.gateways)
 
         self._book = AddressBook(clock.now)
         self._history = history

@@ -1,10 +1,11 @@
-"""Check what goes with a write: its reboot, and the value record in the notes."""
+"""Check what goes with a write: its reboot, the value record in the notes, and ``ciupgrade``."""
 
 from collections.abc import Iterator
 
 from qlop.cycle.safety.finding import refused
 from qlop.cycle.safety.managed_guests import known_config
 from qlop.model.action.action import ConfigureGuest, RebootGuest, RestartGuest
+from qlop.model.guest.device import UPGRADE_OPTION
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import is_met
 from qlop.model.guest.owner_mark import parse_mark, strip_mark
@@ -33,6 +34,14 @@ def check_notes(inputs: PlanInput, plan: Plan) -> Iterator[Finding]:
         has_same_mark = parse_mark(planned.notes) == parse_mark(intended_notes)
         if not has_same_text or not has_same_mark:
             yield refused(planned, "notes", "would change more than the value record")
+
+
+def check_upgrades(inputs: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield the writes that choose cloud-init's upgrade of packages, although the manifest does."""
+    for planned in plan.on_guests:
+        want = inputs.desired.guests.get(planned.action.subject)
+        if planned.upgrade is not None and (want is None or UPGRADE_OPTION in want.options):
+            yield refused(planned, "upgrade", "would overrule cloudInit.upgrade of the manifest")
 
 
 def last_reboots(plan: Plan) -> dict[int, PlannedAction]:

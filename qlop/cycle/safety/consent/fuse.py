@@ -11,7 +11,7 @@ from dataclasses import replace
 from qlop.cycle.safety.consent.orders import is_approved, is_emergency
 from qlop.cycle.safety.finding import broken
 from qlop.cycle.safety.managed_guests import managed_guests
-from qlop.model.archives.retention import RetentionApproved
+from qlop.model.archives.retention import OF_STORAGE, RetentionApproved
 from qlop.model.desired.site_policy import Disruption, Fuse
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
@@ -117,7 +117,7 @@ def _was_counted_at_approval(
 ) -> bool:
     """Return whether an action passes the fuse because it is scheduled, or prepares one that is.
 
-    Nobody may be there at the scheduled time, so `qlop approve` has asked about the number.
+    Nobody may be there at the scheduled time, so the number was checked with the approval.
     """
     for approved in scheduled:
         is_preparation = planned.prepares and planned.action.vmid == approved.action.vmid
@@ -125,8 +125,7 @@ def _was_counted_at_approval(
             continue
         if planned.impact is not Impact.DATA_LOSS:
             return True
-        # A script can approve without answering that question. For a loss of data, that is not
-        # enough.
+        # A loss of data passes only if a person has confirmed the number.
         only_answered = replace(orders, approvals=_approvals_that_pass_the_fuse(orders))
         if is_approved(inputs, only_answered, approved):
             return True
@@ -146,7 +145,7 @@ def _disconnected_guests(inputs: PlanInput, orders: Orders, edit: PlannedObject)
 def _guests_of_retention(note: RetentionApproved) -> Iterator[VmId]:
     """Yield the VMIDs in the keys of a retention, such as ``backup/10000``."""
     for key in note.keys:
-        if key.startswith("dump/"):
-            continue  # This key has the name of a dump, and no VMID.
+        if key.startswith(("dump/", OF_STORAGE)):
+            continue  # This key has the name of a dump or a storage, and no VMID.
         _, _, vmid = key.partition("/")
         yield VmId(int(vmid))

@@ -6,9 +6,10 @@ from qlop.cycle.safety.finding import refused
 from qlop.cycle.safety.managed_guests import known_config, known_snapshots
 from qlop.model.action import expect
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
-from qlop.model.guest.health import Condition
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition, RunningCheck
 from qlop.model.messages.finding import Finding
-from qlop.model.orders.timed_snapshot import KeepSnapshot
+from qlop.model.orders.timed_snapshot import AtEnd, KeepSnapshot
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 
 
@@ -62,7 +63,14 @@ def _why_kept(inputs: PlanInput, action: DeleteSnapshot) -> str:
         return ""  # A person wants it deleted now.
     if inputs.now < order.ends_at:
         return "before its end"
+    if order.at_end is AtEnd.ASK:
+        return "although its order leaves that to a person"
     # The snapshot may be the only way back for a guest that does not work.
+    if inputs.observed.guests[action.vmid].power is not Power.RUNNING:
+        return "although the guest is not running"
+    service = inputs.desired.services.get(order.service)
+    if service and all(isinstance(check, RunningCheck) for check in service.all_checks):
+        return "" if order.at_end is AtEnd.DELETE else "although its order requires a check"
     health = inputs.observed.whole_health(action.vmid)
     if health is None or health.condition is not Condition.HEALTHY or not health.is_confirmed:
         return "although no new health check has passed"

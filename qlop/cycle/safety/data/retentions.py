@@ -11,6 +11,7 @@ from qlop.model.archives import backup_job
 from qlop.model.archives.archives import Archive, is_made_by_qlop
 from qlop.model.archives.backup_job import policy_of_job
 from qlop.model.archives.retention import (
+    OF_STORAGE,
     Kept,
     RetentionApproved,
     RetentionPolicy,
@@ -34,6 +35,10 @@ def check_retentions(inputs: PlanInput, plan: Plan) -> Iterator[Finding]:
         if _is_approved(inputs, note.approval) or _is_in_job(inputs, note):
             continue
         for key in note.keys:
+            if key.startswith(OF_STORAGE):
+                if not _is_looser(inputs, key, note):
+                    yield broken("retention", f"{note.name} is accepted without an approval")
+                continue
             recorded = inputs.history.retentions.get(key)
             before = recorded.policy if recorded is not None else None
             times = _times_of_copies(inputs, key, note.policy)
@@ -52,6 +57,14 @@ def _is_approved(inputs: PlanInput, action: ActionId | None) -> bool:
         return False
     tried_at = inputs.history.tried.get(order.action)
     return tried_at is None or tried_at < order.at
+
+
+def _is_looser(inputs: PlanInput, key: str, note: RetentionApproved) -> bool:
+    """Return whether the retention of a storage has no lower count than the recorded one."""
+    recorded = inputs.history.retentions.get(key)
+    if recorded is None or recorded.approval != note.approval:
+        return False
+    return note.policy.keep.at_least(recorded.policy.keep) == note.policy.keep
 
 
 def _is_in_job(inputs: PlanInput, note: RetentionApproved) -> bool:

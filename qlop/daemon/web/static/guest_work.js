@@ -11,7 +11,7 @@ const ASK_AGAIN_MS = 1000;
 // Return the label of a button, and its effect.
 function wordsFor(step) {
   return {
-    take: [t("Snapshot"), t("qlop takes a snapshot of the disks. At the end, qlop deletes it if the guest passes its health checks. If it fails them or has none, qlop asks you.")],
+    take: [t("Snapshot"), t("qlop takes a snapshot of the disks. If the guest is down or fails a health check at the end, qlop keeps the snapshot and asks you.")],
     extend: [t("Extend"), t("The snapshot is kept longer. It grows with each write of the guest.")],
     delete: [t("Delete snapshot"), t("The guest keeps its present data. You can no longer go back to this snapshot.")],
     keep: [t("Keep snapshot"), t("The snapshot stays until you delete it in PVE. qlop does not ask again.")],
@@ -58,6 +58,7 @@ function questions(step) {
     ${step === "extend" && spanChoice(t("Longer by"))}
     ${step === "take" && html`
       ${spanChoice(t("Keep it for"))}
+      <label>${t("At the end")}<select name="at_end"><option value="delete">${t("Delete the snapshot")}</option><option value="ask">${t("Ask me")}</option></select></label>
       <label>${t("Suspend changes")}<select name="suspend"><option value="">${t("Do not suspend")}</option>${[1, 4, 8, 24, 72].map(hours)}</select></label>
       <p class="minor">${t("qlop does not change, start or heal this guest for the chosen time. The guest itself is not paused.")}</p>
     `}

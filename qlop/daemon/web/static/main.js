@@ -8,7 +8,7 @@ import { keepingFocus } from "./focus.js";
 import { Folded } from "./folded.js";
 import { t } from "./format.js";
 import { Guest } from "./guest.js";
-import { Approvals, OrderDialog, Orders } from "./orders.js";
+import { Approvals, FuseWarning, OrderDialog, Orders } from "./orders.js";
 import { KeepDialog } from "./patch.js";
 import { Overview } from "./overview.js";
 import { Service, Services } from "./service.js";
@@ -114,7 +114,7 @@ function Plan({ approvals, lines, orders }) {
   return html`
     <h1>${t("Plan")}</h1>
     <${InForce} site=${state.site} />
-    ${part("approvals", t("Waiting for approval"), () => html`<${Approvals} list=${approvals} />`)}
+    ${part("approvals", t("Waiting for approval"), () => html`<${FuseWarning} /><${Approvals} list=${approvals} />`)}
     ${part("lines", t("What qlop does next"), () => html`<${Section} title=${t("What qlop does next")}>
       <div class="card">
         ${lines.total ? html`<pre><${Folded} list=${lines} row=${printedLine} tag="span" shown=${200} onPhone=${30} /></pre>` : t("No plan yet.")}

@@ -92,6 +92,11 @@ export function approvalButtons(approval) {
   `;
 }
 
+export function FuseWarning() {
+  const beyond = state.site.beyond_fuse;
+  return beyond && html`<p class="text warn">${t("Approving all waiting changes may trip the fuse. Guests that they interrupt: {count}. Limit (policy.fuse): {limit}.", beyond)}</p>`;
+}
+
 export function Approvals({ list }) {
   return html`<${ListSection} title=${t("Waiting for approval")} list=${list} row=${approvalRow} tone="warn" />`;
 }
@@ -151,10 +156,7 @@ export class OrderDialog extends Component {
   async componentDidMount() {
     this.dialog.current.showModal();
     const { kind, target: name } = this.props.order;
-    if (kind === "approve" || kind === "tonight") {
-      // Without an answer, the approval covers no fuse. The fuse then asks by itself.
-      this.setState({ foreseen: await ask("fuses", { body: { kind, target: name }, waitMs: PLANNING_MS }).catch(() => null) });
-    }
+    await this.foresee();
     // Just after a deletion, qlop needs another cycle to offer a backup.
     while (kind === "restore" && this.dialog.current?.open) {
       const offer = await ask(`restore?${new URLSearchParams({ name })}`).catch(() => ({ problem: t("qlop does not answer") }));
@@ -162,6 +164,13 @@ export class OrderDialog extends Component {
       if (!offer.problem) return;
       await new Promise((resolve) => setTimeout(resolve, ASK_AGAIN_MS));
     }
+  }
+
+  // Without an answer, the approval covers no fuse. The daemon then refuses it, or the fuse asks by itself.
+  async foresee() {
+    const { kind, target } = this.props.order;
+    if (kind !== "approve" && kind !== "tonight") return;
+    this.setState({ foreseen: await ask("fuses", { body: { kind, target }, waitMs: PLANNING_MS }).catch(() => null) });
   }
 
   submit = async (event) => {
@@ -176,6 +185,7 @@ export class OrderDialog extends Component {
       // Without an answer of qlop, the order may be stored. A second one could restart a guest twice.
       const isRefused = error instanceof Refusal && error.status < 500;
       const unknown = t("qlop has not answered. Check the orders in force before you try again.");
+      if (isRefused && !body.fuses) this.foresee(); // A colleague may have approved more since the dialog opened.
       return this.setState({ isSent: !isRefused, error: isRefused ? error.message : unknown });
     }
     this.close();

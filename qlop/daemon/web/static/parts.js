@@ -6,7 +6,7 @@ import { Folded } from "./folded.js";
 import { number, t } from "./format.js";
 import { SnapshotButtons } from "./guest_work.js";
 import { shownName } from "./names.js";
-import { KeepButton, OrderButton, approvalButtons, approvalRow, change } from "./orders.js";
+import { FuseWarning, KeepButton, OrderButton, approvalButtons, approvalRow, change } from "./orders.js";
 import { filter, isCurrent, state } from "./state.js";
 
 const DONE_SHOWN = 3;
@@ -15,11 +15,12 @@ const URGENT_ON_PHONE = 5;
 const OTHERS_ON_PHONE = 3;
 
 export function OpenParts({ approvals, waiting_approvals: waitingApprovals, needs_you: needsYou, waits, isCalm }) {
+  const fuseWarning = state.site.beyond_fuse && html`<li><${FuseWarning} /></li>`;
   return html`<div class="card parts">
     <${Part} title=${t("Needs you")} count=${needsYou.count} tone="warn" none=${isCalm ? t("Nothing needs you.") : t("Nothing else needs you.")}>
-      ${approvalRows(approvals)} ${rows(needsYou, { isUrgent: isCurrent() })}
+      ${approvals.total > 0 && fuseWarning} ${approvalRows(approvals)} ${rows(needsYou, { isUrgent: isCurrent() })}
     <//>
-    <${Part} title=${t("Waits")} count=${waits.count} none=${waits.has_others ? t("Nothing else waits.") : t("Nothing waits.")}>${approvalRows(waitingApprovals)} ${rows(waits)}<//>
+    <${Part} title=${t("Waits")} count=${waits.count} none=${waits.has_others ? t("Nothing else waits.") : t("Nothing waits.")}>${!approvals.total && fuseWarning} ${approvalRows(waitingApprovals)} ${rows(waits)}<//>
   </div>`;
 }
 

@@ -1,12 +1,12 @@
 """Back up a guest that was restored, or started from its replica, as soon as it works.
 
-The guest keeps running, and no older backup is deleted.
+No older backup is deleted, and a container is paused only after an approval.
 """
 
 from datetime import datetime, timedelta
 from typing import Final
 
-from qlop.features.backups.plan import backups, ordered_backups
+from qlop.features.backups.plan import backups, sending
 from qlop.model.action.action import BackUpGuest
 from qlop.model.action.verb import Verb
 from qlop.model.archives import archives
@@ -20,6 +20,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.relocation import relocation_of
+from qlop.model.verdict import Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.rules.new_vmid import first_backup
@@ -41,7 +42,7 @@ def plan_backup(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) 
     if not _works(builder, want, guest, first.since) or backups.is_node_busy(builder, guest):
         return Proposal()
 
-    notes = ordered_backups.NOTES
+    notes = archives.ORDERED_NOTES
     is_declared = builder.inputs.desired.services[want.service].backup is not None
     if is_declared:
         notes = archives.notes_template(builder.inputs.desired.cluster.name)
@@ -52,15 +53,14 @@ def plan_backup(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) 
             mode=BackupMode.SNAPSHOT,
             notes=notes,
             due=first.occasion,
-            older=backups.keeping_older(builder, first.storage),
         ),
         reason="the guest has no backup since its restore",
         impact=Impact.HOT,
         precondition=precondition_of(config_of(guest)),
     )
-    attempt = backups.attempt(builder, step)
-    if attempt.held is None:
-        return attempt
+    attempt = sending.attempt(builder, guest, step)
+    if attempt.held is None or attempt.held.reason is not Hold.BACKOFF:
+        return sending.ask_before_pause(builder, want, attempt)
     has_new_vmid = relocation_of(builder.inputs, guest.vmid) is None
     if has_new_vmid and not is_declared:
         return Proposal()  # ``new_vmid.left_behind`` reports the failure.

@@ -6,8 +6,6 @@ of the job does not wait for that.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime, timedelta
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from qlop.features.backups.plan import job_guests, job_retention
 from qlop.features.backups.plan.retention.consent import Affected
@@ -35,15 +33,13 @@ from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.subject import SubjectKind
 from qlop.model.times.schedule import pve_calendar_event
+from qlop.model.times.zones import is_same_time
 from qlop.model.value_class import value_class
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.rules.data.backup_jobs import jobs_by_guest, known_jobs, own_jobs
 from qlop.rules.data.disk_data import DiskData
-
-HALF_A_YEAR = timedelta(days=182)
-"""Two time zones may agree only in summer or only in winter."""
 
 _RETENTION_OPTIONS = {backup_job.PRUNE, backup_job.SCHEDULE, backup_job.STORAGE, backup_job.VMIDS}
 
@@ -353,19 +349,6 @@ def _zone_note(builder: PlanBuilder, service: DesiredService) -> str:
         f"backups start at {policy.schedule.text} in the time zone of the nodes ({nodes}:"
         f" {', '.join(others)}), not of the site ({zone}). Correct policy.timezone in the"
         " Cluster document, or run `timedatectl set-timezone` on the nodes"
-    )
-
-
-def is_same_time(one: str, other: str, now: datetime) -> bool:
-    """Return whether two time zones have the same time, now and in half a year."""
-    try:
-        zones = ZoneInfo(one), ZoneInfo(other)
-    except (ZoneInfoNotFoundError, ValueError):
-        return one == other
-    days = (now, now + HALF_A_YEAR)
-    return all(
-        day.astimezone(zones[0]).utcoffset() == day.astimezone(zones[1]).utcoffset()
-        for day in days
     )
 
 

@@ -1,11 +1,14 @@
 """List all backups of a guest, and say of each whether it counts."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from qlop.model.archives.archives import Archive
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import GuestBackups, ListedBackup
+from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.ids import StorageId
+from qlop.model.plan import copy_checks
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
@@ -88,12 +91,13 @@ def backups_of(inputs: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackup
     usable = (one for one in found if one.backup.is_usable or one.backup.lacks_key)
     best = next((one for one in usable if not one.refusal or one.refusal == FUTURE), None)
     tests = inputs.history.restore_tests.get(want.replica, ())
-    results = {test.backup: test for test in tests}
+    results = {test.backup: copy_checks.as_proven(test, inputs.desired) for test in tests}
     rows = (
         replace(
             listed(one),
             is_default=one is best and one.is_restorable,
             restore_test=results.get(one.backup.volume),
+            why_protected=_why_protected(tests, one.backup),
         )
         for one in found
     )
@@ -111,6 +115,20 @@ def backups_of(inputs: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackup
             map(old_archives.deletion_command, old_archives.surplus(PlanBuilder(inputs), want))
         ),
     )
+
+
+def _why_protected(tests: Sequence[RestoreTested], backup: Archive) -> str:
+    """Return why a backup is still protected although newer ones have passed a test."""
+    passed = copy_checks.passed_by_backup(tests)
+    own = passed.get(backup.volume, ())
+    newer = [others for others in passed.values() if own and others[0].taken_at > own[0].taken_at]
+    if not (newer and backup.is_protected):
+        return ""
+    if not any(copy_checks.replaces(others, own) for others in newer):
+        return "no newer backup has passed the same checks"
+    if all(map(copy_checks.leaves_doubt, newer)):
+        return "no newer test has proven the application"
+    return ""
 
 
 def listed(backup: Judged[Archive]) -> ListedBackup:

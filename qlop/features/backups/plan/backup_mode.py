@@ -15,6 +15,7 @@ from qlop.model.features.backups import BackupMode, BackupPolicy
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan import missing_zone
 from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.times.schedule import pve_calendar_event
 from qlop.rules.builder import approvals
@@ -80,6 +81,8 @@ def own_mode(
 
     No job stores the mode. So its approval counts until it is revoked.
     """
+    if missing_zone.backup_waits(builder.inputs, service):
+        return BackupMode.SNAPSHOT
     if not _asks(builder, service):
         return policy.mode
     options = {MODE: policy.mode.value, SCHEDULE: pve_calendar_event(policy.schedule.cron)}

@@ -6,13 +6,21 @@ from datetime import datetime, timedelta
 from itertools import takewhile
 from statistics import median_low
 
-from qlop.features.backups.plan import backup_jobs, backup_list, foreign_jobs, holdings
+from qlop.features.backups.plan import (
+    backup_jobs,
+    backup_list,
+    first_run,
+    foreign_jobs,
+    holdings,
+    paused_container,
+)
 from qlop.features.backups.plan.foreign_jobs import Judgement
 from qlop.model.archives.archives import Archive, disabled_text, locked_out, no_key_text
 from qlop.model.archives.backup_job import job_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import (
     VERIFY_AGAIN,
+    BackupMode,
     BackupPolicy,
     BackupState,
     BackupStatus,
@@ -54,6 +62,7 @@ SMALL_SHARE = 0.5
 """A backup is unusually small below this share of the median. A database that was emptied, or a
 disk that is no longer included, gives such backups."""
 
+_LACKING = frozenset({BackupState.MISSING, BackupState.LATE})
 _NOTHING = Holdings()
 _MOMENT = timedelta(microseconds=1)
 _STOPPING = STOPS_ROUTINE_CARE | {Hold.SUSPENDED, Hold.FROZEN, Hold.NO_QUORUM}
@@ -137,17 +146,28 @@ def _status(
         found = _Found(backups=(), doubt=hidden)
     usual = _usual_size(found.usable)
     state, message = BackupState.UNDECLARED, found.doubt
+    awaits_first = False
     if policy is not None:
         cause = _cause(plan, want) if is_own else ""
         state, message = _judge(policy, found, usual, inputs.cluster_now, cause)
+        if guest is not None and is_own and not cause and state in _LACKING:
+            awaits_first = first_run.is_awaited(builder, plan, guest, policy)
+        if awaits_first and state is BackupState.LATE:
+            state = BackupState.MISSING
+            message = f"no recent backup exists; {_next_text(policy, inputs.cluster_now)}"
     newest = found.usable[-1] if found.usable else None
+    unverified = ""
     if state is BackupState.GOOD and newest is not None:
         chosen = next(one for one in possible if one.backup is newest)
+        unverified = chosen.unverified_test
         state, message = _objection(builder, plan, want, chosen) or (state, message)
     state, message = _with_damage(state, message, kept.damaged)
     state, message = _with_keys(state, message, keys)
     if others is not None:
         state, message = _with_other_jobs(state, message, others)
+    if state is BackupState.GOOD and unverified:
+        state = BackupState.NOT_VERIFIED
+        message = f"its restore test ended {unverified}"
     if is_missing and (lost := lost_mark.hold(builder, want)):
         is_missing, message = False, f"{lost.message} {lost.remedy} {message}".rstrip()
     return BackupStatus(
@@ -167,7 +187,9 @@ def _status(
             [(one.storage, one.node) for one in kept.newest],
         )
         and not found.doubt,
-        is_expected=state is BackupState.UNKNOWN and _is_off_between_runs(inputs, policy),
+        is_expected=(state is BackupState.MISSING and awaits_first)
+        or (state is BackupState.UNKNOWN and _is_off_between_runs(inputs, policy)),
+        pause=_pause(inputs, guest, policy),
         left_out=tuple(holdings.left_out(guest, kept)) if guest is not None else (),
         data_loss_max=policy.data_loss_max if policy is not None else None,
         is_guest_missing=is_missing,
@@ -180,6 +202,12 @@ def _status(
         missing_keys=tuple(keys),
         jobs=_saving(jobs, guest) if policy is None else None,
     )
+
+
+def _pause(inputs: PlanInput, guest: ObservedGuest | None, policy: BackupPolicy | None) -> str:
+    if guest is None or policy is None or policy.mode is BackupMode.STOP:
+        return ""
+    return paused_container.pause_text(inputs.observed, guest, policy.storage)
 
 
 @once_per_plan
@@ -314,10 +342,8 @@ def _judge(
     if is_late and found.doubt:
         return BackupState.UNKNOWN, found.doubt
     if newest is None:
-        following = schedule_times.next_due(policy.schedule, now)
-        at = f" at {local_text(following, policy.schedule.zone)}" if following else ""
         what = only_of(found.predecessor) if found.predecessor else "no usable backup exists"
-        return BackupState.MISSING, f"{what}; {cause or f'the next one is scheduled{at}'}"
+        return BackupState.MISSING, f"{what}; {cause or _next_text(policy, now)}"
     if is_late:
         age = age_text(now - newest.taken_at)
         advice = cause or "look at the backup tasks in PVE"
@@ -330,6 +356,12 @@ def _judge(
         sizes = f"{rounded_size(newest.size_bytes)} instead of {rounded_size(usual)}"
         return BackupState.SMALL, f"the newest backup has {sizes}; check the data of the guest"
     return BackupState.GOOD, found.doubt
+
+
+def _next_text(policy: BackupPolicy, now: datetime) -> str:
+    following = schedule_times.next_due(policy.schedule, now)
+    at = f" at {local_text(following, policy.schedule.zone)}" if following else ""
+    return f"the next one is scheduled{at}"
 
 
 def _objection(

@@ -13,13 +13,15 @@ from datetime import datetime
 from qlop.features.backups.plan import (
     backup_jobs,
     backup_mode,
+    first_run,
     job_retention,
     missed_job,
+    paused_container,
     refusals,
+    sending,
 )
 from qlop.model.action import expect
-from qlop.model.action.action import BackUpGuest, DeleteBackup, OlderBackups
-from qlop.model.action.action_id import action_id
+from qlop.model.action.action import BackUpGuest, DeleteBackup
 from qlop.model.archives import archives
 from qlop.model.archives.archives import Archive
 from qlop.model.archives.retention import Kept, Retention, approved_policy, kept
@@ -31,9 +33,8 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
-from qlop.model.subject import SubjectKind
 from qlop.model.times.local_time import local_text
-from qlop.model.verdict import Held, Hold
+from qlop.model.verdict import Hold
 from qlop.rules.builder import schedule_times
 from qlop.rules.builder.capacity import storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -44,9 +45,6 @@ from qlop.rules.data.disk_data import DiskData
 from qlop.rules.lost_answers import SKEW
 from qlop.rules.new_vmid import exposed_backups
 from qlop.rules.ownership.marks import mark_of
-
-ATTEMPTS_MAX = 3
-"""How often a scheduled backup is tried. Each attempt may read the whole guest."""
 
 
 def plan_backups(
@@ -81,23 +79,33 @@ def plan_backups(
     if following is not None:
         builder.replan_at(following - builder.inputs.cluster_ahead)
     due = schedule_times.last_due(policy.schedule, now)
-    if due is not None and not (
-        isinstance(listed, Known) and _has_one(builder, listed.value, due)
-    ):
-        if is_node_busy(builder, guest):
-            return Proposal()
+    if due is not None and is_due(builder, guest, policy, due):
         is_again = _without_key(builder, guest, policy, due) is not None
         if mode is BackupMode.STOP and (
             is_again or backup_mode.stop_warnings(guest, builder.capacity)
         ):
             policy = replace(policy, mode=BackupMode.SNAPSHOT)
-        return _backup(builder, want, guest, have, policy, due)
+        step = _backup(builder, want, guest, have, policy, due)
+        proposal = sending.attempt(builder, guest, step, scheduled=service.backup)
+        if not paused_container.is_on_time(builder.inputs.observed, guest, due, now):
+            proposal = sending.ask_before_pause(builder, want, proposal)
+        return Proposal() if proposal.steps and is_node_busy(builder, guest) else proposal
     if refusal := backup_jobs.prune_hold(builder, policy):
         if refusal.reason is Hold.DENIED:
             return Proposal(warnings=(f"{refusal.message} {refusal.remedy}",))
         return Proposal()
     deletions = _deletions(builder, want, guest, have, policy, approved.keep)
     return _pausing_locked(builder, deletions)
+
+
+def is_due(
+    builder: PlanBuilder, guest: ObservedGuest, policy: BackupPolicy, due: datetime
+) -> bool:
+    """Return whether qlop owes a guest the backup for a scheduled time."""
+    listed = job_retention.archives_of(builder.inputs.observed, guest.vmid, policy.storage)
+    if isinstance(listed, Known) and _has_one(builder, listed.value, due):
+        return False
+    return not first_run.is_before_schedule(builder, guest, policy, due)
 
 
 def _pausing_locked(builder: PlanBuilder, deletions: Iterable[ProposedAction]) -> Proposal:
@@ -164,7 +172,8 @@ def _missed_backup(
         why = f"storage {policy.storage} has no room for it and for the job's next one"
         return Proposal(warnings=(f"The backup that the job has missed is not made up: {why}.",))
     policy = replace(policy, mode=BackupMode.SNAPSHOT, schedule=schedule)
-    return _backup(builder, want, guest, have, policy, due, is_missed=True)
+    step = _backup(builder, want, guest, have, policy, due, is_missed=True)
+    return sending.ask_before_pause(builder, want, sending.attempt(builder, guest, step))
 
 
 def _is_mounted(builder: PlanBuilder, guest: ObservedGuest, policy: BackupPolicy) -> bool:
@@ -188,15 +197,6 @@ def _nodes_backing_up(facts: PlanFacts) -> frozenset[NodeName]:
     return frozenset(one.node for one in tasks if one.verb == "vzdump" and not one.exit_status)
 
 
-def keeping_older(builder: PlanBuilder, storage: str = "") -> OlderBackups:
-    """Return how a backup outside of the schedule keeps all older backups, with this token."""
-    listing = builder.inputs.observed.objects.get(SubjectKind.BACKUP_JOB)
-    may_keep = listing is not None and not (
-        listing.lacking_for(storage) if storage else listing.lacking
-    )
-    return OlderBackups.KEEP if may_keep else OlderBackups.KEEP_OR_FAIL
-
-
 def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
     builder: PlanBuilder,
     want: DesiredGuest,
@@ -206,7 +206,7 @@ def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
     due: datetime,
     *,
     is_missed: bool = False,
-) -> Proposal:
+) -> ProposedAction:
     at, run = local_text(due, policy.schedule.zone), f"{due:%Y-%m-%dT%H:%MZ}"
     reason = f"there is no backup since {at} ({policy.schedule.text})"
     if lost := _without_key(builder, guest, policy, due):
@@ -214,44 +214,20 @@ def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
         reason = f"its backup can't be restored: {archives.no_key_text(lost.storage, lost.key)}"
     elif is_missed:
         reason = f"the backup job of PVE has missed the guest at {at}"
-    older = keeping_older(builder, policy.storage)
     action = BackUpGuest(
         **on_guest(want.name, guest),
         storage=policy.storage,
         mode=policy.mode,
         notes=archives.notes_template(builder.inputs.desired.cluster.name),
         due=run,
-        older=older if is_missed or older is OlderBackups.KEEP else OlderBackups.BY_STORAGE,
     )
-    step = ProposedAction(
+    return ProposedAction(
         action=action,
         reason=reason,
         impact=Impact.DOWNTIME if policy.mode is BackupMode.STOP else Impact.HOT,
         precondition=precondition_of(have),
         expects={} if lost or is_missed else expect.SCHEDULED.of("1"),
     )
-    return attempt(builder, step)
-
-
-def attempt(builder: PlanBuilder, backup: ProposedAction) -> Proposal:
-    """Return a scheduled backup, unless it was made or has failed too often."""
-    name, history = action_id(backup.action), builder.inputs.history
-    if name in history.repetitions:
-        return Proposal()  # It was made. If somebody has deleted it, the next one follows on time.
-    failure = history.failures.get(name)
-    if failure is not None and failure.count >= ATTEMPTS_MAX:
-        assert isinstance(backup.action, BackUpGuest), "the step makes a backup"
-        remedy = refusals.remedy(
-            failure.message, backup.action.storage, "Look at the task in PVE."
-        )
-        held = Held(
-            reason=Hold.BACKOFF,
-            repeats_backup=True,
-            message=f"The backup failed {failure.count} times. Last error: {failure.message}",
-            remedy=f"{remedy} The next attempt is at the next scheduled time.",
-        )
-        return Proposal(held=held)
-    return Proposal(steps=(backup,))
 
 
 def deletable(

@@ -1,16 +1,18 @@
 """Report what else in PVE deletes backups that ``backup.keep`` keeps. qlop changes none of it.
 
-These are the jobs of other people. Without a job of qlop, it is also the retention of the storage.
+These are the jobs of other people. Without a job of qlop, it is also the retention of the storage,
+about which ``storage_question`` asks.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import reduce
 
-from qlop.features.backups.plan import backup_jobs, job_retention
+from qlop.features.backups.plan import backup_jobs, backups, by_storage
 from qlop.features.backups.plan.retention import rivals
 from qlop.features.backups.plan.retention.rivals import Rival
 from qlop.model.archives import backup_job
+from qlop.model.archives.archives import Archive
 from qlop.model.archives.retention import Retention
 from qlop.model.cluster.cluster_object import is_ours
 from qlop.model.desired.state import DesiredGuest
@@ -21,10 +23,10 @@ from qlop.model.observed import job_coverage
 from qlop.model.observed.job_coverage import Job, Jobs
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import NOT_READ, Known, Unknown
-from qlop.model.subject import Subject, SubjectKind
 from qlop.model.times.schedule import cron_line
 from qlop.model.value_class import value_class
 from qlop.model.verdict import Held, Hold, held_in, merged
+from qlop.rules.builder import schedule_times
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data.backup_jobs import known_jobs
 
@@ -41,11 +43,13 @@ class Threat:
     name: GuestName
     guest: ObservedGuest
     policy: BackupPolicy
+    lost: Sequence[Archive] = ()
+    """What the next backup would delete by the retention of the storage, if that needs an approval."""
 
     @property
     def subject(self) -> ObjectId:
         """Return the name for ``qlop explain``."""
-        of_storage = Subject(SubjectKind.BACKUP_JOB, f"storage:{self.policy.storage}")
+        of_storage = backup_job.retention_of_storage(self.policy.storage)
         return (of_storage if self.job is None else self.job.found.subject).object_id
 
     @property
@@ -68,7 +72,8 @@ def hold_deleting_jobs(builder: PlanBuilder) -> None:
     found: dict[ObjectId, list[Threat]] = {}
     for judgement in judged(builder).values():
         for threat in judgement.threats:
-            found.setdefault(threat.subject, []).append(threat)
+            if threat.job is not None:
+                found.setdefault(threat.subject, []).append(threat)
     for subject, threats in sorted(found.items()):
         before = builder.object_verdicts.get(subject)
         held = merged(_hold(threats), held_in(before.verdict) if before is not None else None)
@@ -113,19 +118,35 @@ def _judge(
         else:
             cron = cron_line(job.found.options.get(backup_job.SCHEDULE, ""))
             found.append((job, Rival(keep=keep.value, cron=cron)))
-    if all(rivals.includes(rival.keep, policy.keep) for _, rival in found):
+    lost: Sequence[Archive] = ()
+    if any(job is None and not rival.keep.keeps_everything for job, rival in found):
+        lost = _lost_with_next_backup(builder, guest, policy)
+    if not lost and all(rivals.includes(rival.keep, policy.keep) for _, rival in found):
         return Judgement(doubt=doubt)
     cutting = rivals.cutting(policy.retention, tuple(one for _, one in found), is_job=is_job)
-    listed = job_retention.archives_of(inputs.observed, guest.vmid, policy.storage)
-    backups = listed.value if isinstance(listed, Known) else ()
-    times = [one.taken_at for one in backups if not one.is_protected]
+    times = [
+        backup.taken_at for backup in by_storage.unprotected(builder, guest, policy.storage) or ()
+    ]
     threats = (
-        Threat(job=job, keep=rival.keep, name=want.name, guest=guest, policy=policy)
+        Threat(job=job, keep=rival.keep, name=want.name, guest=guest, policy=policy, lost=lost)
         for job, rival in found
         if rival in cutting
+        or (job is None and lost)
         or rivals.cuts_next(times, policy.keep, rival, policy.schedule.zone, inputs.cluster_now)
     )
     return Judgement(threats=tuple(threats), doubt=doubt)
+
+
+def _lost_with_next_backup(
+    builder: PlanBuilder, guest: ObservedGuest, policy: BackupPolicy
+) -> Sequence[Archive]:
+    """Return what the next backup would delete beyond a rotation. It may be overdue already."""
+    now = builder.inputs.cluster_now
+    due = schedule_times.last_due(policy.schedule, now)
+    at = schedule_times.next_due(policy.schedule, now) or now
+    if due is not None and backups.is_due(builder, guest, policy, due):
+        at = now
+    return by_storage.needing_approval(builder, guest, policy, at)
 
 
 def _retentions(
@@ -142,12 +163,14 @@ def _retentions(
         is_foreign = is_here and not is_ours(one.job.found, builder.cluster_names)
         if is_foreign and (is_online or not is_unknown):
             yield one.job, one.keep
-    is_by_storage = not is_job and backup_jobs.lacking(builder, policy)
+    is_by_storage = not is_job and not by_storage.may_override(builder, policy.storage)
     if is_by_storage and is_online and (policy.storage, guest.node) in observed.storages:
         defaults = observed.job_defaults.get((guest.node, policy.storage), NOT_READ)
         if isinstance(defaults, Unknown):
             yield None, defaults
-        elif defaults.value.removes:
+        elif defaults.value.removes and not by_storage.is_approved(
+            builder, policy.storage, defaults.value.keep
+        ):
             yield None, Known(defaults.value.keep)
 
 
@@ -166,12 +189,8 @@ def _hold(threats: Sequence[Threat]) -> Held:
 
 
 def _remedy(threats: Sequence[Threat]) -> str:
-    job, storage = threats[0].job, threats[0].policy.storage
-    if job is None:
-        return (
-            f"Run on a node: `pvesm set {storage} --prune-backups keep-all=1`. Before that, give"
-            " other jobs on this storage their own retention, if they have none."
-        )
+    job = threats[0].job
+    assert job is not None, "the retention of a storage has its own question"
     if command := job_coverage.remove_command(job, [one.guest.vmid for one in threats]):
         return f"Take the guests of qlop out of this job. Run on a node: `{command}`."
     command = job_coverage.keep_command(job, _enough(threats))

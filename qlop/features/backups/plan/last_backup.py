@@ -8,7 +8,7 @@ from dataclasses import replace
 from datetime import datetime
 from itertools import pairwise
 
-from qlop.features.backups.plan import backup_jobs, backups, job_guests, job_retention
+from qlop.features.backups.plan import backup_jobs, backups, job_guests, job_retention, sending
 from qlop.model.action.action import BackUpGuest
 from qlop.model.archives import archives, backup_job
 from qlop.model.archives.backup_job import policy_of_job
@@ -104,7 +104,6 @@ def _last_backup(
         mode=BackupMode.SNAPSHOT,
         notes=NOTE + archives.notes_template(inputs.desired.cluster.name),
         due=f"{due:%Y-%m-%dT%H:%MZ}",
-        older=backups.keeping_older(builder, storage),
     )
     step = ProposedAction(
         action=action,
@@ -112,7 +111,7 @@ def _last_backup(
         impact=Impact.NONE,
         precondition=precondition_of(config_of(guest), Power.STOPPED),
     )
-    return backups.attempt(builder, step)
+    return sending.attempt(builder, guest, step, is_last=True)
 
 
 def _is_protected(guest: ObservedGuest) -> bool:

@@ -6,10 +6,11 @@ retention neither counts nor deletes this backup.
 
 from dataclasses import replace
 
-from qlop.features.backups.plan import backups
+from qlop.features.backups.plan import backups, sending
 from qlop.model.action import expect
-from qlop.model.action.action import BackUpGuest, OlderBackups, ResumeGuest, StartGuest
+from qlop.model.action.action import BackUpGuest, ResumeGuest, StartGuest
 from qlop.model.action.action_id import action_id
+from qlop.model.archives import archives
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import BackupMode
 from qlop.model.guest.impact import Impact
@@ -20,8 +21,6 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.rules.ownership.marks import config_of, mark_of
 from qlop.rules.preconditions import availability
-
-NOTES = "{{guestname}} (qlop backup)"
 
 
 def first(
@@ -50,23 +49,20 @@ def plan_ordered(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest)
     if backups.is_node_busy(builder, guest):
         message = f"The ordered backup waits for another backup on {guest.node}."
         return Proposal.hold(Hold.TASK_RUNNING, message, "No action needed.")
-    rights = builder.capacity.token_rights()
-    may_keep = rights and not rights.lacks("Datastore.Allocate", f"/storage/{order.storage}")
     step = ProposedAction(
         action=BackUpGuest(
             **on_guest(want.name, guest),
             storage=order.storage,
             mode=BackupMode.SNAPSHOT,
-            notes=NOTES,
+            notes=archives.ORDERED_NOTES,
             due=order.id,
-            older=OlderBackups.KEEP if may_keep else OlderBackups.KEEP_OR_FAIL,
         ),
         reason=f"ordered by {order.by}" + (f": {order.reason}" if order.reason else ""),
         impact=Impact.HOT,
         precondition=precondition_of(config_of(guest)),
         expects=expect.ORDER.of(order.id),
     )
-    return Proposal(steps=(step,))
+    return sending.completed(builder, guest, step)
 
 
 def _is_urgent(

@@ -56,8 +56,7 @@ def plan_protection(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGue
         return Proposal()
     history, olds = builder.inputs.history, builder.ownership.predecessors.get(want.replica, ())
     restored = {restored_volume(mark_of(old).next_build) for old in olds} - {""}
-    own = history.protected_backups.get(want.replica, frozenset())
-    own -= {proven_backup.proven_archive(history, want.replica)}
+    own = proven_backup.replaceable(builder, want, guest)
     if not restored and not own:
         return Proposal()
     builder.ask(Questions(archives=True))

@@ -31,6 +31,9 @@ from qlop.rules.preconditions import suspend
 from qlop.rules.preconditions.idle import idle_guest
 from qlop.rules.replacement import predecessor
 
+_NEED_A_DECISION = frozenset({Hold.BACKUPS_AT_RISK, Hold.APPROVAL})
+"""People must hear of these holds of a backup, also if the guest has another hold."""
+
 
 def plan_copies(builder: PlanBuilder) -> list[GuestName]:
     """Add the snapshots and backups of idle guests. Return the guests that have other actions."""
@@ -116,8 +119,10 @@ def _due(
     for part in parts:
         for text in part.warnings:
             builder.warn(want.name, text)
-    if held := scheduled.held:
-        if is_held:
+    if held := scheduled.held or first.held:
+        if held.reason in _NEED_A_DECISION:
+            builder.hold_care(want.name, held)
+        elif is_held:
             builder.warn(want.name, f"No backup is made. {held.message} {held.remedy}".strip())
         else:
             builder.hold(want.name, held)

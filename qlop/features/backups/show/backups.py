@@ -50,6 +50,7 @@ _TONES: Mapping[BackupState, Tone] = {
     BackupState.MISSING: Tone.BAD,
     BackupState.DAMAGED: Tone.BAD,
     BackupState.SMALL: Tone.WARN,
+    BackupState.NOT_VERIFIED: Tone.WARN,
     BackupState.UNKNOWN: Tone.WARN,
     BackupState.HELD: Tone.WARN,
     BackupState.AT_RISK: Tone.BAD,
@@ -57,7 +58,8 @@ _TONES: Mapping[BackupState, Tone] = {
 }
 DECLARED_BACKUPS = judgement("the declared backups")
 NOT_CHECKED = f"Not checked because of a bug: {DECLARED_BACKUPS.name}."
-HARMLESS = frozenset({BackupState.GOOD, BackupState.UNDECLARED})
+HARMLESS = frozenset({BackupState.GOOD, BackupState.NOT_VERIFIED, BackupState.UNDECLARED})
+"""These states are no problem of the backups."""
 
 
 def backup_lines(status: Status, *, now: datetime) -> list[Line]:
@@ -118,7 +120,7 @@ def key_problem(key: MissingKey, guests: Sequence[str]) -> str:
 
 
 def dependent_rows(status: Status) -> list[tuple[str, str]]:
-    """Return the guests whose backups depend on qlop running, or on the storage of their disks.
+    """Return the guests whose backups pause them, or depend on qlop or on their own storage.
 
     What a warning about the manifests says already is left out.
     """
@@ -131,6 +133,8 @@ def _risks(status: Status, warned: Collection[str]) -> list[tuple[str, str]]:
     for found in status.backups:
         if found.needs_qlop:
             names.setdefault(NEEDS_QLOP, []).append(found.guest)
+        if found.pause:
+            names.setdefault(f"For each backup, {found.pause}.", []).append(found.guest)
         if found.shared_storage and found.guest not in warned:
             text = " ".join(shared_storage_warning(found.shared_storage))
             names.setdefault(text, []).append(found.guest)
@@ -173,8 +177,9 @@ def _listed_row(backup: ListedBackup, now: datetime) -> tuple[Span, ...]:
         "" if backup.counts else f"{verdict}: {backup.reason}",
         "default for `qlop restore`" if backup.is_default else "",
         f"restore test {test.result.value}" if test is not None else "",
-        test.message if test is not None and test.result is not TestResult.PASSED else "",
+        test.message if test is not None else "",
         "protected" if backup.is_protected else "",
+        backup.why_protected,
     )
     is_good = backup.counts and (test is None or test.result is not TestResult.FAILED)
     return (

@@ -31,6 +31,7 @@ from qlop.model.guest.health import AgentCheck, Condition, Health
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.coming_back import starting_until
 from qlop.model.times import windows
 from qlop.model.times.local_time import utc_clock_text
 from qlop.model.value_class import value_class
@@ -43,7 +44,6 @@ from qlop.rules.gates import interruption
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions import suspend
 from qlop.rules.preconditions.idle import idle_guest
-from qlop.rules.preconditions.readiness import starting_until
 
 SILENCE = timedelta(minutes=2)
 """How long a VM must have written and sent nothing before it is reset."""

@@ -10,10 +10,12 @@ from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.healing import HealingStep, StepKind
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.works import BACK, Works
 from qlop.model.hold_table import STOPS_CARE
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import Restart
-from qlop.model.plan import urgent_reset
+from qlop.model.plan import coming_back, urgent_reset
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -53,8 +55,39 @@ def plan_restarts(builder: PlanBuilder) -> None:
                 builder.warn(
                     want.name, "The restart waits until that pending change is discarded."
                 )
+            elif held := _turn_hold(builder, want, order):
+                builder.hold_care(want.name, held)
             else:
                 builder.add_care(want, _steps(builder, want, guest, order))
+
+
+def _turn_hold(builder: PlanBuilder, want: DesiredGuest, order: Restart) -> Held | None:
+    """Return the hold while a replica that was restarted since this order is not back.
+
+    The budget sees neither the checks that only report, nor the mounts.
+    """
+    inputs = builder.inputs
+    if order.reset or order.awaits_all_checks is False:
+        return None
+    for name in inputs.desired.services[want.service].guests:
+        other = inputs.desired.guests[name]
+        guest = builder.running_guest(other)
+        started_at = builder.last_starts.get(name)
+        if other is want or guest is None or started_at is None or started_at < order.at:
+            continue
+        health = inputs.observed.whole_health(guest.vmid)
+        result = coming_back.result_for(inputs, other, guest.vmid, health)
+        is_left_to_budget = any(not state.only_reports for state in result.not_passing)
+        if result.works in BACK or is_left_to_budget:
+            continue
+        return Held(
+            reason=Hold.ROLLOUT_STALLED if result.works is Works.NO else Hold.ROLLOUT,
+            message=sentence(f"The restart waits until {name} is back: {result.message}"),
+            remedy=f"For details: `qlop explain {name}`. To go on although it may be down:"
+            f" `qlop restart {want.name}`.",
+            waits_for=(name,),
+        )
+    return None
 
 
 def _steps(

@@ -22,10 +22,11 @@ from qlop.model.guest.health import (
 )
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.coming_back import starting_until
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.existence import passed_checks
-from qlop.rules.preconditions.readiness import readiness_for_dependents, starting_until
+from qlop.rules.preconditions.readiness import readiness_for_dependents
 from qlop.rules.stops.why_off import Cause, why_off
 
 COOLDOWN = timedelta(minutes=5)

@@ -17,6 +17,7 @@ from qlop.model.history.trial import TrialJudged, TrialResult
 from qlop.model.hold_table import Waiter, is_awaited_by
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan import missing_zone
 from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -25,6 +26,9 @@ from qlop.rules.preconditions.readiness import readiness_of
 
 def window_hold(builder: PlanBuilder, due: DueTest) -> Held | None:
     """Return the hold unless a window is open, and stays open until the end of the measurement."""
+    lead = "A load test in production needs an open maintenance window"
+    if held := missing_zone.hold_of(builder.inputs, due.first.windows, lead):
+        return held
     is_open, changes_at = builder.window(due.first.windows)
     end = builder.inputs.now + due.test.duration + OVERTIME
     if is_open and (due.is_measuring or changes_at is None or end <= changes_at):
@@ -38,7 +42,7 @@ def window_hold(builder: PlanBuilder, due: DueTest) -> Held | None:
         )
     return Held(
         reason=Hold.WINDOW,
-        message=f"A load test in production needs an open maintenance window.{when}",
+        message=f"{lead}.{when}",
         remedy="No action needed.",
     )
 

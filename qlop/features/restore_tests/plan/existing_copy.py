@@ -8,15 +8,25 @@ from qlop.features.restore_tests.plan.wanted import WantedCopy
 from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, DeleteCopy, StartGuest, StopCopy
 from qlop.model.addresses import guest_addresses
-from qlop.model.desired.state import TriedCommit
-from qlop.model.features.restore_tests import CopyChecked, CopyRun, TestNetwork, TestResult
+from qlop.model.desired.state import DesiredService, TriedCommit
+from qlop.model.features.restore_tests import (
+    CopyChecked,
+    CopyProof,
+    CopyRun,
+    TestNetwork,
+    TestResult,
+)
+from qlop.model.guest import works
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition
+from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.purpose import Purpose, original_service, purpose_of
+from qlop.model.guest.works import Works
 from qlop.model.ids import GuestName, ReplicaId
+from qlop.model.observed.os_type import os_type_of
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.orders.orders import DeleteCopy as DeletionOrder
+from qlop.model.plan import copy_checks
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.times.local_time import utc_text
 from qlop.model.value_class import value_class
@@ -160,7 +170,7 @@ def _reason_to_delete(builder: PlanBuilder, copy: ExistingCopy, *, may_be_needed
     if run.checked is None or recoveries.next_recovery(wanted, run) is not None:
         return ""
     if run.checked.result is TestResult.NOT_VERIFIED:
-        return "the restore test could not be completed"
+        return "the restore test could not verify the backup"
     return f"the restore test has {run.checked.result.value}"
 
 
@@ -174,17 +184,17 @@ def _checked(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
     if run is not None and run.checked is not None:
         why = f": {run.checked.message}" if run.checked.message else ""
         return Proposal(note=f"{kept}; checks: {run.checked.result.value}{why}")
-    health = builder.inputs.observed.health.get(guest.vmid)
-    if health is not None and health.condition is Condition.HEALTHY:
-        return _judged(builder, copy, TestResult.PASSED, "")
+    health = builder.inputs.observed.whole_health(guest.vmid)
+    service = _service_of(builder, copy)
+    if service is not None and health is not None and _works(service, guest, health):
+        proof = copy_checks.proof_of(service, guest.kind, os_type_of(guest), health)
+        limits = copy_checks.limits_text(service, guest.kind, proof)
+        return _judged(builder, copy, TestResult.PASSED, limits, proof=proof)
     started = run.started_at if run is not None else None
     end = _end_of_boot(builder, started)
     message = health.message if health is not None else "it was not checked yet"
     if end <= builder.inputs.now:
-        if lacking := _lacking(builder, copy):
-            message += f", but a copy lacks a part of the guest ({lacking})"
-        found = TestResult.NOT_VERIFIED if lacking else result.without_success(health)
-        return _judged(builder, copy, found, message)
+        return _not_passed(builder, copy, health, message)
     builder.replan_at(end)
     return Proposal(
         held=Held(
@@ -195,6 +205,31 @@ def _checked(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
             until=end,
         )
     )
+
+
+def _service_of(builder: PlanBuilder, copy: ExistingCopy) -> DesiredService | None:
+    """Return the service whose checks a copy gets, None if the manifests no longer have it."""
+    return builder.inputs.desired.services.get(original_service(copy.replica[0]))
+
+
+def _works(service: DesiredService, guest: ObservedGuest, health: Health) -> bool:
+    answer = works.result_of(copy_checks.for_copy(service.all_checks, guest.kind), health).works
+    # A copy without checks still has to run, and its guest agent has to answer.
+    return answer is Works.YES or (answer is Works.UNCHECKED and health.is_good)
+
+
+def _not_passed(
+    builder: PlanBuilder, copy: ExistingCopy, health: Health | None, message: str
+) -> Proposal:
+    """Note the result of a copy whose time is over. Only a check that decides can fail a backup."""
+    found = result.without_success(builder.inputs.observed.health.get(copy.guest.vmid))
+    if lacking := _lacking(builder, copy):
+        message += f", but a copy lacks a part of the guest ({lacking})"
+        found = TestResult.NOT_VERIFIED
+    if health is None:
+        return _judged(builder, copy, found, message)
+    labels = {state.label for state in health.checks if state.condition is not Condition.HEALTHY}
+    return _judged(builder, copy, found, message, proof=CopyProof(not_passed=(*sorted(labels),)))
 
 
 def _lacking(builder: PlanBuilder, copy: ExistingCopy) -> str:
@@ -211,7 +246,13 @@ def _end_of_boot(builder: PlanBuilder, started: datetime | None) -> datetime:
 
 
 def _judged(
-    builder: PlanBuilder, copy: ExistingCopy, found: TestResult, message: str, remedy: str = ""
+    builder: PlanBuilder,
+    copy: ExistingCopy,
+    found: TestResult,
+    message: str,
+    remedy: str = "",
+    *,
+    proof: CopyProof | None = None,
 ) -> Proposal:
     """Note the result of the checks once. The next plan continues with it."""
     if copy.run is None or copy.run.checked is None:
@@ -224,10 +265,11 @@ def _judged(
                 name=copy.name,
                 result=found,
                 message=message,
+                proof=proof,
             )
         )
     if found is TestResult.PASSED:
-        return Proposal(note="a copy on the test network; its checks succeeded")
+        return Proposal(note=f"a copy on the test network; {message or 'its checks succeeded'}")
     return Proposal.hold(
         Hold.VERIFYING, message=f"The copy does not work: {message}.", remedy=remedy
     )

@@ -70,9 +70,12 @@ def measure(
     if recovery is None or run.checked is None:
         return None
     copy = _Copy(
-        name=run.checked.name, guest=guest, run=run, health=inputs.observed.health.get(guest.vmid)
+        name=run.checked.name,
+        guest=guest,
+        run=run,
+        health=inputs.observed.whole_health(guest.vmid),
     )
-    checks = inputs.desired.services[wanted.original.service].checks
+    checks = inputs.desired.services[wanted.original.service].all_checks
     if recovery is Recovery.REBOOT:
         step = _reboot(copy, wanted.original.shutdown_timeout)
     elif any(isinstance(check, NetworkCheck) for check in checks):
@@ -84,7 +87,7 @@ def measure(
     end = run.checked.at + WAIT_MAX
     builder.replan_at(end)
     if not isinstance(step, _Result) and end <= inputs.now:
-        step = _too_late(copy, recovery)
+        step = _too_late(copy, recovery, inputs.observed.health.get(guest.vmid))
     if isinstance(step, ProposedAction):
         return Proposal(steps=(step,))
     if step is not None:
@@ -96,6 +99,7 @@ def measure(
                 result=step.result,
                 message=step.message,
                 took=step.took,
+                proof=None,
             )
         )
     message = (
@@ -149,10 +153,10 @@ def _recovered(step: MeasuredStep, health: Health | None) -> _Result | None:
     return _Result(result=TestResult.PASSED, took=health.since - step.begun_at)
 
 
-def _too_late(copy: _Copy, recovery: Recovery) -> _Result:
+def _too_late(copy: _Copy, recovery: Recovery, deciding: Health | None) -> _Result:
     last = _REBOOT if recovery is Recovery.REBOOT else _UNDO
     if last in copy.run.steps and copy.health is not None:
-        return _Result(result=result.without_success(copy.health), message=copy.health.message)
+        return _Result(result=result.without_success(deciding), message=copy.health.message)
     message = f"the measurement did not end within {format_span(WAIT_MAX)}"
     return _Result(result=TestResult.NOT_VERIFIED, message=message)
 

@@ -9,12 +9,17 @@ from qlop.model.action.traits import nodes_of
 from qlop.model.desired.site_policy import ProofMode
 from qlop.model.desired.source_name import is_restored
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.features.restore_tests import RESTORE_TEST_FAILED, TestResult
+from qlop.model.features.restore_tests import (
+    RESTORE_TEST_FAILED,
+    RESTORE_TEST_NOT_VERIFIED,
+    TestResult,
+)
 from qlop.model.guest.device import is_local_path
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.messages.finding import Finding, titled_warning
 from qlop.model.observed.state import BackupContent, ObservedGuest
+from qlop.model.plan import copy_checks
 from qlop.model.plan.plan import PlanInput, PlannedAction
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import format_span
@@ -73,7 +78,13 @@ def _is_exempt(builder: PlanBuilder, planned: PlannedAction) -> bool:
 def _missing_proof(builder: PlanBuilder, planned: PlannedAction) -> str:
     """Return why there is no proof that the guest can be restored, empty text if there is one."""
     results = builder.inputs.history.restore_tests.get((planned.service, planned.index), ())
-    tests = [result for result in results if result.result is TestResult.PASSED]
+    desired = builder.inputs.desired
+    tests = [copy_checks.as_proven(test, desired) for test in results if test.backup_works]
+    service = desired.services.get(planned.service)
+    if tests and service is not None and copy_checks.beyond_start(service.all_checks):
+        tests = [test for test in tests if not test.has_only_started]
+        if not tests:
+            return "its restore tests have asked none of its health checks"
     listed, vmid = builder.inputs.observed.archives, planned.action.vmid
     passed = [one.at for one in tests if listed is None or not listed.lacks_key(one.backup, vmid)]
     within = builder.inputs.desired.cluster.policy.restore_proof.within
@@ -148,7 +159,7 @@ def _warnings(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) ->
 
 
 def failed_restore_tests(inputs: PlanInput) -> Iterator[Finding]:
-    """Yield a warning for each guest whose last restore test has failed."""
+    """Yield a warning for each guest whose last restore test has failed, or left checks open."""
     if not inputs.history.restore_tests:
         return
     for name, want in sorted(inputs.desired.guests.items()):
@@ -160,4 +171,16 @@ def failed_restore_tests(inputs: PlanInput) -> Iterator[Finding]:
                 title=f"The last restore test of {name} has failed",
                 detail=f"{results[-1].message}. Check"
                 f" its backups, then run `qlop restore-test {name}`",
+            )
+        # A test that could not run changes nothing, so it ends no acceptance.
+        last = next((test for test in reversed(results) if test.is_conclusive), None)
+        if last is not None and last.proof is not None and last.backup_works is None:
+            yield titled_warning(
+                RESTORE_TEST_NOT_VERIFIED,
+                subject=name,
+                cause=", ".join(last.proof.not_passed),
+                title=f"The last restore test of {name} could not verify its backup",
+                detail=f"{last.message}. The backup may be damaged, or the copy lacks an address"
+                " or another guest on the test network. To look into a copy, run"
+                f" `qlop test-copy {name}`. To test again, run `qlop restore-test {name}`",
             )

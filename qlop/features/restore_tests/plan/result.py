@@ -60,8 +60,9 @@ def note_deleted(builder: PlanBuilder, wanted: WantedCopy, run: CopyRun) -> None
     took = None
     if found is TestResult.PASSED and checked is not None:
         took = checked.at - run.begun_at
-        message = _missed_objective(run, took, *_objectives(builder, wanted))
-        found = TestResult.FAILED if message else found
+        if missed := _missed_objective(run, took, *_objectives(builder, wanted)):
+            found = TestResult.FAILED
+            message = missed
     _note(builder, wanted, found, message, begun_at=run.begun_at, run=run, took=took)
 
 
@@ -109,6 +110,7 @@ def _note(
     original = wanted.original
     guest = builder.ownership.owned.get((original.service, original.index))
     time_max, data_loss_max = _objectives(builder, wanted)
+    checked = run.checked if run is not None and run.deleted_at is not None else None
     builder.journal_notes.append(
         RestoreTested(
             at=builder.inputs.now,
@@ -125,5 +127,6 @@ def _note(
             took=took,
             time_max=time_max,
             data_loss_max=data_loss_max,
+            proof=checked.proof if checked is not None else None,
         )
     )

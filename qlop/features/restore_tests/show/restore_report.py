@@ -12,6 +12,7 @@ from qlop.model.guest.purpose import Recovery
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.trial import TrialJudged, TrialResult
 from qlop.model.ids import GuestName
+from qlop.model.plan import copy_checks
 from qlop.model.text.duration import duration_text
 from qlop.model.text.json_value import Document, Plain, json_value
 from qlop.model.text.line import Line, Span, Tone, line, table
@@ -76,7 +77,7 @@ def report(records: Iterable[JournalRecord], dumps: Iterable[DumpStatus] = ()) -
     for record in records:
         match record:
             case RestoreTested(took=took):
-                tests[record.name].append(record)
+                tests[record.name].append(copy_checks.as_recorded(record))
                 if took is not None:
                     measured[DATA_RECOVERY].append(took)
             case CopyChecked(recovery=Recovery() as recovery, took=took):

@@ -7,6 +7,7 @@ from qlop.features.software.plan import reporting_checks
 from qlop.features.software.plan.run_steps import RunGuest, snapshots_before_failure
 from qlop.model.action.action import UpdatePackages
 from qlop.model.action.action_id import approval_key
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest_run import RunKind, RunState, run_fingerprint
 from qlop.model.ids import GuestName
 from qlop.model.messages.text import sentence
@@ -47,11 +48,35 @@ def failures(builder: PlanBuilder, guests: Sequence[RunGuest], kind: RunKind) ->
         name: sentence(f"{what} failed on {name} at {utc_text(at)}: {reason}")
         for name, (at, reason) in sorted(found.items())
     }
+    if kind is not RunKind.UPDATE:
+        return texts
     for target in guests:
         name = target.want.name
-        if kind is RunKind.UPDATE and name in texts and target.is_rolled_back(builder):
+        if name in texts and target.is_rolled_back(builder):
             texts[name] += " The guest was rolled back or restored, and lacks the update."
+        elif name not in texts and _is_undone_before_others(builder, target):
+            at = utc_text(builder.inputs.history.installations[target.want.replica].at)
+            texts[name] = f"{name} was rolled back or restored, and lacks its update of {at}."
     return texts
+
+
+def _is_undone_before_others(builder: PlanBuilder, target: RunGuest) -> bool:
+    """Return whether a person has taken back an update that another replica has yet to get.
+
+    The person may have been faster than the checks, or may know of a fault that they don't show.
+    """
+    if not target.is_rolled_back_by_person(builder):
+        return False
+    running = builder.in_flight.get(target.want.replica)
+    if running is not None and running.intended.verb is Verb.UPDATE_PACKAGES:
+        return False  # The guest has the record of this new update, and the history not yet.
+    installations = builder.inputs.history.installations
+    undone = installations[target.want.replica]
+    for name in target.service.guests:
+        last = installations.get(builder.inputs.desired.guests[name].replica)
+        if last is None or last.at < undone.at:
+            return True
+    return False
 
 
 def end_past_failure(builder: PlanBuilder, target: RunGuest) -> None:

@@ -77,7 +77,16 @@ def plan_growth(builder: PlanBuilder, target: RunGuest) -> Verdict | None:
     step, last = _step(builder, target), _last_run(builder, target)
     if last is not None:
         missing_mounts.end_outdated_answers(builder, target, step)
+        if _has_mounted(last) or last.failed_mounts:
+            missing_mounts.remember(
+                builder, target, () if _has_mounted(last) else last.failed_mounts
+            )
     if last is not None and _mounts_decide(builder, target, last):
+        if verdict := _unless_mount_is_missing(builder, target):
+            return verdict
+        held = missing_mounts.request(builder, target, step)
+    elif last is None and _may_lack_earlier_mount(builder, target):
+        # The disks have changed. The run for that change would mount this disk too.
         if verdict := _unless_mount_is_missing(builder, target):
             return verdict
         held = missing_mounts.request(builder, target, step)
@@ -119,6 +128,13 @@ def _may_lack_mount(builder: PlanBuilder, target: RunGuest) -> bool:
     if missing_mounts.table_of(target, inputs) is None:
         return bool(mounts_of(target, inputs))
     return bool(missing_mounts.missing(target, inputs))
+
+
+def _may_lack_earlier_mount(builder: PlanBuilder, target: RunGuest) -> bool:
+    """Return whether a mount of an earlier run is missing or unknown."""
+    if missing_mounts.table_of(target, builder.inputs) is None:
+        return bool(missing_mounts.earlier_mounts(target, builder.inputs))
+    return bool(missing_mounts.unmounted_slots(target, builder.inputs))
 
 
 def _unless_mount_is_missing(builder: PlanBuilder, target: RunGuest) -> Verdict | None:
@@ -214,6 +230,8 @@ def _step(builder: PlanBuilder, target: RunGuest) -> ProposedAction:
         if not _has_mounted(last):
             slots -= last.failed_mounts  # These were never mounted.
         action = replace(action, remounts=tuple(sorted(slots)))
+    if last is None:
+        action = replace(action, remounts=missing_mounts.unmounted_slots(target, builder.inputs))
     if mounts and _has_mounted(last):
         action = replace(action, fallback=action.basis)
         # A disk that looks blank now has lost its data.

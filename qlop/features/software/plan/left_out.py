@@ -23,7 +23,6 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data import snapshot_support
 from qlop.rules.new_vmid import first_backup
 from qlop.rules.ownership.marks import config_of
-from qlop.rules.preconditions.signs_of_life import checks_application
 from qlop.rules.preconditions.suspend import hold_of_guest
 
 _WINDOWS = "It runs Windows."
@@ -94,8 +93,6 @@ def by_reads(builder: PlanBuilder, target: RunGuest) -> PatchedGuest | None:
 
 def _lack_for_days(builder: PlanBuilder, target: RunGuest) -> str:
     """Return which storage lacks the room for a snapshot that stays for days, beside the others."""
-    if checks_application(builder, target.want):
-        return ""
     keeping = [target.guest]
     for replica, names in builder.inputs.history.update_snapshots.items():
         other = builder.ownership.owned.get(replica)

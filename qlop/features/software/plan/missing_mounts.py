@@ -3,7 +3,7 @@
 qlop mounts a disk again only with an approval, because a person may have unmounted it on purpose.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from qlop.features.software.plan.mounts import mounts_of
@@ -12,6 +12,7 @@ from qlop.model.action.action import Mount
 from qlop.model.action.action_id import does
 from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest_run import RunKind
 from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.mount_table import MountTable
 from qlop.model.orders.orders import Approve, ScopeKind
@@ -44,6 +45,34 @@ def missing(target: RunGuest, inputs: PlanInput) -> tuple[Mount, ...]:
     return tuple(
         mount for mount in mounts_of(target, inputs) if table.lacks(mount.path, mount.slot, disks)
     )
+
+
+def remember(builder: PlanBuilder, target: RunGuest, failed_slots: Collection[str]) -> None:
+    """Note in the journal which disks the last run has mounted."""
+    if watched := builder.watched.get(target.guest.vmid):
+        mounts = mounts_of(target, builder.inputs)
+        mounted = tuple(
+            (mount.slot, mount.path) for mount in mounts if mount.slot not in failed_slots
+        )
+        builder.watched[watched.vmid] = replace(watched, mounted=mounted)
+
+
+def earlier_mounts(target: RunGuest, inputs: PlanInput) -> tuple[Mount, ...]:
+    """Return the disks that qlop has mounted at their paths, also with another volume or size."""
+    watched = inputs.history.watched.get(target.guest.vmid)
+    if watched is None or RunKind.GROW not in target.runs:  # The VM is from before its mounts.
+        return ()
+    return tuple(
+        mount
+        for mount in mounts_of(target, inputs)
+        if (mount.slot, mount.path) in watched.mounted and not mount.new_file_system
+    )
+
+
+def unmounted_slots(target: RunGuest, inputs: PlanInput) -> tuple[str, ...]:
+    """Return the slots of the ``earlier_mounts`` that are missing now."""
+    earlier = earlier_mounts(target, inputs)
+    return tuple(sorted(mount.slot for mount in missing(target, inputs) if mount in earlier))
 
 
 def text(mounts: tuple[Mount, ...]) -> str:

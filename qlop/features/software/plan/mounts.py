@@ -2,21 +2,18 @@
 
 from qlop.features.software.plan.run_steps import RunGuest
 from qlop.model.action.action import Mount
-from qlop.model.observed import file_systems
 from qlop.model.observed.config_versions import as_running
+from qlop.model.plan import mounted_disks
 from qlop.model.plan.plan import PlanInput
 from qlop.rules.ownership.marks import config_of
 
 
 def mounts_of(target: RunGuest, inputs: PlanInput) -> tuple[Mount, ...]:
     """Return the disks with a path that the running VM has. A folder comes before those in it."""
-    have, found = as_running(config_of(target.guest)), []
-    if target.want.change_policy.forbids_hot:
-        return ()
-    for want in sorted(target.want.disks, key=lambda disk: disk.path):
-        disk = have.disks.get(want.slot)
-        if not want.path or disk is None or file_systems.obstacle(have, want.slot):
-            continue
+    config = config_of(target.guest)
+    found = []
+    for want in mounted_disks.with_paths(target.want, config):
+        disk = as_running(config).disks[want.slot]
         key, history = (target.guest.vmid, want.slot), inputs.history
         is_own = history.empty_disks.get(key) in {"", disk.volume} and not want.volume
         is_unused = inputs.now <= history.empty_until.get(key, inputs.now)

@@ -18,6 +18,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.history.trial import TrialRole
 from qlop.model.messages.text import not_ready_text, sentence
 from qlop.model.orders.orders import approval_id
+from qlop.model.plan import missing_zone
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import counted
@@ -58,6 +59,8 @@ def plan_update(
         return Proposal(held=failed_runs.hold_of_others(failed))
     if undone := plan_after_rollback(builder, one):
         return undone
+    if held := missing_zone.hold_of(builder.inputs, updates.windows, "Updates need a window"):
+        return Proposal(held=held)
     is_open, held = builder.window(updates.windows)[0], check_hold(one, check)
     if is_open and _is_outdated(builder, check, since):
         step = run_step(one, RunKind.UPDATE_CHECK, "the window for updates is open")

@@ -22,6 +22,7 @@ from qlop.model.guest.guest_run import GuestRun, RunKind, RunState, run_fingerpr
 from qlop.model.history.trial import TrialResult
 from qlop.model.ids import GuestName
 from qlop.model.messages.text import first_names, sentence
+from qlop.model.plan import missing_zone
 from qlop.model.reading import Known
 from qlop.model.times.windows import spans_around
 from qlop.model.verdict import Converged, held_in
@@ -233,6 +234,8 @@ def _last_opening(builder: PlanBuilder) -> PatchRound | None:
     if service is None or service.os_updates is None:
         return None
     (window,) = service.os_updates.windows
+    if missing_zone.window_waits(inputs, window):
+        return PatchRound(opened_at=None, is_open=False, next_at=None)
     last, coming = spans_around(
         window, inputs.desired.cluster.policy.blackouts, inputs.cluster_now
     )

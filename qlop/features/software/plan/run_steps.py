@@ -139,6 +139,7 @@ def run_step(
 def with_snapshot(builder: PlanBuilder, one: RunGuest, step: ProposedAction) -> Proposal:
     """Return a snapshot and then the run as a trial, or why no snapshot is possible."""
     name = f"qlop-{approval_key(step.action)[-8:]}"
+    name = rollback_snapshot.unused_name(builder, one.want, one.guest, name)
     have = config_of(one.guest)
     snapshot = rollback_snapshot.prepare(builder, one.want, one.guest, have, None, name=name)
     if isinstance(snapshot, Held):

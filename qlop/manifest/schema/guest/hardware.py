@@ -77,11 +77,13 @@ class EfiDisk(ManifestModel):
     )
     type: pve_limits.EfiType | None = Field(
         None,
-        description="Type; `4m` is required for Secure Boot. Can't be changed after the creation.",
+        description="Type; Secure Boot requires `4m`, the default for a new disk. Can't be changed"
+        " after the creation.",
     )
     pre_enrolled_keys: bool | None = Field(
         None,
-        description="With the Secure Boot keys enrolled. Can't be changed after the creation.",
+        description="With the Secure Boot keys enrolled, the default for a new disk without `type`."
+        " Can't be changed after the creation.",
     )
 
 
@@ -90,7 +92,9 @@ class Tpm(ManifestModel):
 
     storage: field_types.StorageRef | None = Field(None, description="Storage for its state.")
     version: pve_limits.TpmVersion | None = Field(
-        None, description="`v2.0` for Windows 11. Can't be changed after the creation."
+        None,
+        description="Windows 11 requires `v2.0`, the default for a new TPM. Can't be changed"
+        " after the creation.",
     )
 
 
@@ -211,7 +215,11 @@ class MountPoint(RootFs):
     volume: field_types.Volume | None = Field(
         None, description="An [existing volume](changes.md#existing-volumes) instead of a new one."
     )
-    backup: bool | None = Field(None, description="Include it in backups; PVE doesn't by default.")
+    backup: bool | None = Field(
+        None,
+        description="Include it in backups. Without this key, a new volume is included, and an"
+        " existing one stays as it is.",
+    )
     shared: bool | None = Field(
         None, description="The `hostPath` exists on every node, so that the container can migrate."
     )
@@ -337,7 +345,9 @@ class CloudInit(OptionsModel):
         None, description="Public keys, one line each."
     )
     upgrade: bool | None = Field(
-        None, description="Upgrade packages at the first boot; PVE does by default."
+        None,
+        description="Upgrade packages whenever cloud-init sets the VM up. By default, only a new"
+        " VM does so: qlop turns it off with a later [change](changes.md#addresses-and-cloud-init).",
     )
     type: pve_limits.CloudInitType | None = Field(None, description="The format of the drive.")
     user_data: ServiceUserData | None = Field(

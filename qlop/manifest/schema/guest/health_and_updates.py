@@ -195,9 +195,9 @@ class Check(ManifestModel):
     )
     report_only: bool | None = Field(
         None,
-        description="`tcp`, `protocol` and `http`: with `true`, a failure is reported, and keeps"
-        " the snapshots and old disks of the guest. It holds no start or rollout, and causes no"
-        " healing or rollback.",
+        description="`tcp`, `protocol` and `http`: with `true`, a failure causes no healing or"
+        " rollback, holds no start, and uses no budget. Restore tests, rollouts, snapshots and"
+        " commands still ask the check.",
     )
     heal: Heal | None = Field(
         None,

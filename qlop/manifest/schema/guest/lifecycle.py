@@ -140,7 +140,8 @@ class Changes(ManifestModel):
         None,
         description="What happens if you remove a key from the manifest, for example with `git"
         " revert`. `restore`: the guest gets the value that it had before the key was added."
-        " `keep` (default): the guest keeps the value, and qlop tells you so.",
+        " `keep`: the guest keeps the value, and qlop tells you so. The default is `restore`,"
+        " except for [keys that were removed earlier](changes.md#keys-that-were-removed-earlier).",
     )
     by_hand: Literal["keep", "ask", "undo"] | None = Field(
         None,

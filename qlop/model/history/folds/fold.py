@@ -110,6 +110,7 @@ class HistoryFold:
         self._drains = DrainFold()
         self._disk_moves = DiskMoveFold()
         self._empty_disks = EmptyDiskFold()
+        self._utc_schedules: frozenset[str] | None = None
         self._commits = CommitFold()
         self._boot_keys = BootKeyFold()
         self._instances = InstanceFold()
@@ -163,11 +164,11 @@ class HistoryFold:
             case Finished():
                 self._finish(record)
             case CopyChecked() | RestoreTested() | LoadTested():
-                self._copies.note(record)
+                self._copies.note(record, self._protected.get((record.service, record.index), ()))
             case AccessProbed():
                 self._objects.access_proofs[record.service] = record
             case RetentionApproved():
-                self._objects.retentions |= dict.fromkeys(record.keys, record)
+                self._objects.approve_retention(record)
                 if record.approval is not None:
                     self._outcomes.tried[record.approval] = self._written_at
             case TrialJudged():
@@ -215,6 +216,7 @@ class HistoryFold:
                 unbooted=dict(self._trials.unbooted),
                 replacements=dict(self._replacements),
                 changes=dict(self._trials.changes),
+                checks_before=dict(self._trials.checks_before),
                 trials=dict(self._trials.trials),
                 healing=dict(self._healing.cases),
                 restarted=frozenset(self._healing.orders),
@@ -239,6 +241,7 @@ class HistoryFold:
                 moved_disks=dict(self._disk_moves.moved),
                 unused_disks=dict(self._disk_moves.unused),
                 failed_moves=dict(self._disk_moves.failed),
+                utc_schedules=self._utc_schedules,
                 empty_disks=dict(self._empty_disks.volumes),
                 empty_until=self._empty_disks.ends(),
                 unmounted=frozenset(self._empty_disks.unmounted),
@@ -262,6 +265,7 @@ class HistoryFold:
                 has_images=self._objects.has_images,
                 access_proofs=dict(self._objects.access_proofs),
                 retentions=dict(self._objects.retentions),
+                scheduled_since=dict(self._objects.scheduled_since),
                 protected_backups=dict(self._protected),
                 copies=dict(self._copies.copies),
                 load_tests=dict(self._copies.load_tests),
@@ -326,6 +330,8 @@ class HistoryFold:
         }
 
     def _see_nodes(self, record: GuestsSeen) -> None:
+        if record.utc_schedules is not None:
+            self._utc_schedules = frozenset(record.utc_schedules)
         if record.offline is not None:
             self._offline[record.offline.node] = record.offline
         if record.no_longer_offline is not None:

@@ -1,6 +1,7 @@
 """Find the actions on objects of the cluster that are in flight, and the security groups."""
 
 from dataclasses import replace
+from datetime import datetime
 
 from qlop.model.action.verb import Verb
 from qlop.model.archives import backup_job
@@ -30,6 +31,15 @@ class ObjectFold:
         self.access_proofs: dict[ServiceName, AccessProbed] = {}
         self.job_retentions: dict[ObjectId, tuple[str, ...]] = {}
         self.retentions: dict[str, RetentionApproved] = {}
+        self.scheduled_since: dict[str, datetime] = {}
+
+    def approve_retention(self, record: RetentionApproved) -> None:
+        """Note a new policy. Another ``keep`` alone does not make its schedule new."""
+        for key in record.keys:
+            before = self.retentions.get(key)
+            if before is None or replace(before.policy, keep=record.policy.keep) != record.policy:
+                self.scheduled_since[key] = record.at
+            self.retentions[key] = record
 
     def intend(self, record: ObjectIntended) -> None:
         """Add an action that is about to be sent."""

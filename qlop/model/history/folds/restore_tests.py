@@ -1,5 +1,6 @@
 """Build the history of copies and restore tests."""
 
+from collections.abc import Collection
 from dataclasses import replace
 
 from qlop.model.action import expect
@@ -66,11 +67,19 @@ class CopyFold:
                 copy = replace(copy, deleted_at=finished.at)
         self.copies[intended.replica] = copy
 
-    def note(self, record: CopyChecked | RestoreTested | LoadTested) -> None:
-        """Note the result of the checks of a copy, of a whole restore test, or of a load test."""
+    def note(
+        self, record: CopyChecked | RestoreTested | LoadTested, protected: Collection[str]
+    ) -> None:
+        """Note the result of the checks of a copy, of a whole restore test, or of a load test.
+
+        The passed tests of the ``protected`` backups stay, because newer ones must prove as much.
+        """
         replica = (record.service, record.index)
         if isinstance(record, RestoreTested):
-            self.results[replica] = (*self.results.get(replica, ()), record)[-RESULTS_MAX:]
+            results = (*self.results.get(replica, ()), record)
+            old = results[:-RESULTS_MAX]
+            proofs = [test for test in old if test.backup in protected and test.backup_works]
+            self.results[replica] = (*proofs, *results[-RESULTS_MAX:])
         elif isinstance(record, LoadTested):
             earlier = self.load_tests.get(record.service, ())
             self.load_tests[record.service] = (*earlier, record)[-RECORDS_MAX:]

@@ -7,6 +7,7 @@ from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
 from qlop.model.guest.guest_run import RunKind
+from qlop.model.history.checks_before import ChecksBefore
 from qlop.model.history.folds import software
 from qlop.model.history.records import Finished, Inflight, Intended, Outcome
 from qlop.model.history.trial import (
@@ -31,6 +32,7 @@ class Trials:
 
     def __init__(self) -> None:
         self.changes: dict[ReplicaId, Changed] = {}
+        self.checks_before: dict[ReplicaId, ChecksBefore] = {}
         self.trials: dict[ReplicaId, Trial] = {}
         self.bad: dict[ServiceName, tuple[TrialJudged, ...]] = {}
         self.lost: set[ReplicaId] = set()
@@ -170,6 +172,9 @@ class Trials:
         visible = is_visible(intended.verb, intended.impact) or expect.COMPLETION.is_in(intended)
         if visible:
             self.changes[replica] = Changed(fingerprint=intended.fingerprint, at=at)
+        if expect.CHECKS_BEFORE.is_in(intended):
+            labels = frozenset(expect.CHECKS_BEFORE.read(intended))
+            self.checks_before[replica] = ChecksBefore(at=at, labels=labels)
         if visible or intended.role is not TrialRole.NONE:
             self._vmids[replica] = intended.vmid
 

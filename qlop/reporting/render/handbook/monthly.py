@@ -1,11 +1,11 @@
 """Write the monthly report: uptime, backups and restore tests on one page for a manager."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import BackupStatus
-from qlop.model.features.restore_tests import TestResult
+from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.text import first_names
 from qlop.model.observed.lasting import is_lasting
@@ -149,18 +149,23 @@ def _tests(facts: Facts, month: Month, guests: Sequence[DesiredGuest]) -> str:
         return "none, because qlop manages no guest."
     days = set(map(str, month.period.days))
 
-    def ended(result: TestResult) -> list[str]:
+    def ended(is_meant: Callable[[RestoreTested], bool]) -> list[str]:
         return [
             facts.label(want.name)
             for want in guests
             if any(
-                test.result is result and facts.day(test.at) in days
+                is_meant(test) and facts.day(test.at) in days
                 for test in recovery.tests_of(facts, want)
             )
         ]
 
-    passed = f"{len(ended(TestResult.PASSED))} of {counted(len(guests), 'guest')}"
-    return f"{passed} passed one in these days." + _named("Failed", ended(TestResult.FAILED))
+    passed = ended(lambda test: test.result is TestResult.PASSED)
+    checked = ended(lambda test: test.result is TestResult.PASSED and not test.has_only_started)
+    return (
+        f"{len(passed)} of {counted(len(guests), 'guest')} passed one in these days."
+        + _named("Only started", [name for name in passed if name not in checked])
+        + _named("Failed", ended(lambda test: test.result is TestResult.FAILED))
+    )
 
 
 def _unmanaged(facts: Facts) -> Iterator[str]:
@@ -199,10 +204,14 @@ def _newest(facts: Facts, guest: _Guest) -> str:
 
 def _last_test(facts: Facts, want: DesiredGuest) -> str:
     for test in reversed(recovery.tests_of(facts, want)):
+        if test.has_only_started:
+            return f"started {facts.day(test.at)}"
         if test.result is TestResult.PASSED:
             return f"passed {facts.day(test.at)}"
         if test.result is TestResult.FAILED:
             return f"**failed {facts.day(test.at)}**"
+        if test.is_conclusive:
+            return f"**not verified {facts.day(test.at)}**"
     return "*none*"
 
 

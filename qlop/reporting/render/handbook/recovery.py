@@ -14,6 +14,7 @@ from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.features.risks import RiskKind
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import ServiceName, VmId
+from qlop.model.plan import copy_checks
 from qlop.model.reading import Known
 from qlop.model.text.duration import duration_text
 from qlop.model.units import format_span
@@ -26,6 +27,9 @@ _FAULTS = {
     RiskKind.BESIDE_BACKUP: "backups are on the same storage as the guest",
     RiskKind.SAME_NODE: "backups are only on the node of the guest",
 }
+_DOUBTFUL = frozenset(
+    {BackupState.LATE, BackupState.DAMAGED, BackupState.SMALL, BackupState.NOT_VERIFIED}
+)
 
 
 def page(facts: Facts) -> Iterator[str]:
@@ -123,7 +127,7 @@ def dumps_of(facts: Facts, names: Sequence[ServiceName]) -> list[DesiredDump]:
 
 def is_proven(facts: Facts, want: DesiredGuest) -> bool:
     """Return whether the last completed restore test of a guest has passed."""
-    tests = [test for test in tests_of(facts, want) if test.result is not TestResult.NOT_VERIFIED]
+    tests = [test for test in tests_of(facts, want) if test.is_conclusive]
     return bool(tests) and tests[-1].result is TestResult.PASSED
 
 
@@ -175,7 +179,8 @@ def _kept(keep: Retention) -> str:
 
 def tests_of(facts: Facts, want: DesiredGuest) -> Sequence[RestoreTested]:
     """Return the restore tests of a guest, the oldest first."""
-    return facts.history.restore_tests.get(want.replica, ())
+    tests = facts.history.restore_tests.get(want.replica, ())
+    return [copy_checks.as_proven(test, facts.desired) for test in tests]
 
 
 def _newest(facts: Facts, want: DesiredGuest) -> str:
@@ -197,7 +202,8 @@ def _passed(facts: Facts, want: DesiredGuest) -> list[str]:
     for test in reversed(tests_of(facts, want)):
         if test.result is TestResult.PASSED:
             took = cells.UNKNOWN if test.took is None else duration_text(test.took)
-            return [facts.day(test.at), took, duration_text(test.age)]
+            remark = " (only started)" if test.has_only_started else ""
+            return [f"{facts.day(test.at)}{remark}", took, duration_text(test.age)]
     return ["**none recorded**", "", ""]
 
 
@@ -235,7 +241,7 @@ def faults_of(
     if status is None:
         return []
     faults = []
-    if status.state in {BackupState.LATE, BackupState.DAMAGED, BackupState.SMALL}:
+    if status.state in _DOUBTFUL:
         faults.append(f"backup is {status.state.value}")
     if status.newest_at is not None:
         faults += [text for kind, text in _FAULTS.items() if (vmid, kind) in facts.at_risk]

@@ -24,9 +24,11 @@ from qlop.model.ids import ServiceName
 from qlop.model.messages.labels import Labels
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.shared_cause import SharedCause, shared_causes
-from qlop.model.orders.orders import Order, approval_id, kind_of
+from qlop.model.orders.orders import Approve, Order, approval_id, kind_of
+from qlop.model.plan import reach
 from qlop.model.plan.change_text import of_step
 from qlop.model.plan.plan import PlanInput, Planned, PlannedAction
+from qlop.model.status.status import Status
 from qlop.reporting.descriptions.action import action_text
 from qlop.reporting.descriptions.order import labelled_text, with_end
 from qlop.reporting.descriptions.request import (
@@ -51,6 +53,17 @@ def tonight(now: datetime, zone: str) -> tuple[datetime, datetime]:
     day = local.date() + timedelta(days=local.time() >= NIGHT_BEGINS)
     since, until = (datetime.combine(day, one, site) for one in (NIGHT_BEGINS, NIGHT_ENDS))
     return since.astimezone(UTC), until.astimezone(UTC)
+
+
+def beyond_fuse(status: Status) -> Fields | None:
+    """Return how many guests the requests and the approvals for later reach, if they are too many."""
+    requests = [*filter(reach.interrupts, status.awaiting_approval)]
+    later = [order for order in status.orders if isinstance(order, Approve) and order.scheduled_at]
+    count = reach.guest_count(requests, later)
+    limit = status.fuse_limit
+    if limit is None or count <= limit:
+        return None
+    return {"count": count, "limit": limit}
 
 
 def approval_rows(situation: Situation, waiting: Sequence[Planned]) -> Fields:

@@ -23,7 +23,7 @@ from qlop.model.status.status import NodeStatus, Status
 from qlop.model.text import line
 from qlop.reporting.render.commit import short_revision
 from qlop.reporting.render.page import answers, commits, dead_node, guest_buttons
-from qlop.reporting.render.page.approvals import order_rows, tonight
+from qlop.reporting.render.page.approvals import beyond_fuse, order_rows, tonight
 from qlop.reporting.render.page.guests import Filter, by_urgency, guest_list
 from qlop.reporting.render.page.incidents import Incident, incidents_of
 from qlop.reporting.render.page.parts import DONE_PERIODS, four_parts, notes_beside_outage
@@ -56,6 +56,7 @@ def headline(situation: Situation) -> Fields:
         "now": situation.now,
         "zone": status.zone,
         "tonight": tonight(situation.now, status.zone),
+        "beyond_fuse": beyond_fuse(status),
         "observed_at": status.observed_at,
         "is_current": situation.is_current,
         "revision": short_revision(status),
@@ -87,6 +88,7 @@ def unknown_headline(situation: Situation) -> Fields:
         "now": situation.now,
         "zone": status.zone,
         "tonight": night or (situation.now, situation.now),
+        "beyond_fuse": None,
         "observed_at": status.observed_at,
         "is_current": False,
         "revision": "",

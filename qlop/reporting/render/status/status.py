@@ -325,7 +325,6 @@ def _subject_document(status: Status, subject: SubjectStatus, record: GuestRecor
         verdict=subject.verdict,
         warnings=subject.warnings,
     )
-    service = status.desired.services.get(subject.service) if status.desired else None
     return {
         "name": subject.name,
         "service": subject.service,
@@ -335,7 +334,7 @@ def _subject_document(status: Status, subject: SubjectStatus, record: GuestRecor
         "power": json_value(subject.power),
         "health": json_value(subject.health or shown_health(record)),
         "boot_proof": json_value(boot_proof(status, record)),
-        "has_reporting_checks": bool(service and service.reported_checks),
+        "works": json_value(subject.works),
         "addresses": json_value(record.addresses),
         "inflight": _inflight_document(subject),
         **{key: value for key, value in verdict_document(verdict).items() if key != "subject"},

@@ -18,7 +18,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.model.text.duration import age_text
 from qlop.model.units import counted
-from qlop.rules.config import new_volumes
+from qlop.rules.config import mount_backups
 from qlop.rules.data.storage_homes import Home, lost_with
 from qlop.rules.removal.backup_check import is_in_backups
 from qlop.watch.risks.plan import commands
@@ -48,6 +48,8 @@ class _Case:
 
     guest: ObservedGuest
     state: BackupState
+    is_expected: bool
+    """No declared backup is overdue, although the state is not good."""
     kept: Holdings
     newest: Mapping[StorageId, datetime]
     duties: Sequence[Duty]
@@ -146,6 +148,7 @@ class DataCheck:
         case = self._cases[guest.vmid] = _Case(
             guest=guest,
             state=status.state if status else BackupState.UNDECLARED,
+            is_expected=status is not None and status.is_expected,
             kept=kept,
             newest=self.storages.newest(guest, kept),
             duties=duties,
@@ -186,7 +189,8 @@ class DataCheck:
         guest, kind = case.guest, RiskKind.NO_RECENT_BACKUP
         if case.state in _BAD:
             remedy = "For the reasons, run `qlop backups`. To make one now: `qlop backup NAME`."
-            is_first = case.state is BackupState.MISSING and self._awaits_run(case)
+            awaits_run = case.is_expected or self._awaits_run(case)
+            is_first = case.state is BackupState.MISSING and awaits_run
             self._found.add(guest, kind, "No recent backup", remedy, is_expected=is_first)
         elif doubt := self._doubt(case, case.since):
             self._add_unknown(case, doubt, case.since, self._used(case))
@@ -374,7 +378,7 @@ class DataCheck:
             self._inputs.history.added_mounts.get(want.replica, ()),
         )
         is_built = mark is not None and bool(mark.build)
-        undecided = {one.slot for one in want.disks if new_volumes.lacks_backup_choice(one)}
+        undecided = {disk.slot for disk in want.disks if mount_backups.lacks_backup_choice(disk)}
         slots = [
             one.slot
             for one in _disks(guest)

@@ -158,3 +158,21 @@ async def test_protocol_check_needs_only_a_connection() -> None:
         answer = await ask(ProtocolCheck(protocol=Protocol.POSTGRES, port=port))
 
     assert answer.reply is Reply.GOOD
+
+
+@pytest.mark.parametrize("text", ["", "Welcome"])
+@pytest.mark.parametrize(
+    ("headers", "is_of_web_server"),
+    [
+        pytest.param("", False, id="application"),
+        pytest.param("Last-Modified: today\r\nAccept-Ranges: bytes\r\n", True, id="file"),
+        pytest.param("X-Cache: HIT\r\n", True, id="cache"),
+    ],
+)
+async def test_start_page_is_told_from_an_application(
+    headers: str, text: str, *, is_of_web_server: bool
+) -> None:
+    async with serving(answering(f"HTTP/1.0 200 OK\r\n{headers}\r\nWelcome")) as port:
+        answer = await ask(HttpCheck(port=port, host="wiki.test", contains=text))
+
+    assert (answer.reply, answer.is_of_web_server) == (Reply.GOOD, is_of_web_server)

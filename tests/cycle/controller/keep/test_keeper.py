@@ -247,24 +247,17 @@ async def test_nothing_is_written_after_going_back_in_time(site: Site) -> None:
     assert commits(site) == []
 
 
-@pytest.mark.parametrize(
-    ("line", "is_kept"),
-    [
-        ("a: [b] # *c\n---\n$(d)", True),
-        ("password=hunter2hunter2", False),
-        ("login: admin / S3cr3t!", False),
-        ("PW Hunter4", False),
-    ],
-)
+@pytest.mark.parametrize("line", ["Ask Anna first", "password=hunter2hunter2"])
 @on_site
-async def test_notes_stay_text_and_a_secret_stays_out(site: Site, line, is_kept) -> None:
+async def test_edited_notes_stay_in_pve_without_a_question(site: Site, line) -> None:
     site.edit("db", 'set description "The ledger\\n"')
     await site.run_for(60)
     with_property(site, "description", "The ledger", f"The ledger\n{line}")
     await take(site, "wait")
 
-    assert (line in site.git.fetched().guests["db"].options["description"]) is is_kept, site.log
-    assert bool(site.question("db")) is not is_kept
+    assert line not in site.git.fetched().guests["db"].options["description"], site.log
+    assert line in site.in_pve("db", "description")
+    assert not site.question("db")
     assert all(line not in f"{one.subject}{one.body}" for one in site.git.pushed)
 
 
@@ -377,13 +370,11 @@ async def test_disk_is_not_grown_unasked_after_a_rollback(site: Site) -> None:
     assert any("/resize" in line for line in site.log)
 
 
-@pytest.mark.parametrize(
-    ("line", "is_kept"), [("Ask Anna first", True), ("root / Hunter2", False)]
-)
+@pytest.mark.parametrize("line", ["Ask Anna first", "root / Hunter2"])
 @on_site
-async def test_first_notes_ask_nobody(site: Site, line, is_kept) -> None:
+async def test_first_notes_ask_nobody(site: Site, line) -> None:
     site.call("db", "PUT", "config", description=f"{line}\n\n{site.in_pve('db', 'description')}")
     await take(site, "wait; wait")
 
-    assert (line in site.git.files["db"], site.alarms) == (is_kept, set())
+    assert (line in site.git.files["db"], site.alarms) == (False, set())
     assert line in site.in_pve("db", "description")

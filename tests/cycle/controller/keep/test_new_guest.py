@@ -6,6 +6,7 @@ import pytest
 
 from qlop.cli import read_cluster
 from qlop.cycle.controller.keep.new_guest import manifest_for
+from qlop.model.desired.patch import Wishes
 from qlop.sources import files
 from tests.laws.recovery.clinic import Clinic, vm
 
@@ -26,10 +27,10 @@ def test_clone_of_a_managed_guest_gets_a_manifest_and_its_original_gets_none(
     source = pickle.loads(pickle.dumps(results[0].inputs))
     tree = files.load(tmp_path / "desired")
 
-    patch = manifest_for(tree, source, 108)
+    patch = manifest_for(tree, source, 108, Wishes())
 
     assert (patch.problem, patch.file) == ("", "db-test.yaml")
     (tmp_path / "desired" / patch.file).write_bytes(patch.content)
     assert "adopted: db-test" in site.qlop("adopt db-test")
-    assert "already managed" in manifest_for(tree, source, 10000).problem
-    assert "does not list it" in manifest_for(tree, source, 109).problem
+    assert "already managed" in manifest_for(tree, source, 10000, Wishes()).problem
+    assert "does not list it" in manifest_for(tree, source, 109, Wishes()).problem

@@ -69,12 +69,14 @@ def test_answer_covers_only_the_announced_actions():
     assert reboots(plan_with(source, *orders, answer)) == []
 
 
-def test_reboots_for_later_trip_no_fuse():
+@pytest.mark.parametrize(("passes_fuse", "tripped"), [(None, 1), (True, 0)])
+def test_reboots_for_later_trip_the_fuse_unless_they_may_pass_it(passes_fuse, tripped):
     source = waiting(4)
 
-    orders = approvals(source, since=b.NOW + timedelta(minutes=1))
+    later = approvals(source, since=b.NOW + timedelta(minutes=1))
+    orders = [replace(order, passes_fuse=passes_fuse) for order in later]
 
-    assert foresight.foresee(source, orders).expected_fuses == ()
+    assert len(foresight.foresee(source, orders).expected_fuses) == tripped
 
 
 def test_request_is_known_while_qlop_writes_to_its_guest():

@@ -9,6 +9,7 @@ from qlop.cycle.controller.status import status
 from qlop.cycle.planner import planner
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import CheckState, Condition, health_of
+from qlop.model.guest.works import Works
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import CycleId, GuestName, NodeName, OrderId, ServiceName
@@ -188,3 +189,15 @@ def test_order_about_the_owner_is_shown_until_the_mark_agrees(config, shown) -> 
     found = [status.orders(b.plan_input(WANT, b.observed(guest), orders=[one])) for one in orders]
 
     assert [type(order) for one in found for order in one] == shown
+
+
+@pytest.mark.parametrize(
+    ("power", "works"), [(Power.RUNNING, Works.UNCHECKED), (Power.STOPPED, None)]
+)
+def test_only_a_running_guest_is_asked_whether_it_works(power: Power, works: Works | None) -> None:
+    inputs = b.plan_input(b.desired(b.desired_guest()), b.observed(b.guest(power=power)))
+    (guest,) = status.subjects(
+        inputs.desired, inputs.observed, inputs.history, planner.plan(inputs)
+    )
+
+    assert status.with_works(inputs, guest).works is works

@@ -4,13 +4,14 @@ from dataclasses import replace
 
 from qlop.model.action import expect
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
-from qlop.model.guest.health import Condition, Health
+from qlop.model.guest.health import AgentCheck, Condition, Health
 from qlop.model.observed.state import ObservedSnapshot
-from qlop.model.orders.timed_snapshot import KeepSnapshot
+from qlop.model.orders.timed_snapshot import AtEnd, KeepSnapshot
 from qlop.model.reading import Known
 from tests import builders as b
 from tests.cycle.safety.cases import (
     EARLIER,
+    OFF,
     SECOND,
     UNREAD,
     A,
@@ -32,6 +33,7 @@ ORDER = order(
     ends_at=b.NOW,
     first="o",
     first_at=b.NOW,
+    at_end=AtEnd.DELETE,
 )
 
 
@@ -79,11 +81,21 @@ def test_snapshot_is_deleted_at_its_end_if_the_guest_works():
         guests=with_snapshot(),
         orders=ordered(),
         observed=health(),
+        service={"checks": (AgentCheck(),)},
     )
     assert_refusals(
         at_its_end=delete,
         before_its_end=delete.but("snapshot", orders=ordered(ends_at=b.NOW + SECOND)),
         on_request=delete.but(orders=ordered(ends_at=b.NOW + SECOND, deletes=True), observed={}),
+        rule_ask=delete.but("snapshot", orders=ordered(at_end=AtEnd.ASK)),
+        no_checks=delete.but(service={}, observed={}),
+        older_order=delete.but(orders=ordered(at_end=None)),
+        older_order_without_checks=delete.but(
+            "snapshot", service={}, observed={}, orders=ordered(at_end=None, is_unattended=True)
+        ),
+        stopped=delete.but(
+            "snapshot", service={}, observed={}, guests=[replace(*with_snapshot(), power=OFF)]
+        ),
         no_order=delete.but("snapshot", orders=[]),
         made_by_a_person=delete.but("snapshot", guests=with_snapshot(made_for="")),
         other_name=delete.but("snapshot", guests=with_snapshot("other")),

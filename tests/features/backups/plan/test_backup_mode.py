@@ -6,6 +6,7 @@ import pytest
 
 from qlop.model.features.backups import BackupMode
 from tests.cycle.planner import planning
+from tests.features.backups.plan import test_backups
 from tests.features.backups.plan.test_backup_jobs import DAILY, OPTIONS, source
 from tests.laws.recovery.clinic import BACKUP, Clinic, vm
 
@@ -45,7 +46,7 @@ def test_rest_of_the_job_does_not_wait(job, policy, written):
 
 
 def test_without_jobs_the_guest_keeps_running_until_the_approval():
-    asking = source(lacking="Sys.Modify on /", policy=STOP)
+    asking = test_backups.source(lacking="Sys.Modify on /", policy=STOP)
     before, after = planning.audited(asking), planning.audited(planning.approved(asking))
 
     assert [one.action.mode.value for one in before.actions + after.actions] == [

@@ -26,12 +26,20 @@ from tests import builders as b
 from tests.cycle.planner import planning
 from tests.cycle.planner.test_existing_guest import task
 from tests.features.backups.plan.retention.approved import approved
-from tests.features.backups.plan.test_backup_jobs import DAILY, OPTIONS, archive, source
+from tests.features.backups.plan.test_backup_jobs import DAILY, OPTIONS, archive
+from tests.features.backups.plan.test_backup_jobs import source as without_journal
 
 NO_JOBS = "Sys.Modify on /"
 MARK = "web [qlop/v1 testland]"
 TODAY = replace(archive(0, MARK), taken_at=b.NOW - timedelta(hours=5))
 POLICY = replace(DAILY, keep=replace(DAILY.keep, daily=2))
+
+
+def source(*jobs, policy=DAILY, **more) -> PlanInput:
+    """A service whose schedule has been in the journal for months."""
+    return replace(
+        without_journal(*jobs, policy=policy, **more), history=approved(policy.retention)
+    )
 
 
 def plan_of(plan_input: PlanInput) -> Plan:
@@ -108,12 +116,12 @@ def test_backup_is_not_sent_into_the_queue_of_a_node() -> None:
 def test_deleted_backup_is_not_made_again_before_the_next_time() -> None:
     done = {action_id(due_backup()): Repetition(count=1, at=b.NOW)}
 
-    assert steps(history=History(repetitions=done)) == []
+    assert steps(history=replace(approved(POLICY.retention), repetitions=done)) == []
 
 
 def test_failing_backup_is_tried_three_times() -> None:
     failure = Failure(count=3, at=b.NOW - timedelta(hours=1), error="transient", message="full")
-    history = History(failures={action_id(due_backup()): failure})
+    history = replace(approved(DAILY.retention), failures={action_id(due_backup()): failure})
 
     plan = plan_of(replace(source(lacking=NO_JOBS), history=history))
 
@@ -159,7 +167,8 @@ def test_due_backup_does_not_wait_for_the_list_of_backups() -> None:
     plan_input = source(lacking=NO_JOBS)
     unlisted = replace(plan_input.observed.archives, on_storage={b.NAS: Unknown("too slow")})
     plan_input = replace(plan_input, observed=replace(plan_input.observed, archives=unlisted))
-    done = History(repetitions={action_id(due_backup()): Repetition(count=1, at=b.NOW)})
+    made = {action_id(due_backup()): Repetition(count=1, at=b.NOW)}
+    done = replace(plan_input.history, repetitions=made)
 
     assert planning.verbs(plan_of(plan_input)) == ("back-up",)
     assert planning.verbs(plan_of(replace(plan_input, history=done))) == ()

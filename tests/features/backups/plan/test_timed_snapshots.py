@@ -5,12 +5,13 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.adapters.journal import order_json
 from qlop.cycle.planner import planner
 from qlop.cycle.safety.audit import audit
-from qlop.model.guest.health import Condition
+from qlop.model.guest.health import AgentCheck, Condition, TcpCheck
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.orders.orders import EVERYTHING, Freeze, Revoke, Suspend
-from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState
+from qlop.model.orders.timed_snapshot import AtEnd, KeepSnapshot, SnapshotState
 from qlop.model.reading import Known, Unknown
 from tests import builders as b
 from tests.features.healing.plan.site import GOOD, Site, health
@@ -29,6 +30,7 @@ ORDER = KeepSnapshot(
     ends_at=b.NOW,
     first="s1",
     first_at=b.NOW - DAY,
+    at_end=AtEnd.DELETE,
 )
 LONGER = replace(ORDER, id="s2", ends_at=b.NOW + DAY)
 TAKEN = ObservedSnapshot(
@@ -44,6 +46,7 @@ def source(orders=(ORDER,), snapshots=LISTED, *, is_confirmed=True):
 
 
 KEPT = {
+    "rule ask": {"orders": [replace(ORDER, at_end=AtEnd.ASK)]},
     "extended": {"orders": [ORDER, LONGER]},
     "extension revoked": {"orders": [ORDER, LONGER, Revoke(**HEAD, id="r", order="s2")]},
     "reused VMID": {"orders": [replace(ORDER, hardware_id="uuid:other")]},
@@ -63,6 +66,34 @@ def test_snapshot_stays(case):
 
     assert not planner.plan(other).actions
     assert audit(other, deleting)
+
+
+@pytest.mark.parametrize(
+    ("checks", "is_unattended", "expected"),
+    [
+        pytest.param((TcpCheck(port=8080),), None, SnapshotState.ENDING, id="application"),
+        pytest.param((AgentCheck(),), None, SnapshotState.ASKING, id="system-for-a-person"),
+        pytest.param((AgentCheck(),), True, SnapshotState.ENDING, id="system-for-a-script"),
+        pytest.param((), True, SnapshotState.ASKING, id="no-check-for-a-script"),
+    ],
+)
+def test_order_of_release_1_6_keeps_its_rule(checks, is_unattended, expected):
+    inputs = source([replace(ORDER, at_end=None, is_unattended=is_unattended)])
+    services = {
+        name: replace(service, checks=checks, healing=())
+        for name, service in inputs.desired.services.items()
+    }
+
+    plan = planner.plan(replace(inputs, desired=replace(inputs.desired, services=services)))
+
+    assert [timed.state for timed in plan.timed_snapshots] == [expected]
+
+
+def test_order_with_a_rule_has_a_format_that_release_1_6_refuses():
+    line = order_json.encode(ORDER)
+
+    assert line.startswith('{"format":3,')
+    assert order_json.decode(line) == ORDER
 
 
 def test_snapshot_is_not_taken_after_two_minutes():

@@ -223,7 +223,7 @@ class TypedNotes(Oracle):
 
 
 class TimedSnapshots(Oracle):
-    """An ordered snapshot is taken soon or never, and goes only at its end, from a working guest."""
+    """An ordered snapshot is taken soon or never, and goes only at its end, unless a check fails."""
 
     @override
     def sends(self, name: str, call: str, /) -> Iterator[str]:
@@ -239,8 +239,8 @@ class TimedSnapshots(Oracle):
                 yield f"'{name}' loses the snapshot of a person"
             elif age_s < SNAPSHOT_KEPT_S:
                 yield f"'{name}' loses its snapshot before the end"
-            elif not (truth.declared(name, "health") and truth.works(name)):
-                yield f"'{name}' loses its snapshot, although nothing shows that it works"
+            elif truth.declared(name, "health") and not truth.works(name):
+                yield f"'{name}' loses its snapshot, although it fails its health checks"
 
 
 WATCHING = {

@@ -305,7 +305,9 @@ async def snapshot(site: Site, name: str) -> None:
     try:
         target = managed_guest.target_of(seen.inputs, seen.status, Named(name=name), in_pve="")
         span = timedelta(seconds=SNAPSHOT_KEPT_S)
-        order = snapshotting.take(target, seen.status, book.orders(), head, span, at_end=AtEnd.ASK)
+        order = snapshotting.take(
+            target, seen.status, book.orders(), head, span, at_end=AtEnd.DELETE
+        )
     except CommandError as refusal:
         site.log.append(f"  refused: {refusal}")
         return

@@ -35,7 +35,8 @@ def backup(
 ) -> int:
     """Back up a guest now, for example before risky work.
 
-    The guest keeps running, and no older backup is deleted.
+    The guest keeps running, and no older backup is deleted. If a container has a volume without
+    snapshots, PVE pauses it for a moment, and the command says so.
 
     With `--tag`, a guest that is refused does not stop the others. The exit code is 1 then.
     """

@@ -1,6 +1,6 @@
 """``qlop snapshot NAME``: take a snapshot for some time, and decide about its end."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Annotated
 
 import typer
@@ -36,7 +36,7 @@ Rule = Annotated[
     typer.Option(
         "--at-end",
         metavar="ask|delete",
-        help="The rule for the end of a new snapshot. [default: ask on a terminal, else delete]",
+        help="The rule for the end of a new snapshot. [default: delete]",
         show_default=False,
     ),
 ]
@@ -86,12 +86,11 @@ def snapshot(
     The command waits until the snapshot exists, also in a script. Exit codes: 0 done, 1 failed, 3 not
     done yet.
 
-    At the end, qlop deletes the snapshot if all health checks pass, and one of them tests the
-    application. Otherwise it asks. With `--at-end delete`, as in a script, a check of the agent or of
-    SSH is enough.
+    At the end, qlop deletes the snapshot, unless the guest is down or fails a health check. Then it
+    asks. With `--at-end ask`, it always asks.
 
     With qcow2 on a network storage, taking and deleting a snapshot can pause a VM for minutes. So the
-    deletion waits for a window. Without a window, qlop asks, or deletes at once with `--at-end delete`.
+    deletion waits for a window. Without a window, qlop asks.
 
     With `--tag`, a guest that is refused does not stop the others. The exit code is 1 then. The
     snapshots of several guests are not taken at the same moment.
@@ -123,7 +122,7 @@ def snapshot(
         "snapshot": which or "",
         "span": span or extend or "",
         "suspend": suspend or "",
-        "at_end": (at_end or _default_rule()).value,
+        "at_end": (at_end or AtEnd.DELETE).value,
     }
     deletes = delete_ended or (delete and name is None)
     if name is None:
@@ -131,7 +130,7 @@ def snapshot(
     else:
         if deletes and not yes:
             _confirm_deletion(name, steps[0], word=name)
-        orders = _request(name, form, given, order_options.show_warning)
+        orders = _request(name, form, given)
         tally = Tally()
         if not orders:
             _tell_of_none_ended(name)
@@ -148,10 +147,8 @@ def snapshot(
     return by_tag.exit_code(code, is_whole=tally.is_whole)
 
 
-def _request(
-    name: str, form: Mapping[str, str], given: OrderOptions, warn: Callable[[str], None]
-) -> Sequence[Order]:
-    orders = order_options.request("snapshot", {"name": name, **form}, given, warn)
+def _request(name: str, form: Mapping[str, str], given: OrderOptions) -> Sequence[Order]:
+    orders = order_options.request("snapshot", {"name": name, **form}, given)
     if orders is None:
         raise _no_daemon()
     return orders
@@ -185,16 +182,13 @@ def _request_by_tag(
     if asks:
         _confirm_deletion(labels_of(choice.guests), form["step"], word="delete")
 
-    warnings: dict[str, list[GuestRow]] = {}
     without_order: list[GuestRow] = []
     with_nothing_to_follow: list[str] = []
 
     def orders_of(guest: GuestRow) -> Sequence[Order]:
         # With its VMID, a name means one guest even if another guest has this name in PVE.
         name = f"{guest.name} ({guest.vmid})" if guest.vmid else guest.name
-        orders = _request(
-            name, form, given, lambda text: warnings.setdefault(text, []).append(guest)
-        )
+        orders = _request(name, form, given)
         if not orders:
             without_order.append(guest)
         elif all(isinstance(order, Revoke) for order in orders):
@@ -203,8 +197,6 @@ def _request_by_tag(
 
     orders, tally = by_tag.for_each(choice, orders_of)
     tally.record(with_nothing_to_follow, Result.DONE)
-    for text, guests in warnings.items():
-        order_options.show_warning(f"{labels_of(guests)}: {text}" if tally.has_several else text)
     if without_order:
         _tell_of_none_ended(labels_of(without_order), len(without_order))
     return orders, tally
@@ -215,10 +207,6 @@ def _offer_suspension(name: str | None, tags: Sequence[str]) -> None:
     offer = command("qlop", "suspend", *chosen, "--for", "4h")
     guests = "guest" if name else "guests"
     terminal.show_note(Remedy(f"To keep qlop from changing or healing the {guests}: ", offer, "."))
-
-
-def _default_rule() -> AtEnd:
-    return AtEnd.ASK if terminal.has_person() else AtEnd.DELETE
 
 
 def _confirm_deletion(guests: str, step: str, *, word: str) -> None:

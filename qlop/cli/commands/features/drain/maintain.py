@@ -22,7 +22,7 @@ from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.drain.run.read_ceph import CephState
 from qlop.features.drain.show.drain import step_lines
 from qlop.model.guest.health import Condition
-from qlop.model.guest.purpose import purpose_of
+from qlop.model.guest.works import BACK, Works
 from qlop.model.ids import NodeName, VmId
 from qlop.model.orders.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
@@ -55,6 +55,12 @@ NoSpare = Annotated[
 Cancel = Annotated[
     bool, typer.Option("--cancel", help="Cancel a maintenance that was interrupted.")
 ]
+
+_BY_CONDITION = {
+    Condition.HEALTHY: Works.YES,
+    Condition.UNHEALTHY: Works.NO,
+    Condition.UNKNOWN: Works.NOT_YET,
+}
 
 
 def maintain(
@@ -99,8 +105,7 @@ def maintain(
     if include_unmanaged:
         for node in names:
             unmanaged.update(drain.unmanaged_on(node, inputs, plan))
-    awaited = frozenset(unmanaged if terminal.has_person() else ())
-    site = _Site(given, poll, _shells(names, inputs, given) if patch else {}, awaited)
+    site = _Site(given, poll, _shells(names, inputs, given) if patch else {}, frozenset(unmanaged))
     run = Maintenance(
         site=site,
         file=file,
@@ -186,16 +191,12 @@ def _shells(
     return shells
 
 
-def _conditions(status: DaemonStatus, unmanaged: frozenset[VmId]) -> dict[str, Condition]:
-    """Return the health of the running managed guests, and of the checked ones in ``unmanaged``."""
-    found = {}
-    for guest in status.guests:
-        if guest.power == "running" and not (guest.orphan or purpose_of(guest.service)):
-            shown = guest.health["condition"] if guest.health else Condition.HEALTHY
-            found[guest.name] = Condition(shown)
+def _results(status: DaemonStatus, unmanaged: frozenset[VmId]) -> dict[str, Works]:
+    """Return whether the running managed guests work, and the checked ones in ``unmanaged``."""
+    found = {guest.name: guest.works for guest in status.guests if guest.works is not None}
     for record in status.all_guests:
         if record.vmid in unmanaged and record.health:
-            found[record.name] = Condition(record.health["condition"])
+            found[record.name] = _BY_CONDITION[Condition(record.health["condition"])]
     return found
 
 
@@ -228,18 +229,16 @@ class _Site:
     def view(self) -> DaemonView:
         status = self._checked_status()
         # The run must not overlook a working guest only because a new daemon has not checked it.
-        conditions = _conditions(status, self.unmanaged)
-        while self.poll.is_settling and Condition.UNKNOWN in conditions.values():
+        results = _results(status, self.unmanaged)
+        while self.poll.is_settling and Works.NOT_YET in results.values():
             self.poll.pause()
             status = self._checked_status()
-            conditions = _conditions(status, self.unmanaged)
+            results = _results(status, self.unmanaged)
         return DaemonView(
             orders=frozenset(order.id for order in status.orders),
             drains=status.drains,
             asks=[ask.action for ask in status.asks],
-            working=frozenset(
-                name for name, condition in conditions.items() if condition is Condition.HEALTHY
-            ),
+            working=frozenset(name for name, works in results.items() if works in BACK),
         )
 
     def give(self, orders: Sequence[Order]) -> None:

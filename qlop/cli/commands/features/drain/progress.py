@@ -20,6 +20,7 @@ from qlop.model.action.verb import Verb
 from qlop.model.bugs import Part, PartKind
 from qlop.model.features.drain import DrainState, GuestMove, MoveState, NodeDrain
 from qlop.model.guest.guest import MigrationMode
+from qlop.model.guest.works import Works
 from qlop.model.ids import ActionId, NodeName, ServiceName, VmId
 from qlop.model.orders.orders import APPROVED_FOR, Approve, Drain, approval_id
 from qlop.model.text.line import Span, Tone, line
@@ -46,7 +47,7 @@ class _Guest(BaseModel):
     power: str | None
     orphan: bool
     service: ServiceName
-    health: dict[str, object] | None
+    works: Works | None
     reason: str = ""
 
 

@@ -251,9 +251,11 @@ def _small(dump: Mapping[str, Plain], *databases: str) -> str:
 
 def _time(text: str, zone: ZoneInfo) -> datetime:
     try:
-        return parse_typed(text, lambda: zone, today=datetime.now(zone))
+        at = parse_typed(text, lambda: zone, today=datetime.now(zone))
     except ValueError as error:
         raise typer.BadParameter(f"--at {text}: {error}") from None
+    terminal.note_typed_time("--at", at)
+    return at
 
 
 def _began_at(dump: Mapping[str, Plain]) -> datetime:

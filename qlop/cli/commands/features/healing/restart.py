@@ -40,12 +40,10 @@ Waiting = Annotated[
 ]
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="With several guests: do not ask.")]
 AllChecks = Annotated[
-    bool | None,
+    bool,
     typer.Option(
         "--all-checks/--no-all-checks",
-        help="Also wait for the checks with reportOnly, and stop if one of them fails."
-        " [default: on a terminal]",
-        show_default=False,
+        help="Stop if a check with reportOnly does not pass after the restart.",
     ),
 ]
 Reset = Annotated[
@@ -64,7 +62,7 @@ def restart(
     waiting: Waiting = False,
     reset: Reset = False,
     yes: Yes = False,
-    all_checks: AllChecks = None,
+    all_checks: AllChecks = True,
     wait: follow_order.Wait = None,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -75,15 +73,15 @@ def restart(
     once. The order is valid for one restart, and expires after ten minutes for each guest.
 
     With several names, `--tag` or `--waiting`, the command asks once, and restarts one guest after
-    the other. A guest is back when its health checks pass, or else when its guest agent answers again.
+    the other. A guest is back when all its health checks pass, its disks are mounted, and its
+    guest agent answers again.
     The command stops at the first guest that does not come back. After a guest with neither
     checks nor an agent, it pauses for two minutes. Each of these orders is valid for 20 minutes.
 
     `--tag` begins with the guests that are down, and never restarts the last working guest of a
     service with replicas.
 
-    On a terminal, or with `--all-checks`, the checks with `reportOnly` must pass too. The guests
-    of a service with such checks then restart one after the other as well.
+    To go on past a check with `reportOnly` that you know to be broken, use `--no-all-checks`.
 
     `--waiting` also takes the guests whose change waits for the approval of a reboot. The command
     shows these changes before its question. With `--yes`, it only names these guests.
@@ -100,11 +98,8 @@ def restart(
         raise typer.BadParameter("give either NAME, --tag or --waiting")
     if len(names) != 1 and (reset or as_json or wait is False):
         raise typer.BadParameter("--reset, --no-wait and --json take only one name")
-    if all_checks and (reset or wait is False):
-        raise typer.BadParameter("--all-checks can't be combined with --reset or --no-wait")
-    is_at_terminal = follow_order.should_wait(wait=None, as_json=as_json)
-    if all_checks is None and is_at_terminal and not reset and wait is not False:
-        all_checks = True
+    if reset and not all_checks:
+        raise typer.BadParameter("--no-all-checks can't be combined with --reset")
     if not reset:
         fresh_manifests.refresh(options.socket_of(given.config, given.overrides))
     state = order_options.read_state(given)
@@ -121,22 +116,15 @@ def restart(
         stored = order_options.request("reset", {"name": name}, given)
         if stored is not None:
             return follow_order.follow(stored, given, wait=wait, as_json=as_json)
-    reporting = state.with_reporting_checks if all_checks else frozenset()
-    if name not in state.guests and len(reporting.intersection(state.guests_of(name))) > 1:
-        # The daemon would restart the next guest when the checks that decide have passed.
-        if as_json:
-            raise typer.BadParameter("--all-checks with --json takes only one guest")
-        return _restart_in_turn([name], state, given, yes=True, all_checks=True)
     chosen = _chosen(name, state, reset=reset)
-    orders = _orders(chosen, state, given, reset=reset, all_checks=all_checks)
+    orders = _orders(chosen, given, reset=reset, all_checks=all_checks)
     tally = Tally(chosen, Result.NOT_RESTARTED)
     with summary.at_end(tally):
-        wait = all_checks or wait
         return follow_order.give(orders, given, wait=wait, as_json=as_json, tally=tally)
 
 
 def _restart_by_tag(
-    tags: list[str], state: State, given: OrderOptions, *, yes: bool, all_checks: bool | None
+    tags: list[str], state: State, given: OrderOptions, *, yes: bool, all_checks: bool
 ) -> int:
     choice = by_tag.managed_guests(tags, given, retired=state.orphans, with_health=True)
     restarts = tag_choice.to_restart(choice)
@@ -147,8 +135,6 @@ def _restart_by_tag(
         for guest in restarts.running
         if (doubt := tag_choice.doubt_about(guest))
     }
-    if all_checks is None and state.with_reporting_checks.intersection(doubts):
-        all_checks = True  # Otherwise a guest would be back while its application is still down.
     return _restart_in_turn(
         [guest.subject for guest in restarts.running],
         replace(state, name_of=str),  # These are the names in the manifests already.
@@ -161,7 +147,7 @@ def _restart_by_tag(
 
 
 def _restart_waiting(
-    state: State, given: OrderOptions, *, yes: bool, all_checks: bool | None = None
+    state: State, given: OrderOptions, *, yes: bool, all_checks: bool = True
 ) -> int:
     if not state.known or state.awaiting_boot is None:
         raise CommandError("qlop does not know which guests wait for a boot.", "see `qlop status`")
@@ -206,7 +192,7 @@ def _restart_in_turn(
     given: OrderOptions,
     *,
     yes: bool,
-    all_checks: bool | None,
+    all_checks: bool,
     only_as_shown: bool = False,
     doubts: Mapping[str, str] | None = None,
     staying_down: Collection[str] = (),
@@ -217,13 +203,13 @@ def _restart_in_turn(
         chosen |= _chosen(state.name_of(name), state, reset=False)
     left, poll = [*chosen], DaemonPoll.of(given.config, given.overrides)
     proofs = [one.value for one in BootProof if one is BootProof.CHECKS or poll.has_daemon()]
-    reporting = state.with_reporting_checks if all_checks else frozenset()
-    unseen = [
-        guest
-        for guest in left
-        if state.boot_proofs.get(guest) not in proofs and guest not in reporting
-    ]
-    _tell_of_pauses(unseen, state)
+    unseen = [guest for guest in left if state.boot_proofs.get(guest) not in proofs]
+    if unseen:
+        terminal.show_note(
+            f"qlop can't see the boot of {', '.join(unseen)}: it watches no health check and"
+            f" no guest agent there. It pauses for {duration_text(BOOT_PAUSE)} before the next"
+            " guest, and then goes on even if the boot has failed."
+        )
     question = _question(left, doubts or {}, staying_down)
     if yes and (doubts or staying_down):
         terminal.show_note(f"{question} Yes, by --yes.")
@@ -237,17 +223,15 @@ def _restart_in_turn(
             if only_as_shown and _has_other_changes(guest, state, order_options.read_state(given)):
                 terminal.show_note(f"The waiting changes of {guest} are no longer the ones shown.")
                 return options.HELD
-            [order] = _orders(
-                {guest: chosen[guest]}, state, given, reset=False, all_checks=all_checks
-            )
+            [order] = _orders({guest: chosen[guest]}, given, reset=False, all_checks=all_checks)
             assert order.until is not None, "a restart has an end"
-            order = replace(order, is_in_turn=True, until=order.until + AGENT_PATIENCE)
+            order = replace(order, until=order.until + AGENT_PATIENCE)
             code = follow_order.give([order], given, wait=True, as_json=False, tally=tally)
             left.pop(0)
             if left and code == options.CONVERGED and guest in unseen:
                 code = _pause(guest, poll)
     finally:
-        _sum_up(tally, state, given, all_checks=all_checks, only_as_shown=only_as_shown)
+        _sum_up(tally, given, all_checks=all_checks, only_as_shown=only_as_shown)
     return code
 
 
@@ -264,10 +248,9 @@ def _question(guests: list[str], doubts: Mapping[str, str], staying_down: Collec
 
 def _sum_up(
     tally: Tally,
-    state: State,
     given: OrderOptions,
     *,
-    all_checks: bool | None,
+    all_checks: bool,
     only_as_shown: bool,
 ) -> None:
     """Show the summary, with the command for the guests that were not restarted."""
@@ -276,9 +259,8 @@ def _sum_up(
         summary.show(tally)
         return
     again = "--waiting" if only_as_shown else " ".join(left)
-    if all_checks is not None and state.with_reporting_checks.intersection(left):
-        flag = "--all-checks" if all_checks else "--no-all-checks"
-        again = f"{again} {flag}"
+    if not all_checks:
+        again = f"{again} --no-all-checks"
     rest = options.command_text(f"restart {again}", given.config)
     if not tally.has_several:
         terminal.show_note(f"Not restarted: {tally.names(left)}. To go on: {rest}")
@@ -286,23 +268,6 @@ def _sum_up(
         summary.show(tally, f"To go on although {tally.names(failed)} may be down: {rest}")
     else:
         summary.show(tally, f"To go on: {rest}")
-
-
-def _tell_of_pauses(unseen: list[str], state: State) -> None:
-    pause = (
-        f"It pauses for {duration_text(BOOT_PAUSE)} before the next guest, and then goes on even"
-        " if the boot has failed."
-    )
-    if unchecked := [guest for guest in unseen if guest not in state.with_reporting_checks]:
-        terminal.show_note(
-            f"qlop can't see the boot of {', '.join(unchecked)}: it watches no health check and"
-            f" no guest agent there. {pause}"
-        )
-    if reporting := [guest for guest in unseen if guest in state.with_reporting_checks]:
-        terminal.show_note(
-            f"The checks of {', '.join(reporting)} only report, so qlop does not wait for them."
-            f" {pause} To wait for these checks, add --all-checks."
-        )
 
 
 def _pause(guest: str, poll: DaemonPoll) -> int:
@@ -338,7 +303,7 @@ def _chosen(name: str, state: State, *, reset: bool) -> Chosen:
 
 
 def _orders(
-    chosen: Chosen, state: State, given: OrderOptions, *, reset: bool, all_checks: bool | None
+    chosen: Chosen, given: OrderOptions, *, reset: bool, all_checks: bool
 ) -> list[Restart]:
     return [
         Restart(
@@ -348,7 +313,7 @@ def _orders(
             name=GuestName(guest),
             vmid=VmId(vmid),
             reset=reset,
-            awaits_all_checks=all_checks if guest in state.with_reporting_checks else None,
+            awaits_all_checks=None if all_checks else False,
         )
         for guest, (service, index, vmid) in chosen.items()
     ]

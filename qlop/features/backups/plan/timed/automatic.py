@@ -17,11 +17,10 @@ from qlop.rules.builder import power_tasks
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data.snapshot_support import pausing_disk
 from qlop.rules.ownership.marks import config_of
-from qlop.rules.preconditions.signs_of_life import application_proof
 from qlop.rules.rollback import rollback_snapshot
 
-KEPT_WITHOUT_CHECK = timedelta(days=3)
-"""Without a check, only users notice a broken application. They need a working day for that."""
+KEPT_AFTER_UPDATE = timedelta(days=3)
+"""A broken application can pass its checks. Its users need a working day to notice it."""
 
 _REASONS = {BEFORE_UPDATE: "an update of packages", BEFORE_CHANGE: "a change"}
 
@@ -42,9 +41,6 @@ def orders(builder: PlanBuilder) -> Iterator[KeepSnapshot]:
                 continue
             assert snapshot.taken_at is not None, "it has an id"
             at = snapshot.taken_at - builder.inputs.cluster_ahead
-            is_unchecked = (
-                kind == BEFORE_UPDATE and not application_proof(builder, want).has_answered
-            )
             yield KeepSnapshot(
                 id=order_id,
                 at=at,
@@ -57,7 +53,7 @@ def orders(builder: PlanBuilder) -> Iterator[KeepSnapshot]:
                 vmid=guest.vmid,
                 hardware_id=config_of(guest).hardware_id,
                 snapshot=snapshot.name,
-                ends_at=at + KEPT_WITHOUT_CHECK if is_unchecked else at,
+                ends_at=at + KEPT_AFTER_UPDATE if kind == BEFORE_UPDATE else at,
                 first=order_id,
                 first_at=at,
             )
@@ -100,14 +96,14 @@ def has_outlived_failure(builder: PlanBuilder, want: DesiredGuest, order: KeepSn
 
 
 def why_suspect(builder: PlanBuilder, order: KeepSnapshot) -> str:
-    """Return why an answer of the system is not enough: the update may have made the guest hang."""
+    """Return why good answers are not enough: the update or change may have made the guest hang."""
     builder.ask(Questions(deleted=frozenset({order.vmid})))
     if not isinstance(builder.inputs.observed.guest_tasks.get(order.vmid), Known):
         return "qlop can't read in the tasks of PVE whether the guest was reset since."
     since = order.first_at + builder.inputs.cluster_ahead
     for task in power_tasks.known(builder, builder.ownership.owned[order.replica]):
         if task.verb in {"qmreset", "qmstop", "vzstop"} and task.started_at > since:
-            return "The guest was reset or stopped by force since its update."
+            return "The guest was reset or stopped by force since the snapshot."
     return ""
 
 

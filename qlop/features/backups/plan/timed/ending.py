@@ -1,4 +1,4 @@
-"""Delete a timed snapshot at its end if the guest is healthy. Otherwise ask a person."""
+"""Delete a timed snapshot at its end unless the guest fails. Then ask a person."""
 
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -6,25 +6,32 @@ from datetime import datetime, timedelta
 from qlop.features.backups.plan.timed import automatic
 from qlop.model.action import expect
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.hold_table import STOPS_CARE
 from qlop.model.observed.state import ObservedSnapshot
-from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState
+from qlop.model.orders.timed_snapshot import AtEnd, KeepSnapshot, SnapshotState
+from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known
 from qlop.model.times.local_time import utc_text
 from qlop.model.times.windows import Window
+from qlop.rules.builder import power_tasks
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import snapshots
 from qlop.rules.data.snapshot_support import pausing_disk
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions import signs_of_life, suspend
 from qlop.rules.preconditions.idle import idle_guest
-from qlop.rules.preconditions.signs_of_life import Life, checks_application
+from qlop.rules.preconditions.signs_of_life import Life
 
 PATIENCE = timedelta(minutes=5)
 """How long after the end a guest may take to pass its checks. Then only a person decides."""
 _WINDOW_WITHIN = timedelta(days=7)
 """A snapshot grows, and keeps its guest from moving. So it waits for no later window unasked."""
-_PROOFS = {Life.APPLICATION: "the health checks pass", Life.SYSTEM: "the guest answers"}
+_NEXT_ROUND_WITHIN = timedelta(days=35)
+"""The snapshot of a checked application waits for the next round. Otherwise each round would ask."""
+_CONDITION = "the guest runs and no health check fails"
+_BOOTS = power_tasks.STARTS | power_tasks.REBOOTS | {"qmreset"}
 
 
 def plan_end(
@@ -49,19 +56,6 @@ def plan_end(
     return state, message
 
 
-def pause_warning(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> str:
-    """Return a warning if the deletion at the end can pause the VM, and waits for no window."""
-    disk = pausing_disk(builder.ownership.owned[order.replica], builder.inputs.observed)
-    if not disk or _needs_quiet_time(builder, want, order):
-        return ""
-    if _needed_life(builder, want, order) is None:
-        return ""
-    return (
-        f"The deletion at {utc_text(order.ends_at)} can pause the VM for minutes, because {disk}."
-        " The guest has no window. To choose the time yourself, use `--at-end ask`."
-    )
-
-
 def _plan_complete(
     builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot, snapshot: ObservedSnapshot
 ) -> tuple[SnapshotState, str]:
@@ -77,64 +71,63 @@ def _plan_complete(
     if order.is_automatic and (why := automatic.why_needed(builder, want, order)):
         return SnapshotState.KEPT, f"{name} exists. {why}"
 
-    needed = _needed_life(builder, want, order)
-    waits = _needs_quiet_time(builder, want, order)
+    asks = _asks(builder, want, order)
+    waits = bool(pausing_disk(builder.ownership.owned[order.replica], builder.inputs.observed))
     windows = _windows(builder, want, order)
     if builder.inputs.now < order.ends_at:
         builder.replan_at(order.ends_at)
         then = "asks whether to delete it"
-        if needed is not None and (windows or not waits):
+        if not asks and (windows or not waits):
             when = " in a window" if waits else ""
-            then = f"deletes it{when} if {_PROOFS[needed]}"
+            then = f"deletes it{when} if {_CONDITION}"
         return SnapshotState.KEPT, f"{name} exists, and is kept until {end}. Then qlop {then}."
 
     ended = f"{name} has reached its end, {end}."
-    if needed is None:
-        return SnapshotState.ASKING, f"{ended} No health check shows whether the guest works."
+    if asks:
+        return SnapshotState.ASKING, f"{ended} Try the application before you decide."
     if waits and not windows:
         return SnapshotState.ASKING, f"{ended} The guest has no window, so choose a quiet time."
     if waits and not builder.window(windows)[0]:
         opens_at = builder.window(windows)[1]
-        later = f"qlop deletes it in the next window if {_PROOFS[needed]}"
-        if opens_at is None or opens_at - order.ends_at > _WINDOW_WITHIN:
+        later = f"qlop deletes it in the next window if {_CONDITION}"
+        within = _WINDOW_WITHIN
+        if order.is_before_update and signs_of_life.checks_application(builder, want):
+            within = _NEXT_ROUND_WITHIN
+        if opens_at is None or opens_at - order.ends_at > within:
             return SnapshotState.ASKING, f"{ended} Choose a quiet time. Otherwise {later}."
         return SnapshotState.KEPT, f"{ended} At {utc_text(opens_at)}, {later}."
 
     # A person who was asked relies on the snapshot, unless qlop has announced its deletion.
     deadline = order.ends_at + PATIENCE
-    doubt = _doubt(builder, want, needed)
-    if not (order.is_automatic or waits):
-        doubt = doubt or _was_asked(builder, order, deadline)
-    elif doubt:
-        doubt += f" qlop may still delete the snapshot when {_PROOFS[needed]}."
+    doubt = _doubt(builder, want, order)
+    has_history = builder.inputs.observed.whole_health(order.vmid) is not None
+    is_final = not (order.is_automatic or waits)
+    if doubt and not (is_final and has_history):
+        doubt += f" qlop may still delete the snapshot when {_CONDITION}."
+    if not doubt and is_final and _may_have_asked(builder, order, deadline):
+        doubt = (
+            "The guest is healthy now, but qlop has not seen that for the whole time since then."
+        )
     if doubt and builder.inputs.now >= deadline:
         return SnapshotState.ASKING, f"{ended} {doubt}"
     if doubt:
         builder.replan_at(deadline)
         return SnapshotState.ENDING, f"{ended} qlop waits for the health checks."
-    is_unproven = order.is_automatic and needed is Life.SYSTEM
-    if is_unproven and (why := automatic.why_suspect(builder, order)):
+    if order.is_automatic and (why := automatic.why_suspect(builder, order)):
         return SnapshotState.ASKING, f"{ended} {why}"
-    what = _delete_if_confirmed(builder, want, order, snapshot, needed)
+    what = _delete_if_confirmed(builder, want, order, snapshot)
     return SnapshotState.ENDING, f"{ended} {what}"
 
 
-def _needed_life(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> Life | None:
-    """Return what must answer before qlop deletes the snapshot. None: only a person decides."""
-    if checks_application(builder, want):
-        return Life.APPLICATION
-    if order.is_automatic and not automatic.has_failed(builder, order):
-        return Life.SYSTEM
-    if order.is_unattended and signs_of_life.application_proof(builder, want).satisfies_script:
-        return Life.SYSTEM
-    return None
-
-
-def _needs_quiet_time(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> bool:
-    """Return whether the deletion waits for a window or a person, because it can pause the VM."""
-    if order.is_unattended and not _windows(builder, want, order):
-        return False
-    return bool(pausing_disk(builder.ownership.owned[order.replica], builder.inputs.observed))
+def _asks(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> bool:
+    """Return whether only a person decides about the snapshot."""
+    if order.is_automatic:
+        return automatic.has_failed(builder, order)
+    if order.at_end is not None:
+        return order.at_end is AtEnd.ASK
+    # An order of a release up to 1.6 keeps its rule: only a check can end it.
+    proof = signs_of_life.application_proof(builder, want)
+    return not (proof.proofs or (order.is_unattended and proof.has_check_beyond_login))
 
 
 def _windows(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> tuple[Window, ...]:
@@ -144,17 +137,33 @@ def _windows(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> t
     return want.windows
 
 
-def _doubt(builder: PlanBuilder, want: DesiredGuest, needed: Life) -> str:
-    """Return why the guest may still need its snapshot, empty if it works."""
-    sign = signs_of_life.sign_of(builder, builder.ownership.owned[want.replica], want)
-    return "" if sign.life is needed else sign.text
-
-
-def _was_asked(builder: PlanBuilder, order: KeepSnapshot, deadline: datetime) -> str:
-    health = builder.inputs.observed.whole_health(order.vmid)
-    if health is not None and health.since < deadline:
+def _doubt(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> str:
+    """Return why the guest may still need its snapshot, empty if nothing speaks for that."""
+    guest = builder.ownership.owned[want.replica]
+    sign = signs_of_life.sign_of(builder, guest, want)
+    if sign.life in {Life.APPLICATION, Life.SYSTEM}:
         return ""
-    return "The guest is healthy now, but qlop has not seen that for the whole time since then."
+    # Without a check and an agent, there is nothing to ask. Then an end that was typed is enough.
+    can_answer = sign.lacks_result or config_of(guest).runs_with_agent
+    is_running = sign.life is Life.UNKNOWN and guest.power is Power.RUNNING
+    if is_running and not can_answer and not order.is_automatic:
+        return ""
+    return sign.text
+
+
+def _may_have_asked(builder: PlanBuilder, order: KeepSnapshot, deadline: datetime) -> bool:
+    """Return whether a guest that works now may have been down at the ``deadline``."""
+    inputs = builder.inputs
+    if health := inputs.observed.whole_health(order.vmid):
+        return health.since >= deadline
+    if inputs.now < deadline:
+        return False
+    builder.ask(Questions(deleted=frozenset({order.vmid})))
+    if not isinstance(inputs.observed.guest_tasks.get(order.vmid), Known):
+        return True
+    since = order.ends_at + inputs.cluster_ahead
+    tasks = power_tasks.known(builder, builder.ownership.owned[order.replica])
+    return any(task.verb in _BOOTS and task.started_at > since for task in tasks)
 
 
 def _delete_if_confirmed(
@@ -162,7 +171,6 @@ def _delete_if_confirmed(
     want: DesiredGuest,
     order: KeepSnapshot,
     snapshot: ObservedSnapshot,
-    needed: Life,
 ) -> str:
     """Check the guest once more, and add the deletion after that. Return what happens."""
     guest = builder.inputs.observed.guests[order.vmid]
@@ -171,7 +179,7 @@ def _delete_if_confirmed(
     if idle_guest(builder, want) is None:
         return "qlop deletes it after the present work on the guest."
     if signs_of_life.is_confirmed(builder, guest, want):
-        _delete(builder, want, order, snapshot, f"its time has ended, and {_PROOFS[needed]}")
+        _delete(builder, want, order, snapshot, f"its time has ended, {_CONDITION}")
     return "qlop checks the guest once more, and then deletes it."
 
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 
+from qlop.model.features.firewall import AccessMode
 from qlop.model.features.risks import GuestAtRisk, Loss, RiskKind, RiskReport
 from qlop.model.messages.finding import OLD_DISK_KEPT
 from qlop.model.messages.text import first_names, names_text, sentence, short
@@ -63,7 +64,11 @@ def safety_of(
         if problem.accepted
     ]
     report, records = status.risks, GuestRecords(status)
-    tested = (_restore_tests(status, now), *_applications(status, records))
+    tested = (
+        _restore_tests(status, now),
+        *_applications(status, records),
+        *_open_firewalls(status),
+    )
     if report is None or report.unread:
         why = f" {sentence(report.unread[:1].upper() + report.unread[1:])}" if report else ""
         text = f"Backups and the failure of a node: not read.{why}"
@@ -102,6 +107,18 @@ def _applications(status: Status, records: GuestRecords) -> Iterator[Safety]:
         "For more: `qlop discover`" if found.to_discover else "",
     )
     yield Safety(topic="applications", text=" ".join(filter(None, parts)), tone=Tone.PLAIN)
+
+
+def _open_firewalls(status: Status) -> Iterator[Safety]:
+    names = [
+        access.service for access in status.access if access.declared.mode is AccessMode.REPORT
+    ]
+    if names:
+        text = (
+            f"The firewall blocks nobody for {first_names(names, 3)}: it only reports."
+            f" See `qlop access {names[0]}`"
+        )
+        yield Safety(topic="other", text=text, tone=Tone.WARN)
 
 
 def _old_snapshots(records: GuestRecords, now: datetime) -> Iterator[Safety]:
@@ -187,11 +204,15 @@ def _restore_tests(status: Status, now: datetime) -> Safety:
         helpers = status.risks.helpers if status.risks is not None else frozenset()
         with_data = max(len(tests), status.wanted - len(helpers))
         text, tone = f"{len(tests)} of {with_data}, the last one {age} ago.", Tone.PLAIN
-    if failed := [one.name for one in tests if not one.backup_works]:
-        text, tone = (
-            f"{text} Failed: {names_text([*map(labels_of(status).of, failed)])}.",
-            Tone.BAD,
-        )
+    groups = (
+        ("Only started", [test.name for test in tests if test.has_only_started], Tone.WARN),
+        ("Not verified", [test.name for test in tests if test.backup_works is None], Tone.WARN),
+        ("Failed", [test.name for test in tests if test.backup_works is False], Tone.BAD),
+    )
+    for label, names, its_tone in groups:
+        if names:
+            text += f" {label}: {names_text([*map(labels_of(status).of, names)])}."
+            tone = its_tone
     return Safety(topic="restore", text=f"Restore tested: {text}", tone=tone)
 
 

@@ -1,0 +1,65 @@
+"""Refuse a new order that exceeds a limit, wherever it comes from. Stored orders stay valid."""
+
+import unicodedata
+from collections.abc import Iterable
+from datetime import datetime, timedelta
+from typing import Final
+
+from qlop.model.messages.command_error import CommandError
+from qlop.model.orders.orders import Accept, Approve, BreakGlass, Order, Revoke, Silence
+from qlop.model.orders.timed_snapshot import KeepSnapshot
+
+REASON_LENGTH_MAX: Final = 200
+"""The status, the history and messages repeat each reason."""
+SILENCED_FOR_MAX: Final = timedelta(days=31)
+"""People forget a longer silence."""
+KEPT_FOR_MIN: Final = timedelta(minutes=1)
+KEPT_FOR_MAX: Final = timedelta(days=90)
+_CONTROL: Final = frozenset({"Cc", "Zl", "Zp"})
+"""Unicode's categories of control characters and line breaks."""
+
+
+def check(orders: Iterable[Order], now: datetime) -> None:
+    """Check the reason and the duration of each new order.
+
+    Raises:
+        CommandError: if one exceeds a limit.
+    """
+    for order in orders:
+        check_reason(order.reason)
+        if isinstance(order, Accept | BreakGlass) and not order.reason.strip():
+            raise CommandError("This order needs a reason.", "In a command, add --reason TEXT.")
+        # An order is in force as soon as it is stored, also if it claims a later time.
+        _check_duration(order, min(order.at, now))
+
+
+def check_reason(reason: str) -> None:
+    """Raise ``CommandError`` unless a reason is one short line."""
+    is_plain = _CONTROL.isdisjoint(map(unicodedata.category, reason))
+    if len(reason) > REASON_LENGTH_MAX or not is_plain:
+        raise CommandError(f"The reason must be one line, {REASON_LENGTH_MAX} characters at most.")
+
+
+def _check_duration(order: Order, start: datetime) -> None:
+    if order.has_ended(order.at) and not isinstance(order, Revoke):
+        raise CommandError("This order would end at once.", "Choose a later end.")
+
+    if isinstance(order, Silence) and not order.has_ended(start + SILENCED_FOR_MAX):
+        raise CommandError(
+            f"A silence lasts at most {SILENCED_FOR_MAX.days} days.",
+            "Choose an earlier end. If a guest or a node stays off for longer, use `qlop accept`.",
+        )
+
+    if not isinstance(order, KeepSnapshot) or order.deletes or order.stays:
+        return
+    if not KEPT_FOR_MIN <= order.ends_at - start <= KEPT_FOR_MAX:
+        raise CommandError(
+            f"The end must be between a minute and {KEPT_FOR_MAX.days} days from now.",
+            "A snapshot grows with each write. For a longer time, make a backup.",
+        )
+
+
+def unconfirmed_for_later(orders: Iterable[Order]) -> list[Approve]:
+    """Return the approvals for later that do not say that they may pass the fuse."""
+    approvals = (order for order in orders if isinstance(order, Approve))
+    return [order for order in approvals if order.scheduled_at and not order.passes_fuse]

@@ -1,0 +1,59 @@
+"""Nodes in Jakarta: new sites get that zone, and older ones are asked for it."""
+
+from dataclasses import replace
+
+import pytest
+import yaml
+
+from pvesim.cluster_spec import ClusterSpec
+from tests.inherited.site import InheritedSite, adopted, part
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
+
+JAKARTA = "Asia/Jakarta"
+REBOOTS_IN_WINDOW = "changes: {impact: {reboot: window}}"
+
+
+def in_jakarta(*names: str) -> ClusterSpec:
+    spec = part(*names)
+    return replace(spec, nodes=tuple(replace(node, timezone=JAKARTA) for node in spec.nodes))
+
+
+def reboots(site: InheritedSite) -> int:
+    return sum("reboot" in task.upid for task in site.tasks("erp-app"))
+
+
+def test_import_writes_the_zone_of_the_nodes(tmp_path):
+    with adopted(tmp_path, spec=in_jakarta("wiki")) as site:
+        assert yaml.safe_load(site.in_git("cluster.yaml"))["spec"]["policy"]["timezone"] == JAKARTA
+        assert "time zone" not in site.type("qlop status")
+
+
+def test_old_window_stays_in_utc_and_a_changed_one_waits_for_the_zone(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        window = "{name: night, start: '00:30', end: '04:00'}"  # It is 01:00 UTC.
+        site.add("cluster", f"policy: {{timezone: null, windows: [{window}]}}")
+        site.wait(60)
+        site.stop_daemon()
+        for node in site.cluster.world.nodes.values():
+            node.timezone = JAKARTA
+        site.start_daemon()
+        site.add("erp-app", f"{{cpu: {{cores: 3}}, {REBOOTS_IN_WINDOW}}}")
+        site.sleep_through(900)
+        assert reboots(site) == 1
+        assert len(site.told(f"timezone: {JAKARTA}")) == 1
+        shown = " ".join(site.type("qlop history --since 2020-12-09T09:00").split())
+        assert "2020-12-09 09:00 UTC, which is 2020-12-09 16:00:00 WIB" in shown
+
+        site.add("cluster", "policy: {windows: [{name: night, start: '00:45', end: '04:00'}]}")
+        site.add("erp-app", "cpu: {cores: 2}")
+        site.sleep_through(300)
+        assert reboots(site) == 1
+        assert "stays closed until the site has a time zone" in " ".join(
+            site.type("qlop plan").split()
+        )
+
+        site.add("cluster", "policy: {timezone: UTC}")
+        site.sleep_through(300)
+        assert reboots(site) == 2
+        assert "no time zone" not in site.type("qlop status")
