@@ -273,11 +273,18 @@ def _check_new_disks(
     for old in other_guests(managed, replica_of(guest.mark), action.vmid):
         if old.mark.generation >= guest.mark.generation:
             continue
-        in_use = vmid_in_use(old.mark)
-        if in_use is not None and in_use not in {old.guest.vmid, action.vmid}:
-            continue  # Its disks went to a third guest.
+        if _gave_disks_to_third_guest(old, guest):
+            continue
         taken = [slot for slot in filled if slot in old.mark.moved_disks]
         if taken:
             yield refused(
                 planned, "carried", f"creates an empty {min(taken)} in place of the data"
             )
+
+
+def _gave_disks_to_third_guest(old: ManagedGuest, guest: ManagedGuest) -> bool:
+    """Return whether the successor of ``old`` is not ``guest``, which may have got its VMID."""
+    in_use = vmid_in_use(old.mark)
+    if in_use is None or in_use == old.guest.vmid:
+        return False
+    return in_use != guest.guest.vmid or old.mark.line[-1].generation < guest.mark.generation
