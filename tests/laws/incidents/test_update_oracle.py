@@ -53,7 +53,8 @@ class Play:
 @pytest.mark.parametrize(
     ("name", "accident", "age_s", "kinds"),
     [
-        ("erp-app", "recover", 0, set()),
+        ("erp-app", "recover", 0, {"way back"}),
+        ("erp-app", "recover", KEPT_S, set()),
         ("erp-app", "crash-app", 0, {"way back"}),
         ("erp-app", "crash-app nginx", KEPT_S, {"way back"}),
         ("pharmacy", "recover", 0, {"way back"}),
@@ -63,7 +64,7 @@ class Play:
         ("lis", "recover", 0, {"way back"}),
     ],
 )
-def test_deletion_needs_passing_checks_and_a_proof_or_three_days(name, accident, age_s, kinds):
+def test_deletion_needs_passing_checks_and_three_days(name, accident, age_s, kinds):
     play = Play()
     play.truth.is_sampling = False
     play.lab.later(age_s)

@@ -50,8 +50,10 @@ def vendor_update(stage: Stage, *, fatal: Names, good: Names = ()) -> None:
     for name in names:
         if stage.mode == "watched":
             _snapshot_by_hand(stage, name)
-        else:
+        elif stage.truth.has_checks:
             stage.type(f"qlop snapshot {name} --for 2m")
+        else:  # Without a check, only a person can know whether the snapshot is still needed.
+            stage.type(f"qlop snapshot {name} --for 2m --at-end ask")
         _upgrade(stage, name)
     stage.wait(9 * 60)
     stage.await_alarms()
