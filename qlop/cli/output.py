@@ -3,12 +3,14 @@
 import os
 from typing import IO, TextIO
 
+from qlop.reporting import tty
+
 
 def is_colored(stream: TextIO) -> bool:
     """Return whether ``stream`` shows colors. See no-color.org and force-color.org."""
     if os.environ.get("NO_COLOR") or os.environ.get("TERM") in {"dumb", "unknown"}:
         return False
-    return bool(os.environ.get("FORCE_COLOR")) or stream.isatty()
+    return bool(os.environ.get("FORCE_COLOR")) or tty.is_terminal(stream)
 
 
 def fitted(stream: IO[str], text: str) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from qlop.cycle.observer.observer import Observer
+from qlop.reporting import tty
 
 DELAY_S = 3.0
 """A command that ends sooner shows nothing."""
@@ -17,7 +18,7 @@ _CLEAR = "\r\x1b[K"
 def showing(text: Callable[[], str]) -> Iterator[None]:
     """Show ``text`` while the context lasts. A thread does it, because the work does not pause."""
     stream, ended = sys.stderr, threading.Event()
-    if not stream.isatty():
+    if not tty.is_terminal(stream):
         yield
         return
 

@@ -18,6 +18,7 @@ from qlop.model.text.ansi import ansi
 from qlop.model.text.json_value import Plain
 from qlop.model.text.line import Line, Span, Tone, line, plain
 from qlop.model.times.local_time import local_text, utc_text
+from qlop.reporting import tty
 
 if TYPE_CHECKING:  # rich is slow to import, and only progress bars and live views need it.
     from rich.console import Console
@@ -112,7 +113,7 @@ def show_text(text: str) -> None:
 
 def tally(matching: int, wanted: int) -> str:
     """Return the last line of ``apply`` and ``demo``. Scripts read its form without a terminal."""
-    if sys.stdout.isatty():
+    if tty.is_terminal(sys.stdout):
         return f"{matching}/{wanted} guests match their manifests"
     return f"converged: {matching}/{wanted} guests"
 
@@ -138,20 +139,16 @@ def is_confirmed(word: str, question: str, *, flag: str) -> bool:
     return chosen_word([word], question, flag=flag) is not None
 
 
-def has_person() -> bool:
-    """Return whether a person types the command. A script keeps the results of earlier releases."""
-    return sys.stdin is not None and sys.stdin.isatty()
-
-
 def chosen_word(words: list[str], question: str, *, flag: str) -> str | None:
     """Ask a person to type one of ``words``, and return it. None for any other answer."""
     import typer
 
-    if not sys.stdin.isatty():
+    if not tty.can_ask():
         show_error("No terminal for the question.", f"in a script, add {flag}")
         return None
     question = output.fitted(sys.stdout, SITE_ZONE.shown(question))
-    typed: str = typer.prompt(question, default="", show_default=False)
+    is_piped = not tty.is_terminal(sys.stdout)  # The question must not become part of the result.
+    typed: str = typer.prompt(question, default="", show_default=False, err=is_piped)
     if typed not in {*words, "", "n", "no"}:
         show_note(f"Not confirmed: the answer must be `{'` or `'.join(words)}`.")
     return typed if typed in words else None

@@ -120,12 +120,47 @@ def test_every_action_has_a_safety_rule_or_needs_none():
         ("action_calls.agent_exec", "adapters/pve/reads/guest_agent.py"),
         ("agent_exec_status", "adapters/pve/reads/guest_agent.py"),
         ("ClientSession", "adapters/system/http_client.py"),
+        ("isatty", "reporting/tty.py"),
     ],
 )
 def test_low_level_call_has_one_user(name, file):
     users = {path for path, module in modules().items() if name in module.names}
 
     assert_only(users, {file}, f"use {file} instead of {name}")
+
+
+def users_of(*names):
+    return {path for path, module in modules().items() if not module.names.isdisjoint(names)}
+
+
+def test_terminal_decides_only_about_questions_and_the_look():
+    look = {
+        "cli/commands/state/guests.py",
+        "cli/commands/state/status.py",
+        "cli/demo/demo_view.py",
+        "cli/output.py",
+        "cli/progress.py",
+        "cli/status_line.py",
+        "cli/terminal.py",
+        "reporting/telemetry/log.py",
+        "reporting/tty.py",
+    }
+    questions = {
+        "cli/commands/features/drain/maintain.py",
+        "cli/commands/features/drain/progress.py",
+        "cli/commands/features/dumps/restore_dump.py",
+        "cli/commands/installation/secret.py",
+        "cli/commands/orders/approve.py",
+        "cli/commands/simulation/sim.py",
+        "cli/ownership/find_checks.py",
+        "cli/ownership/offer_checks.py",
+        "cli/setup/dialog.py",
+        "cli/terminal.py",
+    }
+    rule = "give people and scripts the same result. If this only {}, add the file to this test"
+
+    assert_only(users_of("is_terminal", "get_terminal_size"), look, rule.format("changes a look"))
+    assert_only(users_of("tty.can_ask", "tty.can_offer"), questions, rule.format("asks"))
 
 
 def test_pauses_grow_in_one_place():

@@ -29,5 +29,5 @@ def test_guest_is_found_by_its_name_in_pve(
     code, _, err = qlop(capsys, "restart", "Web-Example")
     assert code == 1
     assert "web-example (100), unmanaged guest 101 (Web-Example)" in err
-    code, out, err = qlop(capsys, "restart", "web-example", "--json")
+    code, out, err = qlop(capsys, "restart", "web-example", "--no-wait", "--json")
     assert (json.loads(out)[0]["vmid"], "unmanaged guest 101" in err) == (100, True)

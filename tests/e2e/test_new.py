@@ -85,7 +85,9 @@ def test_storage_fits_the_guest_and_is_on_all_nodes(site: Site) -> None:
 
 @pytest.mark.parametrize("site", [WITH_NAS], ids=["nas"], indirect=True)
 def test_guest_starts_with_its_node_and_is_not_beside_its_backups(site: Site) -> None:
-    offered = site.qlop("new", "a", "--dry-run")
+    unanswered = site.qlop("new", "a")
+    assert (unanswered.returncode, "add --backup nas or" in unanswered.stderr) == (1, True)
+    offered = site.qlop("new", "a", "--dry-run", "--yes")
     too_large = site.qlop("new", "a", "--dry-run", "--disk", "200GiB", "--backup", "nas")
     clone = new(site, "b", "--template", "golden", "--backup", "nas")
 

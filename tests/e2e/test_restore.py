@@ -58,8 +58,8 @@ def test_deleted_guest_gets_its_own_backup_and_not_that_of_another_with_its_vmid
     assert code == 0, err
     assert "does not count: it is of an unmanaged guest" in err
     assert "Backup: " in err
-    assert qlop(capsys, "apply")[0] == 0
     assert app.cluster.world.guests[10000].is_running
+    assert qlop(capsys, "apply")[0] == 0
     assert "BC:24:11:00:00:99" not in app.cluster.world.guests[10000].config.get("net0", "")
 
 
@@ -80,7 +80,7 @@ def test_guest_is_replaced_by_its_backup_and_back(
     assert (code, "app will lose all data from" in err) == (2, True), err
     assert qlop(capsys, "apply")[0] == 0, "nothing is ordered yet"
 
-    assert qlop(capsys, "restore", "app", "--swap", "--yes")[0] == 0
+    assert qlop(capsys, "restore", "app", "--swap", "--yes", "--no-wait")[0] == 0
 
     code, out, err = qlop(capsys, "apply")
     assert code == 3, out + err  # The old guest is kept.
@@ -97,7 +97,7 @@ def test_guest_is_replaced_by_its_backup_and_back(
     code, _, err = qlop(capsys, "restore", "app", "--undo")
     assert (code, "add --yes" in err) == (1, True), err
 
-    assert qlop(capsys, "restore", "app", "--undo", "--yes-replace")[0] == 0
+    assert qlop(capsys, "restore", "app", "--undo", "--yes-replace", "--no-wait")[0] == 0
 
     qlop(capsys, "apply")
     assert guests[10000].is_running
@@ -118,7 +118,7 @@ def test_each_restore_announces_another_smbios_uuid(
     code, _, err = qlop(capsys, "restore", "app", "--swap")
     assert (code, f"a new SMBIOS UUID instead of {first}" in err) == (1, True), err
 
-    qlop(capsys, "restore", "app", "--swap", "--yes")
+    qlop(capsys, "restore", "app", "--swap", "--yes", "--no-wait")
     qlop(capsys, "apply")
     back = (
         f"SMBIOS UUID {first} instead of {guests[10001].config['smbios1'].removeprefix('uuid=')}"
@@ -128,4 +128,4 @@ def test_each_restore_announces_another_smbios_uuid(
     guests.pop(10001)
     qlop(capsys, "apply")
     assert back in qlop(capsys, "restore", "--all", "--dry-run")[2]
-    assert back in qlop(capsys, "restore", "app")[2]
+    assert back in qlop(capsys, "restore", "app", "--no-wait")[2]

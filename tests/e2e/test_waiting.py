@@ -31,7 +31,7 @@ def site(tmp_path: Path) -> Iterator[Site]:
 
 def test_commands_do_the_work_if_no_daemon_runs(site: Site) -> None:
     assert "choose one with --storage: " in site.qlop("backup", "app").stderr
-    made = site.qlop("backup", "APP", "--storage", "nas", "--wait", "--json")
+    made = site.qlop("backup", "APP", "--storage", "nas", "--json")
     assert made.returncode == 0, made
     assert json.loads(made.stdout)[0]["result"] == "done"
 
@@ -88,12 +88,12 @@ def test_long_work_on_a_service_says_how_it_has_ended(tmp_path: Path) -> None:
         served.wait_until(lambda: daemon.is_converged() and "web-2" in daemon.get("/status")[1])
         assert "name one: web-1, web-2" in site.qlop("restart", "web", "--reset").stderr
 
-        restarted = site.qlop("restart", "web", "--wait")
+        restarted = site.qlop("restart", "web")
 
         assert re.fullmatch(
             r"done: web-1 is guest .*\ndone: web-2 is guest .*\n", restarted.stdout
         )
-        balanced = site.qlop("rebalance", "--wait")
+        balanced = site.qlop("rebalance")
         assert (balanced.returncode, "done: Nothing to move" in balanced.stderr) == (0, True), (
             balanced
         )

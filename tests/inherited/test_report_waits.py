@@ -1,4 +1,4 @@
-"""``qlop report`` says what a commit waits for, and keeps no person waiting for nothing."""
+"""``qlop report`` says what a commit waits for, and waits as long as it was told."""
 
 from datetime import timedelta
 
@@ -18,29 +18,21 @@ def timed(site, line, **how):
     return " ".join(shown.split()), site.now() - began_at
 
 
-def test_wait_at_a_terminal_ends_when_only_a_person_can_go_on(tmp_path):
+@pytest.mark.parametrize("terminal", [True, False])
+def test_wait_goes_on_for_a_colleague_and_says_so_once(tmp_path, terminal):
     with adopted(tmp_path, "intranet") as site:
         site.add("intranet", NEEDS_REBOOT)
-        shown, waited = timed(site, WAIT)
+        shown, waited = timed(site, WAIT, terminal=terminal)
         assert site.exit_code == 3
-        assert waited < timedelta(minutes=1)
+        assert waited >= timedelta(minutes=10)
+        assert shown.count("intranet needs a person") == 1
         assert "`qlop approve intranet`" in shown
 
         site.type("qlop approve intranet")
         assert "Complete at" in site.type(WAIT)
 
 
-def test_script_goes_on_waiting_for_a_colleague_and_says_so_once(tmp_path):
-    with adopted(tmp_path, "intranet") as site:
-        site.add("intranet", NEEDS_REBOOT)
-        shown, waited = timed(site, WAIT, terminal=False)
-
-        assert site.exit_code == 3
-        assert waited >= timedelta(minutes=10)
-        assert shown.count("intranet needs a person") == 1
-
-
-def test_wait_at_a_terminal_goes_on_while_qlop_works_on_another_guest(tmp_path):
+def test_wait_goes_on_while_qlop_works_on_another_guest(tmp_path):
     with adopted(tmp_path, "intranet", "booking") as site:
         site.add("booking", "changes: {impact: {reboot: do}}")
         site.do("guest 115 slow-shutdown 55")

@@ -1,9 +1,10 @@
-"""Act as an unattended script: no terminal, no keyboard, and an eye only for stable results."""
+"""Act as an unattended script, or as a person who types its lines. Note only stable results."""
 
 import asyncio
 import contextlib
 import io
 import json
+import re
 import shlex
 import socket
 import sys
@@ -34,13 +35,14 @@ class Script:
 
     def run(self, line: str) -> str:
         """Run a command, and return its standard output. pytest shows it if the test fails."""
-        output, errors = io.StringIO(), io.StringIO()
+        output, errors = self._stream(), io.StringIO()
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(sys, "stdin", io.StringIO())
+            words, keyboard = self._input(shlex.split(line)[1:], output)
+            patch.setattr(sys, "stdin", keyboard)
             patch.setattr(sys, "stdout", output)
             patch.setattr(sys, "stderr", errors)
             self.site.sleep_through(0)
-            code = main.outcome(shlex.split(line)[1:])
+            code = main.outcome(words)
         print(f"$ {line}  # {code}\n{output.getvalue()[:3000]}{errors.getvalue()}")  # noqa: T201
         self._note(line, {"exit code": str(code)})
         if "--json" in line:
@@ -74,6 +76,12 @@ class Script:
         of_qlop = [tasks[upid] for upid in new if tasks[upid].user.startswith("qlop@")]
         self._note("pvesim", facts.of_cluster(self.site.cluster.world, of_qlop))
 
+    def _stream(self) -> io.StringIO:
+        return io.StringIO()
+
+    def _input(self, words: list[str], _screen: io.StringIO) -> tuple[list[str], io.StringIO]:
+        return words, io.StringIO()
+
     def _note_json(self, source: str, text: str) -> None:
         with contextlib.suppress(ValueError):  # A command that fails may print no document.
             self._note(source, dict.fromkeys(facts.of_json(json.loads(text)), facts.PRESENT))
@@ -100,3 +108,38 @@ class Script:
         answer = self.site._beside(exchange())  # noqa: SLF001 - lets the daemon run meanwhile
         head, _, body = answer.decode().partition("\r\n\r\n")
         return int(head.split()[1]), body
+
+
+class Person(Script):
+    """Types the same lines at a terminal, and answers as their options do.
+
+    Where ``--yes`` only confirms, the person leaves it out, and types the word. All other
+    questions get Enter.
+    """
+
+    def _stream(self) -> io.StringIO:
+        return _Terminal()
+
+    def _input(self, words: list[str], _screen: io.StringIO) -> tuple[list[str], io.StringIO]:
+        confirms = words[0] in {"restart", "restore", "snapshot"} and "--yes" in words
+        if not confirms or "--json" in words:
+            return words, _Keyboard(None)
+        return [word for word in words if word != "--yes"], _Keyboard(_screen)
+
+
+class _Terminal(io.StringIO):
+    def isatty(self) -> bool:
+        return True
+
+
+class _Keyboard(_Terminal):
+    """Confirms the last question on the screen. Without a screen, it presses Enter."""
+
+    def __init__(self, screen: io.StringIO | None) -> None:
+        super().__init__()
+        self._screen = screen
+
+    def readline(self, _size: int = -1) -> str:
+        if self._screen is None:
+            return "\n"
+        return ["y", *re.findall(r"[Tt]ype (\S+) to", self._screen.getvalue())][-1] + "\n"

@@ -43,7 +43,8 @@ class Story:
 
     name: str
     since: str
-    play: Callable[[Path], Steps]
+    play: Callable[..., Steps]
+    """It takes a directory, and perhaps who plays."""
 
     def is_played_by(self, release: str) -> bool:
         return as_numbers(self.since) <= as_numbers(release)
@@ -56,11 +57,11 @@ def story(*guests: str, since: str = "1.6.0", enter=adopted):
     """Register a script, which runs on the inherited site with these guests."""
 
     def register(steps: Callable[[Script], None]) -> None:
-        def play(root: Path) -> Steps:
+        def play(root: Path, player: type[Script] = Script) -> Steps:
             with pytest.MonkeyPatch.context() as patch:
                 patch.setenv("QLOP_WEB_TOKENS", str(root / "tokens"))
                 with enter(root, *guests) as site:
-                    script = Script(site)
+                    script = player(site)
                     steps(script)
             return script.steps
 

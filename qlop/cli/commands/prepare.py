@@ -52,6 +52,6 @@ def restore_test(
     from qlop.cli.prepare import copies, site
 
     given = OrderOptions(reason="qlop prepare", config=common.config, overrides=common.overrides)
-    back_up = partial(backup.backup, wait=True, given=given)
-    test = partial(restore_tests.restore_test, wait=True, given=given)
+    back_up = partial(backup.backup, given=given)
+    test = partial(restore_tests.restore_test, given=given)
     return site.run(common, name, lambda found: copies.prepare(found, wishes, back_up, test))

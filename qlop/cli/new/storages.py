@@ -56,14 +56,19 @@ class Storages:
         """Return the storage that a person chooses for backups, or ``NONE``. Empty if nobody does.
 
         Raises:
-            CommandError: if the storage ``wish`` takes no backups.
+            CommandError: if the storage ``wish`` takes no backups, or a script has not chosen.
         """
         others = [name for name in self.for_backups if name not in disks]
         choices = ", ".join([*others, f"or {NONE}"]) if others else NONE
-        while not wish and others and dialog.can_ask:
+        while not wish and others and not dialog.says_yes:
             # Backups on a node's own storage are lost with the node, and can fill its system disk.
             default = others[0] if self._on_nodes[others[0]][0].shared else NONE
             question = f"Storage for a backup each night ({choices})"
+            if not dialog.can_ask:
+                if default == NONE:
+                    break
+                remedy = f"in a script, add --backup {default} or --backup {NONE}"
+                raise CommandError(f"No terminal for the question: {question}", remedy)
             answer = typer.prompt(question, default=default).strip()
             try:
                 return self.for_backup(answer, disks, dialog)

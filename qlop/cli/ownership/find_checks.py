@@ -3,7 +3,6 @@
 import asyncio
 import os
 import socket
-import sys
 from collections.abc import Mapping, Sequence
 from typing import Annotated
 
@@ -21,6 +20,7 @@ from qlop.model.guest.added_checks import AddedChecks, EditedManifest
 from qlop.model.text.json_value import Document, Plain, documents_in
 from qlop.model.text.line import Line, line
 from qlop.model.value_class import value_class
+from qlop.reporting import tty
 
 STEP_S = 1800.0
 """A thousand guests that drop all packets take five minutes."""
@@ -59,7 +59,8 @@ class DiscoverOptions:
     ] = False
     checkout: Checkout = None
     yes: Annotated[
-        bool, typer.Option("--yes", "-y", help="Probe without a question, and take all checks.")
+        bool,
+        typer.Option("--yes", "-y", help="Probe without a question, and take all new checks."),
     ] = False
     as_json: options.Json = False
     config: options.Config = None
@@ -96,7 +97,7 @@ class Run:
             leave_out=[*(how.leave_out or ())],
             dry_run=how.dry_run,
             ports=[*(how.port or ())],
-            revises=sys.stdin.isatty() and sys.stdout.isatty() and not how.as_json,
+            revises=not (how.yes or how.as_json),
         )
         self._cluster = str(scope["cluster"])
         self._note(scope, "addresses", "ports", "skipped", "left_out")
@@ -130,7 +131,7 @@ class Run:
             return []
         if self._how.yes or not everything:
             return everything
-        if not sys.stdin.isatty():
+        if not tty.can_ask():
             raise CommandError("No terminal for the question.", "in a script, add --yes")
         known = {str(word).casefold() for one in proposals for word in (one["name"], *_words(one))}
         for _ in range(3):

@@ -1,7 +1,6 @@
 """Offer ``qlop discover`` at the end of another command. That command keeps its exit code."""
 
 import contextlib
-import sys
 from pathlib import Path
 
 import typer
@@ -11,6 +10,7 @@ from qlop.cli.ownership.find_checks import DiscoverOptions, Run
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.terminal import CommandError
 from qlop.ports import PortError
+from qlop.reporting import tty
 
 QUESTION = "Look for applications to check? qlop first shows the addresses, and asks again."
 
@@ -18,7 +18,7 @@ QUESTION = "Look for applications to check? qlop first shows the addresses, and 
 def offer(*, may_ask: bool, config: Path | None) -> None:
     """Ask a person at a terminal, if a daemon would run the checks. Otherwise print one line."""
     dialog = Dialog(says_yes=False)
-    if may_ask and dialog.can_ask and sys.stdout.isatty() and _has_daemon(config):
+    if may_ask and tty.can_offer() and _has_daemon(config):
         with contextlib.suppress(typer.Abort):  # An older script has no more answers.
             if dialog.confirm(QUESTION, default=False):
                 _discover(config)

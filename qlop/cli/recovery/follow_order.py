@@ -1,7 +1,6 @@
 """Give orders, wait for them with a progress display, and say how they have ended."""
 
 import asyncio
-import sys
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Annotated, Final
@@ -58,26 +57,21 @@ OFF_S: Final = 900.0
 INTERRUPTED: Final = 130
 
 Wait = Annotated[
-    bool | None,
+    bool,
     typer.Option(
         "--wait/--no-wait",
         help="Wait for the result. Exit codes: 0 done, 1 failed, 3 not done yet. If no daemon is"
-        " running, the command does the work itself. [default: wait on a terminal]",
+        " running, the command does the work itself. [default: wait]",
         show_default=False,
     ),
 ]
-
-
-def should_wait(*, wait: bool | None, as_json: bool) -> bool:
-    """Return whether a command waits for its result. By default it does so on a terminal."""
-    return (sys.stdin.isatty() and sys.stdout.isatty() and not as_json) if wait is None else wait
 
 
 def give(
     orders: Sequence[Followed | Revoke],
     given: OrderOptions,
     *,
-    wait: bool | None,
+    wait: bool,
     as_json: bool,
     left_out: Sequence[str] = (),
     tally: Tally | None = None,
@@ -96,7 +90,7 @@ def follow(
     stored: Sequence[Order],
     given: OrderOptions,
     *,
-    wait: bool | None,
+    wait: bool,
     as_json: bool,
     left_out: Sequence[str] = (),
     tally: Tally | None = None,
@@ -107,7 +101,7 @@ def follow(
     tally.has_orders = True
     recorded = [order for order in stored if isinstance(order, Followed)]
     guests = [guest for guest in map(_guest_of, recorded) if guest in tally.results]
-    if not should_wait(wait=wait, as_json=as_json):
+    if not wait:
         tally.record(guests, Result.ORDERED)
         return order_options.show(stored, given, as_json=as_json)
     tally.record(guests, Result.UNFINISHED)

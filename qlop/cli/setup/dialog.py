@@ -12,6 +12,7 @@ import typer
 from qlop.cli import output, terminal
 from qlop.cli.terminal import CommandError
 from qlop.model.value_class import value_class
+from qlop.reporting import tty
 
 PASTE_PAUSE_S = 0.5
 """Pasted text arrives without such pauses."""
@@ -27,7 +28,7 @@ class Dialog:
     @property
     def can_ask(self) -> bool:
         """Return whether a person answers the questions."""
-        return not self.says_yes and sys.stdin is not None and sys.stdin.isatty()
+        return not self.says_yes and tty.can_ask()
 
     def confirm(self, question: str, *, default: bool | None = True) -> bool:
         """Return whether the answer is yes. Without a ``default``, Enter is no answer.
@@ -37,7 +38,7 @@ class Dialog:
         """
         if self.says_yes:
             return True
-        if not sys.stdin.isatty():
+        if not tty.can_ask():
             raise CommandError(f"No terminal for the question: {question}", "in a script: --yes")
         return bool(typer.confirm(output.fitted(sys.stdout, question), default=default))
 
@@ -47,7 +48,7 @@ class Dialog:
         Raises:
             CommandError: if there is no terminal.
         """
-        if not sys.stdin.isatty():
+        if not tty.can_ask():
             raise CommandError(
                 "The secret of the API token is missing.",
                 "in a script: --secret-file FILE, or the variable QLOP_API_TOKEN_SECRET",

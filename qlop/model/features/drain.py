@@ -164,6 +164,8 @@ class NodeDrain:
     expected_s: int = 0
     """The expected time for the guests that are not blocked."""
     warning: str = ""
+    risks_quorum: bool = False
+    """The node is empty, but its reboot may end the quorum. ``warning`` says why."""
     has_left: bool = False
     """PVE lists neither the node nor a guest on it, as after ``pvecm delnode``."""
 

@@ -114,6 +114,12 @@ class CommitReport:
     """The guests for which PVE gets a value without an effect only with their next reboot."""
 
     @property
+    def is_complete(self) -> bool:
+        """Return whether qlop has finished, and no job or rule of the commit waits for a person."""
+        waits = any(key.outcome is TakesEffect.WAITS_FOR_PERSON for key in self.outcomes)
+        return self.done_at is not None and not waits
+
+    @property
     def awaits_agent(self) -> bool:
         """Return whether a VM may still be booting."""
         return any(guest.boot is AgentWait.AWAITED for guest in self.guests)
@@ -341,7 +347,7 @@ def headline(found: CommitReport) -> str:
             limits.append(f"qlop has not seen the boot of {', '.join(silent)}")
         limits += [f"node {node} is not in the cluster" for node in found.unjoined]
         but = "; ".join(limits)
-        if any(one.outcome is TakesEffect.WAITS_FOR_PERSON for one in rest):
+        if not found.is_complete:
             return f"Only partly complete: {but}. qlop finished the rest {when}"
         if found.unwritten:
             late = (
@@ -516,6 +522,7 @@ def report_document(found: CommitReport) -> Document:
         "commit": json_value(found.commit),
         "active_at": json_value(found.active_at),
         "done_at": json_value(found.done_at),
+        "is_complete": found.is_complete,
         "is_replaced": found.is_replaced,
         "awaits_agent": found.awaits_agent,
         "awaits_person": found.awaits_person,

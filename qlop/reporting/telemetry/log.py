@@ -15,6 +15,7 @@ from pydantic import SecretBytes, SecretStr
 
 from qlop.adapters.settings.reporting import LogFormat, LogLevel
 from qlop.model.secrets.masking import MASK, Masker, is_secret_name
+from qlop.reporting import tty
 from qlop.reporting.telemetry.repeats import FoldingHandler
 
 _LEVELS = {
@@ -96,7 +97,7 @@ def show_api_calls() -> None:
 
 
 def _renderer(form: LogFormat, stream: TextIO) -> structlog.typing.Processor:
-    on_terminal = stream.isatty()
+    on_terminal = tty.is_terminal(stream)
     if form is LogFormat.CONSOLE or (form is LogFormat.AUTO and on_terminal):
         return structlog.dev.ConsoleRenderer(
             colors=on_terminal,

@@ -53,7 +53,7 @@ def test_other_replica_is_healed_while_a_migration_waits_for_its_node(tmp_path):
 @pytest.mark.parametrize("has_daemon", [True, False])
 def test_volumes_of_a_cut_restore_are_not_advised(tmp_path, has_daemon):
     site = Clinic(tmp_path, vm(more=BACKUP + "placement: {preferred: [pve2]},", storage="nas"))
-    site.days("saved"), site.do("guest 10000 destroy"), site.qlop("restore db")
+    site.days("saved"), site.do("guest 10000 destroy"), site.qlop("restore db --no-wait")
 
     async def course(_):
         await running_task(site, "qmrestore")
@@ -101,7 +101,7 @@ def test_own_disk_is_offered_again_long_after_a_failed_restore(tmp_path):
     site.days("saved"), site.damage_newest()
     guest = site.guests()[0]
     site.do("guest 10000 stop", "guest 10000 forget")
-    site.qlop("restore db"), serve(site, 30), site.qlop("revoke db")
+    site.qlop("restore db --no-wait"), serve(site, 30), site.qlop("revoke db")
     site.world.guests[10000] = guest  # The saved configuration is copied back.
     site.world.wrote(guest), site.wait(30), site.qlop("apply")
 

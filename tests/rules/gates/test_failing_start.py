@@ -76,7 +76,7 @@ def test_lost_bridge_holds_a_restart_until_an_emergency(tmp_path):
     node = site.world.nodes["pve1"]
     node.bridges = [one for one in node.bridges if one != "vmbr9"]
     site.world.nodes["pve2"].bridges = ["vmbr0", "vmbr9"]
-    site.qlop("restart db", None)
+    site.qlop("restart db --no-wait", None)
     held = site.qlop("apply", None)
     assert "has no bridge vmbr9" in held
     assert "`qlop approve db --emergency --for 1h -r REASON`" in held
@@ -129,7 +129,7 @@ def test_backup_job_that_would_leave_a_guest_down_gives_a_warning(tmp_path):
 def test_pending_memory_beyond_the_node_holds_a_restart(tmp_path):
     site = Clinic(tmp_path, vm(more="changes: {fields: {memory: report}},"))
     site.configure(10000, memory="900000")
-    site.qlop("restart db", None)
+    site.qlop("restart db --no-wait", None)
 
     assert "has less memory than is pending" in site.qlop("apply", None)
 
@@ -158,7 +158,7 @@ def _change_rows(monkeypatch, change):
 def test_incomplete_list_holds_no_restart(tmp_path, monkeypatch, change):
     site = Clinic(tmp_path, vm(more="placement: {nodes: [pve2]},"))
     _change_rows(monkeypatch, change)
-    site.qlop("restart db", None)
+    site.qlop("restart db --no-wait", None)
 
     assert "would fail" not in site.qlop("apply")
 

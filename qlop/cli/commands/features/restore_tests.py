@@ -69,7 +69,7 @@ def restore_test(
     measure: Measure = None,
     dump: Dump = False,
     svg: Svg = None,
-    wait: follow_order.Wait = None,
+    wait: follow_order.Wait = True,
     given: OrderOptions,
     as_json: options.Json = False,
 ) -> int:
@@ -139,7 +139,7 @@ def copy_guest(
     at: chosen_backup.At = None,
     revision: Revision = "",
     delete: Delete = False,
-    wait: follow_order.Wait = None,
+    wait: follow_order.Wait = True,
     end: EndOptions,
     given: OrderOptions,
     as_json: options.Json = False,

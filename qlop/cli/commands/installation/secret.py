@@ -20,6 +20,7 @@ from qlop.model.secrets import secret
 from qlop.model.text.json_value import Document
 from qlop.model.text.line import line
 from qlop.model.units import counted
+from qlop.reporting import tty
 
 RECIPIENTS = f"{secret.DIRECTORY}/recipients.txt"
 
@@ -175,7 +176,7 @@ def _recipients(root: Path) -> list[str]:
 
 def _entered(name: str) -> str:
     """Return the value from the terminal or a pipe. An argument would be in the process list."""
-    if sys.stdin.isatty():
+    if tty.can_ask():
         text = getpass.getpass(f"Value of {name}: ")
         if getpass.getpass("Again: ") != text:
             raise CommandError("the two values differ, so nothing was written")

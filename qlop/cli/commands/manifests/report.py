@@ -15,7 +15,8 @@ from qlop.cli.daemon_plan import FETCH_S
 from qlop.cli.daemon_poll import DaemonPoll
 from qlop.cli.terminal import CommandError
 from qlop.model import units
-from qlop.model.text.json_value import Document
+from qlop.model.outcomes.key_outcome import TakesEffect
+from qlop.model.text.json_value import Document, documents_in
 
 POLL_S = 2.0
 PERSON_AFTER_S = 10.0
@@ -59,10 +60,10 @@ def report(
     agent: up to ten minutes, or three if the agent has never answered. The report names a silent
     agent. The exit code does not depend on it.
 
-    At a terminal, `--wait` ends as soon as only a person can go on. In a script, it names the
-    guests that need a person, and goes on waiting.
+    `--wait` names the guests that need a person, and goes on waiting, because a colleague may
+    answer meanwhile.
 
-    Exit codes: 0 qlop has changed all guests, 3 not complete, 1 error.
+    Exit codes: 0 complete, 3 not complete or only partly, 1 error.
     """
     socket = options.socket_of(config, overrides)
     fresh_manifests.refresh(socket)
@@ -77,11 +78,10 @@ def report(
         if isinstance(reply, Refusal):
             _end_if_refused(commit, socket)
         document = _document(reply) if isinstance(reply, DaemonReply) else {}
-        is_complete = document.get("done_at") is not None
+        is_complete = bool(document.get("is_complete"))
         if (is_complete and not document.get("awaits_agent")) or time.monotonic() >= deadline:
             break
-        if people.ends_wait(document, is_settling=poll.is_settling):
-            break
+        people.note({} if poll.is_settling else _for_person(document))
         poll.pause(POLL_S)
     if reply is None:
         raise CommandError("no daemon is running", "start it: systemctl start qlop")
@@ -98,40 +98,31 @@ def report(
 
 
 class _PersonWatch:
-    """Follows the guests of a commit that need a person."""
+    """Names each guest of a commit that needs a person, once."""
 
     def __init__(self) -> None:
         self._since: dict[str, float] = {}
         self._told: set[str] = set()
 
-    def ends_wait(self, document: Document, *, is_settling: bool) -> bool:
-        """Return whether a person at the terminal would wait in vain. If not, name each guest once.
-
-        A script goes on waiting, because a colleague may approve meanwhile.
-        """
+    def note(self, problems: dict[str, str]) -> None:
         now = time.monotonic()
-        problems = {} if is_settling else _for_person(document)
         self._since = {name: self._since.get(name, now) for name in problems}
         lasting = {name for name, since in self._since.items() if now - since >= PERSON_AFTER_S}
-        is_last = document.get("awaits_person") and not document.get("awaits_agent")
-        if is_last and terminal.has_person():
-            return bool(lasting) and len(lasting) == len(problems)
         for name in sorted(lasting - self._told):
             terminal.show_note(f"{name} needs a person. {problems[name]} See `qlop status`.")
         self._told |= lasting
-        return False
 
 
 def _for_person(document: Document) -> dict[str, str]:
-    """Return the problem of each guest that needs a person."""
-    guests = document.get("guests")
-    if not isinstance(guests, list):
-        return {}
-    return {
-        str(guest["name"]): str(guest["problem"])
-        for guest in guests
-        if isinstance(guest, dict) and guest.get("needs_person")
-    }
+    """Return the problem of each guest that needs a person, itself or for its job or rule."""
+    problems = {}
+    for key in documents_in(document.get("outcomes")):
+        if key["outcome"] == TakesEffect.WAITS_FOR_PERSON.value:
+            problems[str(key["guest"])] = str(key["reason"])
+    for guest in documents_in(document.get("guests")):
+        if guest.get("needs_person"):
+            problems[str(guest["name"])] = str(guest["problem"])
+    return problems
 
 
 def _end_if_refused(commit: str, socket: Path) -> None:

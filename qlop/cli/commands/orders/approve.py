@@ -29,6 +29,7 @@ from qlop.model.orders.orders import (
 from qlop.model.text.json_value import Plain
 from qlop.model.text.line import line
 from qlop.model.value_class import value_class
+from qlop.reporting import tty
 
 FROM_FOR = timedelta(hours=1)
 """How long an approval with ``--from`` lasts by default. Other guests may have to go first."""
@@ -216,7 +217,7 @@ def give(
     chosen = [request for request in state.awaiting_approval if request.action in approved]
     approval_review.show(chosen, as_json=as_json)
 
-    may_ask = terminal.has_person() and not (yes or as_json)
+    may_ask = tty.can_ask() and not (yes or as_json)
     guests = {request.subject for request in chosen}
     left_out = [request for request in beside if request.subject in guests]
     for request in approval_review.also_approved(left_out, may_ask=may_ask):

@@ -45,7 +45,7 @@ def recreate(
     ignores_unreadable: IgnoresUnreadable = False,
     yes: options.Yes = False,
     build_empty: OldYes = False,
-    wait: follow_order.Wait = None,
+    wait: follow_order.Wait = True,
     end: EndOptions,
     given: OrderOptions,
     as_json: options.Json = False,

@@ -78,7 +78,7 @@ class _GuestOptions:
     ignores_disk_size: bool
     is_confirmed: bool
     is_dry_run: bool
-    wait: bool | None
+    wait: bool
     as_json: bool
 
 
@@ -90,7 +90,7 @@ def restore(
     swap: Swap = False,
     undo: Undo = False,
     old_yes: OldYes = False,
-    wait: follow_order.Wait = None,
+    wait: follow_order.Wait = True,
     files: FileOptions,
     flags: SiteOptions,
     given: OrderOptions,
@@ -110,14 +110,13 @@ def restore(
     """
     flags.check_node_options()
     if files != FileOptions():
-        has_guest_options = any((storage, swap, undo, old_yes, wait is not None, given.reason))
+        has_guest_options = any((storage, swap, undo, old_yes, not wait, given.reason))
         name = guest_for_files(name, flags, has_others=has_guest_options)
         return restore_file(name, files, given, at=at, site=flags, as_json=as_json)
 
     _check_name(name, flags, is_needed=swap or undo or old_yes)
     if name is None:
-        waits = wait is not False
-        return restore_site(flags, given, at=at, storage=storage, wait=waits, as_json=as_json)
+        return restore_site(flags, given, at=at, storage=storage, wait=wait, as_json=as_json)
 
     _check_options(flags, swap=swap, undo=undo, as_json=as_json)
     asked = _GuestOptions(

@@ -17,6 +17,7 @@ from qlop.adapters.system import paths, workers
 from qlop.cli import options, simulator, terminal
 from qlop.cli.demo import demo_cluster, demo_network
 from qlop.model.text.line import Line, Span, Tone, line
+from qlop.reporting import tty
 
 if TYPE_CHECKING:
     from pvesim.serve.connection import Connection
@@ -170,7 +171,7 @@ def node(directory: Directory = None) -> int:
     connection = _connection(directory)
     from pvesim.serve import node_shell
 
-    if sys.stdin.isatty():
+    if tty.can_ask():
         terminal.say("Paste the commands for the node here, and press Enter. To leave: exit")
     return node_shell.run(connection, sys.stdin)
 

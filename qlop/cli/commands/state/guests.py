@@ -14,6 +14,7 @@ from qlop.cycle.command_rules import tag_choice
 from qlop.model.guest.guest import Power
 from qlop.model.messages.text import first_names, misspelled
 from qlop.model.text.json_value import json_value
+from qlop.reporting import tty
 from qlop.reporting.render.status.guest_choice import (
     LARGEST_FIRST,
     SORT_VALUES,
@@ -140,7 +141,7 @@ def _check_words(flag: str, typed: Iterable[str], known: Collection[str], *, nou
 
 def _show(table: GuestTable, column: str) -> None:
     """Show the table. Its notes go to standard error, so that a pipe gets only rows."""
-    width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
+    width = shutil.get_terminal_size().columns if tty.is_terminal(sys.stdout) else None
     drawing = draw(table.guests, table.at, width=width, first=() if column == "name" else [column])
     terminal.show(drawing.lines)
     terminal.show_on_stderr(drawing.notes)

@@ -10,6 +10,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.hold_table import Waiter, is_awaited_by
 from qlop.model.ids import NodeName
 from qlop.model.observed.ceph import PLUGINS
+from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import (
     PlanInput,
 )
@@ -84,7 +85,10 @@ def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeD
     state, warning = DrainState.RETURNING, ""
     if node in builder.capacity.drained:
         state, warning = _state(builder, node, moves, guests)
+    risks_quorum = False
     if state is DrainState.DRAINED:
+        if inputs.observed.is_online(node):
+            risks_quorum, warning = _quorum_at_reboot(node, inputs.observed)
         notes = [homes.runner_note(builder, node), warning]
         if has_ceph_storage(inputs):
             notes.append("Ceph must be healthy before a reboot: `ceph status`.")
@@ -98,6 +102,7 @@ def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeD
         guests=guests,
         expected_s=expected_s(inputs, active),
         warning=warning,
+        risks_quorum=risks_quorum,
         has_left=not (guests or node in inputs.observed.nodes or inputs.observed.skipped),
     )
 
@@ -123,11 +128,14 @@ def _state(
         observed.is_online(node) and any(task.node == node for task in builder.tasks.values())
     ):
         return DrainState.DRAINING, "A task is still running on the node."
-    if not observed.is_online(node):
-        return DrainState.DRAINED, ""
+    return DrainState.DRAINED, ""
+
+
+def _quorum_at_reboot(node: NodeName, observed: Observed) -> tuple[bool, str]:
+    """Return whether the reboot of a node may end the quorum, and the text for a person."""
     if why := quorum.against_reboot(node, observed):
-        return DrainState.DRAINED, f"WARNING: a reboot of {node} may end the quorum. {why}"
-    return DrainState.DRAINED, quorum.qdevice_note(node, observed)
+        return True, f"WARNING: a reboot of {node} may end the quorum. {why}"
+    return False, quorum.qdevice_note(node, observed)
 
 
 def _cause(builder: PlanBuilder, node: NodeName) -> str:

@@ -29,7 +29,7 @@ def backup(
     *,
     tags: by_tag.Tags = None,
     storage: Storage = "",
-    wait: follow_order.Wait = None,
+    wait: follow_order.Wait = True,
     given: OrderOptions,
     as_json: options.Json = False,
 ) -> int:

@@ -83,8 +83,7 @@ def snapshot(
 ) -> int:
     """Take a snapshot for some time, for example before a vendor's update.
 
-    The command waits until the snapshot exists, also in a script. Exit codes: 0 done, 1 failed, 3 not
-    done yet.
+    The command waits until the snapshot exists. Exit codes: 0 done, 1 failed, 3 not done yet.
 
     At the end, qlop deletes the snapshot, unless the guest is down or fails a health check. Then it
     asks. With `--at-end ask`, it always asks.

@@ -80,11 +80,13 @@ def drain(
 ) -> int:
     """Move all guests away from a node, to patch, reboot or repair it.
 
-    Some guests need a restart to move, for example containers. On a terminal, the command asks you
-    once to allow these restarts, for the move and for the way back. The node stays empty until you
-    run `qlop revoke NODE`. Ctrl-C ends only the command, and the drain continues.
+    Some guests need a restart to move, for example containers. The command asks you once to allow
+    these restarts, for the move and for the way back. Without an answer, each waits for `qlop
+    approve`. The node stays empty until you run `qlop revoke NODE`. Ctrl-C ends only the command,
+    and the drain continues.
 
-    Exit codes: 0 the node is empty, 3 guests are left, 1 error.
+    Exit codes: 0 the node is empty and can reboot, 3 guests are left, or the quorum or Ceph needs
+    the node, 1 error.
     """
     order = _new_drain(checked_node(node, given), given)
     if include_unmanaged:
@@ -93,9 +95,8 @@ def drain(
         if order.unmanaged and not dry_run and not is_confirmed(inputs, order.unmanaged, yes=yes):
             return options.ERROR
     if dry_run:
-        (found,) = (
-            one for one in asyncio.run(read_with([order], given))[1].drains if one.node == node
-        )
+        inputs, plan = asyncio.run(read_with([order], given))
+        (found,) = (one for one in plan.drains if one.node == node)
         later = f"Start the drain first: `qlop drain {node}`. It shows how to approve this move."
         guests = (
             replace(one, remedy=later) if one.hold in {Hold.APPROVAL, Hold.FUSE} else one
@@ -111,10 +112,10 @@ def drain(
                     *drain_lines([found]),
                 ]
             )
-        _warn_of_ceph(order.node, given)
-        return (
-            options.HELD if any(guest.state is MoveState.BLOCKED for guest in found.guests) else 0
-        )
+        online = [*filter(inputs.observed.is_online, inputs.observed.nodes)]
+        code = _check_reboot(found, online, given)
+        is_blocked = any(guest.state is MoveState.BLOCKED for guest in found.guests)
+        return options.HELD if is_blocked else code
     if no_wait:
         return order_options.give([order], given, as_json=as_json)
     poll = DaemonPoll.of(given.config, given.overrides, afterwards=order_stays(order.id))
@@ -125,8 +126,8 @@ def drain(
         raise CommandError(f"somebody has ended the drain of {node}", "`qlop history` shows who.")
     if last.state is DrainState.DRAINED:
         _show_end(last, f"When your work is done: `qlop revoke {node}`", as_json=as_json)
-        _warn_of_ceph(order.node, given)
-        return 0
+        online = [member.name for member in daemon_status(poll).nodes if member.online]
+        return _check_reboot(last, online, given)
     _show_end(
         last, f"These guests are still on {node}. The drain stays in force:", as_json=as_json
     )
@@ -236,13 +237,19 @@ async def ceph_of(
         return await read_ceph(api, node, asked)
 
 
-def _warn_of_ceph(node: NodeName, given: OrderOptions) -> None:
+def _check_reboot(drained: NodeDrain, online: Sequence[NodeName], given: OrderOptions) -> int:
+    """Warn if Ceph needs a node, and return the exit code: 0 only if the node can reboot."""
     from qlop.cli.settings.settings_file import SettingsError
 
+    node = drained.node
+    if node not in online:
+        return options.CONVERGED
     # A drain needs no API token. Without one, the daemon's warning about Ceph must do.
     with contextlib.suppress(SettingsError, PortError):
-        if (ceph := asyncio.run(ceph_of(node, [node], given))) and ceph.problem:
+        if (ceph := asyncio.run(ceph_of(node, online, given))) and ceph.problem:
             terminal.show_on_stderr([line(f"WARNING: do not reboot {node} now. {ceph.problem}")])
+            return options.HELD
+    return options.HELD if drained.risks_quorum else options.CONVERGED
 
 
 def unmanaged_on(node: NodeName, inputs: PlanInput, plan: Plan) -> dict[VmId, str]:

@@ -27,6 +27,7 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.orders.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.ports import ErrorKind, PortError
+from qlop.reporting import tty
 from qlop.reporting.render.shown_parts import not_checked_text
 from qlop.reporting.telemetry.clock import SystemClock, SystemIds
 
@@ -81,8 +82,8 @@ def maintain(
     qlop checks all steps before it moves a guest. After an interruption, run the same command
     again.
 
-    Exit codes: 0 done, 3 the maintenance is not possible, 1 the maintenance has stopped before its
-    end.
+    Exit codes: 0 done, 3 the maintenance is not possible, or a node waits for you and nobody
+    answers, 1 the maintenance has stopped before its end.
     """
     if [everything, bool(nodes), cancel].count(True) != 1 or (cancel and dry_run):
         raise typer.BadParameter("give either nodes or --all, or only --cancel")
@@ -148,6 +149,11 @@ def maintain(
         asyncio.run(run.carry_out(progress))
     except (DeviationError, PortError, CommandError, KeyboardInterrupt, typer.Abort) as error:
         last = file.read() or progress
+        if isinstance(error, typer.Abort) and not tty.can_ask():
+            terminal.say(
+                f"\nNot finished: node {last.steps[0].node} waits for you. {last.remedy()}"
+            )
+            return options.HELD
         problem = f"The maintenance has stopped at {last.steps[0].node}. {error}"
         remedy = last.remedy()
         if isinstance(error, WaitEndedError):

@@ -1,6 +1,5 @@
 """Follow a drain in the status of the daemon, and ask once for its approvals."""
 
-import sys
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
@@ -25,6 +24,7 @@ from qlop.model.ids import ActionId, NodeName, ServiceName, VmId
 from qlop.model.orders.orders import APPROVED_FOR, Approve, Drain, approval_id
 from qlop.model.text.line import Span, Tone, line
 from qlop.model.verdict import Hold
+from qlop.reporting import tty
 
 REPEAT_S = 60.0
 """How often the progress is printed while nothing changes."""
@@ -57,6 +57,11 @@ class _Record(BaseModel):
     health: dict[str, object] | None = None
 
 
+class _Node(BaseModel):
+    name: NodeName
+    online: bool
+
+
 class DaemonStatus(BaseModel):
     """The part of the daemon's status that is about drains and rebalancing."""
 
@@ -67,6 +72,7 @@ class DaemonStatus(BaseModel):
     balance: str = ""
     balance_hold: Hold | None = None
     orders: list[_Order]
+    nodes: list[_Node] = []
     drains: list[NodeDrain]
     asks: list[_Ask]
     guests: list[_Guest]
@@ -104,7 +110,7 @@ class Consent:
         }
         is_new = not all(map(self._covers, waiting.values()))
         may_ask = self.may_ask and not is_silent
-        if is_new and may_ask and sys.stdin.isatty() and sys.stdout.isatty():
+        if is_new and may_ask and tty.can_offer():
             self._ask([one for one in drain.guests if one in waiting.values() or _restarts(one)])
             return True  # The answer can take long, so the status is read again.
         for action, guest in waiting.items():

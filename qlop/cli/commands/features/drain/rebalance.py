@@ -13,7 +13,6 @@ from qlop.cli.commands.features.drain.drain import DryRun, read_with
 from qlop.cli.daemon_poll import DaemonPoll, order_stays
 from qlop.cli.order_options import EndOptions, OrderOptions
 from qlop.cli.progress import step_bar
-from qlop.cli.recovery import follow_order
 from qlop.features.drain.plan.rebalance import BUSY, NOTHING_TO_MOVE
 from qlop.model.orders.orders import Rebalance
 from qlop.model.status.needs import Need, need_of
@@ -25,11 +24,12 @@ ORDERED_FOR = timedelta(hours=1)
 
 
 Wait = Annotated[
-    bool | None,
+    bool,
     typer.Option(
         "--wait/--no-wait",
         help="Wait until nothing is left to move. Exit codes: 0 done, 3 not done yet."
-        " [default: wait on a terminal]",
+        " [default: wait]",
+        show_default=False,
     ),
 ]
 
@@ -37,7 +37,7 @@ Wait = Annotated[
 def rebalance(
     *,
     dry_run: DryRun = False,
-    wait: Wait = None,
+    wait: Wait = True,
     end: EndOptions,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -51,9 +51,7 @@ def rebalance(
     if not dry_run:
         poll = DaemonPoll.of(given.config, given.overrides, afterwards=order_stays(order.id))
         code = order_options.give([order], given, as_json=as_json)
-        if not follow_order.should_wait(wait=wait, as_json=as_json):
-            return code
-        if wait is None and not poll.has_daemon():
+        if not wait:
             return code
         return _follow(order.id, poll)
     text = asyncio.run(read_with([order], given))[1].balance

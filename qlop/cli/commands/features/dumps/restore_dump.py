@@ -1,7 +1,6 @@
 """``qlop restore-dump NAME``: restore databases from a dump into a guest."""
 
 import re
-import sys
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -20,6 +19,7 @@ from qlop.model.ids import GuestName
 from qlop.model.text.json_value import Plain, texts_in
 from qlop.model.text.line import Span, Tone, line
 from qlop.model.times.local_time import local_text, parse_typed
+from qlop.reporting import tty
 
 Name = Annotated[str, typer.Argument(help="Name of a DatabaseDump.")]
 At = Annotated[
@@ -139,8 +139,7 @@ def restore_dump(
         accounts=accounts,
     )
     _show(request, zone, chosen)
-    is_asked = not yes and confirm is None and sys.stdin.isatty()
-    if is_asked:  # Otherwise the restore itself checks this first.
+    if not yes and confirm is None and tty.can_ask():  # Otherwise the restore checks this first.
         dump_tasks.do(
             CheckRequest(dump=name, began_at=request.began_at, into=request.into), socket
         )
@@ -153,7 +152,7 @@ def restore_dump(
     terminal.say(Span("restored", Tone.GOOD), text)
     if note:
         dump_tasks.warn(note)
-    return _exit_code("" if is_asked else newer)
+    return _exit_code(newer)
 
 
 def _only_one(named: Sequence[str], *, is_required: bool) -> str | None:

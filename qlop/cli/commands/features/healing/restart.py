@@ -63,7 +63,7 @@ def restart(
     reset: Reset = False,
     yes: Yes = False,
     all_checks: AllChecks = True,
-    wait: follow_order.Wait = None,
+    wait: follow_order.Wait = True,
     given: OrderOptions,
     as_json: options.Json = False,
 ) -> int:
@@ -96,7 +96,7 @@ def restart(
     names = names or []
     if [bool(names), bool(tags), waiting].count(True) != 1:
         raise typer.BadParameter("give either NAME, --tag or --waiting")
-    if len(names) != 1 and (reset or as_json or wait is False):
+    if len(names) != 1 and (reset or as_json or not wait):
         raise typer.BadParameter("--reset, --no-wait and --json take only one name")
     if reset and not all_checks:
         raise typer.BadParameter("--no-all-checks can't be combined with --reset")
