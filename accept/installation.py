@@ -91,7 +91,9 @@ class Installation:
         text = "\n---\n".join(json.dumps(one, indent=1) for one in documents)
         write_whole(self.folder / "manifests/site.yaml", text + "\n")
 
-    def _spawn(self, words: Collection[str], output: Path) -> subprocess.Popen[bytes]:
+    def _spawn(
+        self, words: Collection[str], output: Path, stdin: int = subprocess.PIPE
+    ) -> subprocess.Popen[bytes]:
         parent, prctl = os.getpid(), ctypes.CDLL(None).prctl
 
         def end_with_parent() -> None:
@@ -103,7 +105,7 @@ class Installation:
                 [program(self._options), *words],
                 cwd=self.folder,
                 env=self._environment,
-                stdin=subprocess.PIPE,
+                stdin=stdin,
                 stdout=stream,
                 stderr=stream,
                 pass_fds=[self._lock.fileno()],
@@ -111,11 +113,13 @@ class Installation:
                 preexec_fn=end_with_parent,  # noqa: PLW1509 - this program has no threads
             )
 
-    def begin(self, *words: str) -> tuple[subprocess.Popen[bytes], Path]:
+    def begin(
+        self, *words: str, stdin: int = subprocess.PIPE
+    ) -> tuple[subprocess.Popen[bytes], Path]:
         """Start a command, and return it with the file that gets its output."""
         output = self.folder / f"{words[0]}.log"
         output.unlink(missing_ok=True)
-        self._commands.append(self._spawn(words, output))
+        self._commands.append(self._spawn(words, output, stdin))
         return self._commands[-1], output
 
     def ask(self, *words: str) -> tuple[int, str]:

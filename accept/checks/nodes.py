@@ -5,6 +5,7 @@ import re
 import shlex
 import signal
 import subprocess
+import os
 import time
 
 from accept import inventory, survey, waiting
@@ -71,9 +72,18 @@ def drain(site: Site) -> None:
 
 def maintain(site: Site) -> None:
     """`qlop maintain` hands an empty node over for its reboot, and brings the guests back."""
+    keyboard, terminal = os.openpty()  # Without a terminal, the command does not wait for a person.
+    try:
+        _maintain(site, keyboard, terminal)
+    finally:
+        os.close(keyboard)
+        os.close(terminal)
+
+
+def _maintain(site: Site, keyboard: int, terminal: int) -> None:
     guests, node = _on_other_node(site)
     site.step("`qlop maintain` hands over an empty node")
-    process, output = site.qlop.begin("maintain", node, "--yes", "--no-spare")
+    process, output = site.qlop.begin("maintain", node, "--yes", "--no-spare", stdin=terminal)
 
     def hands_over() -> None:
         if process.poll() is not None:
@@ -95,9 +105,7 @@ def maintain(site: Site) -> None:
         20,
     )
     site.step("the guests return")
-    assert process.stdin
-    process.stdin.write(f"{node}\n".encode())
-    process.stdin.flush()
+    os.write(keyboard, f"{node}\n".encode())
     site.until(lambda: require(process.poll() is not None, "`qlop maintain` does not end"), 25)
     require(process.returncode == 0, f"`qlop maintain` has failed: {output.read_text()[-600:]}")
     for guest in guests:

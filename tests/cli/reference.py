@@ -100,15 +100,17 @@ This page lists every command with its options. `qlop COMMAND --help` shows the 
   several, the command lists them, so that you can choose.
 - An *order* is what you tell qlop with a command such as `approve`, `suspend` or `drain`. qlop saves the order,
   and follows it until it is done, expires, or you end it with `qlop revoke`.
+- A command does the same at a terminal and in a script. Without a terminal, an option such as `--yes` answers
+  a question. If that option is missing, the command stops and names it.
 - An error is shown as a short message, and a bug with its traceback. For a bug report, add `--debug` to get the
   [API calls](monitoring.md#the-debug-log) of the command.
 
 | Exit code | Meaning |
 | --- | --- |
-| 0 | The command has succeeded. `plan` has found nothing to do, and after `apply` all guests match their manifests. |
+| 0 | The job is done. With `--no-wait`, the order is saved. `plan` has found nothing to do, and after `apply` all guests match their manifests. |
 | 1 | The command has failed. Or `validate` has found errors, or a check of `doctor` or `load-test` has failed. |
 | 2 | `plan` or `restore --dry-run` has found changes to make, or `handbook --check` has found an outdated file. |
-| 3 | A part of the work is not done, and the output says why. This code comes from `apply`, `plan --strict`, `report`, `import`, `adopt`, `claim`, `drain`, `maintain`, `revoke NODE`, and commands with `--wait`. |
+| 3 | A part of the work is not done, and the output says why. This code comes from `apply`, `plan --strict`, `report`, `import`, `adopt`, `claim`, `drain`, `maintain`, `revoke NODE`, `prepare`, and the other [commands that wait](#commands-that-wait). |
 | 64 | An option or argument is wrong. |
 | 130 | The command was interrupted. |
 
@@ -129,7 +131,9 @@ These options mean the same in many commands. Each command below names those tha
 {common_options}
 ## Commands that wait
 
-Commands such as `qlop drain`, `qlop backup` and `qlop restore` give the daemon an order, and then wait for its result.
+Commands such as `qlop drain`, `qlop backup` and `qlop restore` give the daemon an order, and then wait for its result,
+also in a script and with `--json`. So `qlop backup db && ./upgrade` upgrades only after the backup. `--no-wait` returns at once.
+The job of `approve`, `undo`, `suspend` and `confirm-missing` is to save your decision, so they do not wait for a change.
 If the daemon restarts meanwhile, the command says so, and continues when the daemon is back.
 
 After three minutes without the daemon, the command stops waiting. **The order stays**, and the daemon continues it after its start.

@@ -167,7 +167,7 @@ def test_title_tells_an_error_page_with_the_status_200(tmp_path, monkeypatch):
         assert site.told("does not contain")
 
 
-def test_only_a_terminal_tightens_the_checks_of_an_earlier_version(tmp_path, monkeypatch):
+def test_only_a_typed_answer_tightens_the_checks_of_an_earlier_version(tmp_path, monkeypatch):
     old = "guests:\n- vmid: 121\n  health:\n  - {http: {port: 80}, interval: 30s}  # Ani's\n"
     with (
         nginx(tmp_path / "nginx", TO_STATUS_PAGE) as proxy,
@@ -175,8 +175,9 @@ def test_only_a_terminal_tightens_the_checks_of_an_earlier_version(tmp_path, mon
     ):
         lead_to(proxy, "10.10.20.121", monkeypatch)
         checks_file(site).write_text(old)
-        site.type("qlop discover --yes", terminal=False)
-        assert checks_file(site).read_text() == old
+        for terminal in (False, True):
+            site.type("qlop discover --yes", terminal=terminal)
+            assert checks_file(site).read_text() == old
 
         proxy.status = 302
         site.wait(120)
@@ -184,10 +185,12 @@ def test_only_a_terminal_tightens_the_checks_of_an_earlier_version(tmp_path, mon
         assert site.titles("DOWN") == []
 
         proxy.status = 200
-        assert "(status 200-299, instead of 200-399)" in said(site, "qlop discover --yes")
-        assert pages(site, 121) == [{"port": 80, "status": "200-299"}]
+        assert "(status 200-299, instead of 200-399)" in " ".join(site.type("qlop discover", "y").split())
+        assert pages(site, 121) == [{"port": 80, "status": "200-299", "contains": TITLE}]
         assert "# Ani's" in checks_file(site).read_text()
 
+        checks_file(site).write_text(old.replace("port: 80", "port: 80, status: 200-299"))
+        site.wait(60)
         site.type("qlop discover wiki", "y")
         assert pages(site, 121) == [{"port": 80, "status": "200-299", "contains": TITLE}]
 

@@ -1,6 +1,7 @@
 """``--tag`` chooses guests by their tags in PVE, and names them before a command acts."""
 
 import json
+import re
 
 import pytest
 
@@ -108,9 +109,8 @@ def test_wrong_input_changes_nothing_and_a_restart_needs_no_daemon(tmp_path, cap
         assert [name for name in GUESTS if site.tasks(name)] == []
 
         shown = site.type("qlop backup --tag dmz,linux --storage nas --json", terminal=False)
-        (order,) = json.loads(shown[shown.index("[") :])
-        assert order["vmid"] == site.guest("mail").vmid
-        site.wait(900)
+        (order,) = json.loads(re.search(r"(?ms)^\[.*^\]", shown)[0])
+        assert (order["vmid"], order["result"]) == (site.guest("mail").vmid, "done")
 
         site.stop_daemon()
         run = site.guest("mail").run

@@ -122,6 +122,40 @@
   step: >-
     Shorten longer reasons, and send a valid end to `POST /orders`.
 
+# Scripts
+
+- gain: >-
+    `qlop backup`, `restore`, `restart`, `recreate`, `restore-test`, `test-copy` and `rebalance` wait for their result in scripts too, also
+    with `--json`. So exit code 0 means that the job is done. Without a daemon, the command does the work itself, and `rebalance` fails.
+  step: >-
+    Expect the exit codes 1 and 3, and allow for the time. Add `--no-wait` where a script must not wait.
+
+- gain: >-
+    `qlop drain` exits with 3 if the quorum or Ceph needs the node, also with `--dry-run`. So a script does not reboot that node.
+  step: >-
+    Reboot only after exit code 0. A cluster of two nodes needs a QDevice for that.
+
+- gain: >-
+    `qlop report` exits with 3 if a commit is only partly complete. `--wait` waits as long as it was told, also at a terminal.
+  step: >-
+    Answer what the report names. Press Ctrl-C to stop waiting.
+
+- gain: >-
+    Without a terminal, `qlop maintain` ends with 3 when a node waits for you. It no longer waits for an answer from a pipe.
+  step: >-
+    In a script, add `--patch`, or use `qlop drain` and `qlop revoke`.
+
+- gain: >-
+    In a script, `qlop new` no longer leaves out the backup that a person gets with Enter. It stops, and names the option.
+  step: >-
+    Add `--backup STORAGE` or `--backup none`.
+
+- gain: >-
+    `qlop restore-dump` exits with 3 at a terminal too if it has left newer rows out. `qlop discover --yes` changes no existing check, at a
+    terminal either.
+  step: >-
+    Choose the dump with `--at`. To tighten checks, run `qlop discover` without `--yes`.
+
 # Defaults of manifests
 
 - gain: >-

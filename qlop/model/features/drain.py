@@ -165,7 +165,9 @@ class NodeDrain:
     """The expected time for the guests that are not blocked."""
     warning: str = ""
     risks_quorum: bool = False
-    """The node is empty, but its reboot may end the quorum. ``warning`` says why."""
+    """A reboot of the node may end the quorum."""
+    has_ceph: bool = False
+    """A storage is on Ceph, so a reboot depends on its health."""
     has_left: bool = False
     """PVE lists neither the node nor a guest on it, as after ``pvecm delnode``."""
 

@@ -157,7 +157,8 @@ JSON_KEYS = {
     "FileSystem": "mountpoint used_bytes total_bytes",
     "Named": "name vmid note unmanaged_vmid",
     "Nic": "slot mac properties",
-    "NodeDrain": "node state cause is_declared moved guests expected_s warning risks_quorum",
+    "NodeDrain": "node state cause is_declared moved guests expected_s warning risks_quorum"
+    " has_ceph",
     "NodeFailure": "node unplaced with_local_disks without_ha_rule is_proven",
     "NodeStatus": "name online guests memory_bytes memory_promised_bytes seen",
     "Note": "topic message remedy hold details",

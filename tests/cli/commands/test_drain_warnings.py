@@ -25,5 +25,6 @@ def test_dry_run_offers_no_approval_and_warns_of_ceph(tmp_path: Path) -> None:
     assert "qlop approve" not in without.stdout
     assert "Ceph" not in without.stderr
     assert "do not reboot pve1 now. Ceph needs osd.0" in drain.stderr
+    assert drain.returncode == 3
     assert "Ceph needs osd.0" in maintain.stdout
     assert "The maintenance is not possible" in maintain.stdout

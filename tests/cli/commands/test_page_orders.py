@@ -20,7 +20,7 @@ COMMANDS = {
     "tonight": "approve web-1 --from 22:00 --for 6h",
     "refuse": "approve web-1 --refuse",
     "restore": "restore web-1",
-    "restart": "restart web-1",
+    "restart": "restart web-1 --no-wait",
     "suspend": "suspend web-1 --for 2h",
     "drain": "drain pve1 --no-wait",
     "undrain": "revoke pve1",

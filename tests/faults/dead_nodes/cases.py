@@ -44,7 +44,7 @@ _ACCIDENTS = {
     (Verb.ROLLBACK, VM): "guest 10000 app needs memory=1024",
     (Verb.ROLLBACK, CT): "guest 10000 app needs features=nesting=1",
 }
-_COMMANDS = {Verb.RESTART: "restart web", Verb.RESET: "restart web --reset"}
+_COMMANDS = {Verb.RESTART: "restart web --no-wait", Verb.RESET: "restart web --reset --no-wait"}
 
 
 def _of_fault_cases() -> Iterator[Case]:
@@ -77,16 +77,16 @@ def _of_fault_cases() -> Iterator[Case]:
 def _of_commands(kind: GuestKind) -> Iterator[Case]:
     tool = "qm" if kind is VM else "vz"
     restore = Case(name="swap", kind=kind, verb=Verb.RESTORE, task=f"{tool}restore", after_s=0.5)
-    yield replace(restore, command="restore web --swap --yes")
-    yield replace(restore, name="restore", accident="guest 10000 destroy", command="restore web")
+    yield replace(restore, command="restore web --swap --yes --no-wait")
+    yield replace(restore, name="restore", accident="guest 10000 destroy", command="restore web --no-wait")
     backup = Case(name="back-up", kind=kind, verb=Verb.BACK_UP, task="vzdump", after_s=0.5)
-    yield replace(backup, command="backup web")
+    yield replace(backup, command="backup web --no-wait")
     yield Case(
         name="delete-backup", kind=kind, verb=Verb.DELETE_BACKUP, task="imgdel", makes_backups=True
     )
     for verb, task in ((Verb.STOP_COPY, "stop"), (Verb.DELETE_COPY, "destroy")):
         yield Case(
-            name=verb.value, kind=kind, verb=verb, task=tool + task, command="restore-test web"
+            name=verb.value, kind=kind, verb=verb, task=tool + task, command="restore-test web --no-wait"
         )
 
 

@@ -211,7 +211,7 @@ class Site(Clinic):
             case ["qlop", "approve", key]:
                 self.qlop(f"approve {key}")
             case ["qlop", "restore", "web", *more]:
-                self.qlop(" ".join(["restore web --yes", *more]))
+                self.qlop(" ".join(["restore web --yes --no-wait", *more]))
             case _:
                 return False
         return True

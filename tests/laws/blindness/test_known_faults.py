@@ -58,7 +58,7 @@ KNOWN = {
     "guest on the list is unreadable": (CONFIRM, "10001/pending", Mode.FOR_GOOD),
     "tasks of one node are unreadable": (CONFIRM, "pve2/tasks .*userfilter", Mode.FOR_GOOD),
     "storage with the newest backup is silent": (
-        _command("lost guest", "restore db"),
+        _command("lost guest", "restore db --no-wait"),
         "pbs/content content=backup vmid",
         Mode.FOR_GOOD,
     ),
@@ -100,7 +100,7 @@ def test_law_holds_whenever_a_read_begins_to_fail(name: str, pattern: str) -> No
     ("run", "pattern", "found"),
     [
         pytest.param(_command("usual day", "backups web"), "nas/content", "0 backups", id="none"),
-        pytest.param(_command("lost guest", "restore db"), "pbs/.*vmid", "from nas", id="order"),
+        pytest.param(_command("lost guest", "restore db --no-wait"), "pbs/.*vmid", "from nas", id="order"),
         pytest.param(
             _story("journal-lost-and-a-guest-deleted"),
             "extractconfig",

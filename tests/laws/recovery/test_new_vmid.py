@@ -218,7 +218,7 @@ def _replacement(site):
 
 def _recreation(site):
     site.do("guest 10000 destroy"), site.qlop("apply", 3)
-    return "recreate db --yes", "apply"
+    return "recreate db --yes --no-wait", "apply"
 
 
 def _recreation_by_policy(site):
@@ -229,7 +229,7 @@ def _recreation_by_policy(site):
 
 def _return(site):
     _undo(site), site.do("guest 10001 destroy"), site.qlop("apply", 3)
-    return "recreate db --yes", "apply"
+    return "recreate db --yes --no-wait", "apply"
 
 
 def _claim(site):

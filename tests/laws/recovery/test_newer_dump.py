@@ -97,7 +97,7 @@ def test_hold_names_only_a_newer_verified_dump_and_its_remedy_loads_it(folder):
 def test_second_run_names_the_order_that_still_loads_its_dump(folder):
     clinic = folder.clinic
     clinic.do("guest 10000 destroy"), folder.add()
-    clinic.qlop("restore db --dumps", None), clinic.qlop("apply", None)
+    clinic.qlop("restore db --dumps --no-wait", None), clinic.qlop("apply", None)
 
     said = clinic.qlop("restore db --dumps", 1)
 

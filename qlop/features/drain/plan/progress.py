@@ -10,7 +10,6 @@ from qlop.model.guest.guest import Power
 from qlop.model.hold_table import Waiter, is_awaited_by
 from qlop.model.ids import NodeName
 from qlop.model.observed.ceph import PLUGINS
-from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import (
     PlanInput,
 )
@@ -83,12 +82,12 @@ def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeD
     ]
     own = {vmid for vmid, home in inputs.history.drains.homes.items() if home.node == node}
     state, warning = DrainState.RETURNING, ""
+    risks_quorum = False
     if node in builder.capacity.drained:
         state, warning = _state(builder, node, moves, guests)
-    risks_quorum = False
-    if state is DrainState.DRAINED:
         if inputs.observed.is_online(node):
-            risks_quorum, warning = _quorum_at_reboot(node, inputs.observed)
+            risks_quorum = bool(quorum.against_reboot(node, inputs.observed))
+    if state is DrainState.DRAINED:
         notes = [homes.runner_note(builder, node), warning]
         if has_ceph_storage(inputs):
             notes.append("Ceph must be healthy before a reboot: `ceph status`.")
@@ -103,6 +102,7 @@ def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeD
         expected_s=expected_s(inputs, active),
         warning=warning,
         risks_quorum=risks_quorum,
+        has_ceph=has_ceph_storage(inputs),
         has_left=not (guests or node in inputs.observed.nodes or inputs.observed.skipped),
     )
 
@@ -128,14 +128,11 @@ def _state(
         observed.is_online(node) and any(task.node == node for task in builder.tasks.values())
     ):
         return DrainState.DRAINING, "A task is still running on the node."
-    return DrainState.DRAINED, ""
-
-
-def _quorum_at_reboot(node: NodeName, observed: Observed) -> tuple[bool, str]:
-    """Return whether the reboot of a node may end the quorum, and the text for a person."""
+    if not observed.is_online(node):
+        return DrainState.DRAINED, ""
     if why := quorum.against_reboot(node, observed):
-        return True, f"WARNING: a reboot of {node} may end the quorum. {why}"
-    return False, quorum.qdevice_note(node, observed)
+        return DrainState.DRAINED, f"WARNING: a reboot of {node} may end the quorum. {why}"
+    return DrainState.DRAINED, quorum.qdevice_note(node, observed)
 
 
 def _cause(builder: PlanBuilder, node: NodeName) -> str:

@@ -238,18 +238,30 @@ async def ceph_of(
 
 
 def _check_reboot(drained: NodeDrain, online: Sequence[NodeName], given: OrderOptions) -> int:
-    """Warn if Ceph needs a node, and return the exit code: 0 only if the node can reboot."""
+    """Say why a node must stay up, and return the exit code: 0 only if the node can reboot."""
+    if drained.node not in online:
+        return options.CONVERGED
+    reasons = []
+    if drained.risks_quorum:
+        reasons.append("The other nodes may have no quorum without it. Check `pvecm status`.")
+    if problem := _ceph_problem(drained, online, given):
+        reasons.append(problem)
+    for reason in reasons:
+        terminal.show_on_stderr([line(f"WARNING: do not reboot {drained.node} now. {reason}")])
+    return options.HELD if reasons else options.CONVERGED
+
+
+def _ceph_problem(drained: NodeDrain, online: Sequence[NodeName], given: OrderOptions) -> str:
+    """Return why Ceph needs a node, or may need it. Empty if it does not."""
     from qlop.cli.settings.settings_file import SettingsError
 
-    node = drained.node
-    if node not in online:
-        return options.CONVERGED
-    # A drain needs no API token. Without one, the daemon's warning about Ceph must do.
-    with contextlib.suppress(SettingsError, PortError):
-        if (ceph := asyncio.run(ceph_of(node, online, given))) and ceph.problem:
-            terminal.show_on_stderr([line(f"WARNING: do not reboot {node} now. {ceph.problem}")])
-            return options.HELD
-    return options.HELD if drained.risks_quorum else options.CONVERGED
+    try:
+        ceph = asyncio.run(ceph_of(drained.node, online, given))
+    except (SettingsError, PortError):  # A drain needs no API token.
+        if drained.has_ceph:
+            return "This command can't read the state of Ceph. Check `ceph status`."
+        return ""
+    return ceph.problem if ceph else ""
 
 
 def unmanaged_on(node: NodeName, inputs: PlanInput, plan: Plan) -> dict[VmId, str]:
