@@ -72,7 +72,9 @@ def drain(site: Site) -> None:
 
 def maintain(site: Site) -> None:
     """`qlop maintain` hands an empty node over for its reboot, and brings the guests back."""
-    keyboard, terminal = os.openpty()  # Without a terminal, the command does not wait for a person.
+    keyboard, terminal = (
+        os.openpty()
+    )  # Without a terminal, the command does not wait for a person.
     try:
         _maintain(site, keyboard, terminal)
     finally:

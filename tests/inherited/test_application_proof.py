@@ -185,7 +185,9 @@ def test_only_a_typed_answer_tightens_the_checks_of_an_earlier_version(tmp_path,
         assert site.titles("DOWN") == []
 
         proxy.status = 200
-        assert "(status 200-299, instead of 200-399)" in " ".join(site.type("qlop discover", "y").split())
+        assert "(status 200-299, instead of 200-399)" in " ".join(
+            site.type("qlop discover", "y").split()
+        )
         assert pages(site, 121) == [{"port": 80, "status": "200-299", "contains": TITLE}]
         assert "# Ani's" in checks_file(site).read_text()
 

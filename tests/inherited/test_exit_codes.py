@@ -6,7 +6,7 @@ import pytest
 
 from tests.inherited.site import adopted
 from tests.inherited.test_failback import flat
-from tests.inherited.test_storage_retention import HOURLY, limit, saved, with_history, without_jobs
+from tests.inherited.test_storage_retention import saved, without_jobs
 from tests.inherited.test_waiting_commands import on_nas
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
@@ -15,7 +15,9 @@ BACK_UP = "qlop backup wiki --storage nas"
 DRAIN = "qlop drain pve2 --yes"
 
 
-@pytest.mark.parametrize(("option", "terminal"), [("", False), ("--json", False), ("--json", True)])
+@pytest.mark.parametrize(
+    ("option", "terminal"), [("", False), ("--json", False), ("--json", True)]
+)
 def test_backup_exists_when_the_command_has_succeeded(tmp_path, option, terminal):
     with adopted(tmp_path, spec=without_jobs("wiki")) as site:
         before = saved(site)
@@ -66,18 +68,14 @@ def test_maintenance_without_a_terminal_ends_at_the_step_of_a_person(tmp_path):
         assert (site.exit_code, site.guest("erp-app").node) == (0, "pve2")
 
 
-def test_report_fails_while_a_backup_job_waits_for_a_person(tmp_path):
-    with adopted(tmp_path, spec=without_jobs("wiki")) as site:
-        with_history(site)
-        limit(site, "keep-last=2")
-        site.add("wiki", HOURLY)
+def test_report_fails_while_a_rule_waits_for_a_person(tmp_path):
+    with adopted(tmp_path, "wiki") as site:
+        site.may_fail.add("edit")  # The token has no privileges for the firewall.
+        site.add("wiki", "allowFrom: []")
         began_at = site.now()
 
         said = flat(site.type("qlop report HEAD --wait 2m", terminal=False))
+
         assert (site.exit_code, "Only partly complete" in said) == (3, True), said
         assert "wiki needs a person" in said
         assert site.now() - began_at >= timedelta(minutes=2)
-
-        limit(site, "keep-all=1")
-        site.type("qlop report HEAD --wait 20m", terminal=False)
-        assert site.exit_code == 0

@@ -129,6 +129,8 @@
     with `--json`. So exit code 0 means that the job is done. Without a daemon, the command does the work itself, and `rebalance` fails.
   step: >-
     Expect the exit codes 1 and 3, and allow for the time. Add `--no-wait` where a script must not wait.
+  places:
+    "restore / a temporary copy / qlop test-copy erp-app --for 1h --json: exit code": 3
 
 - gain: >-
     `qlop drain` exits with 3 if the quorum or Ceph needs the node, also with `--dry-run`. So a script does not reboot that node.

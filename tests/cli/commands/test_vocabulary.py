@@ -265,7 +265,9 @@ def test_revoke_gives_up_the_maintenance_that_has_stopped_at_the_node(
 def test_restart_of_a_service_is_an_order_for_each_running_guest(tmp_path, capsys):
     stopped = replace(GUEST, name="web-3", index=3, power=Power.STOPPED)
 
-    assert qlop(tmp_path, "restart web --no-wait", replace(SITE, subjects=(*WEB, stopped, ONLY))) == 0
+    assert (
+        qlop(tmp_path, "restart web --no-wait", replace(SITE, subjects=(*WEB, stopped, ONLY))) == 0
+    )
     assert [(order.name, order.vmid) for order in recorded(tmp_path)] == [
         ("web-1", 101),
         ("web-2", 102),

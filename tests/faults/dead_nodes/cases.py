@@ -78,7 +78,9 @@ def _of_commands(kind: GuestKind) -> Iterator[Case]:
     tool = "qm" if kind is VM else "vz"
     restore = Case(name="swap", kind=kind, verb=Verb.RESTORE, task=f"{tool}restore", after_s=0.5)
     yield replace(restore, command="restore web --swap --yes --no-wait")
-    yield replace(restore, name="restore", accident="guest 10000 destroy", command="restore web --no-wait")
+    yield replace(
+        restore, name="restore", accident="guest 10000 destroy", command="restore web --no-wait"
+    )
     backup = Case(name="back-up", kind=kind, verb=Verb.BACK_UP, task="vzdump", after_s=0.5)
     yield replace(backup, command="backup web --no-wait")
     yield Case(
@@ -86,7 +88,11 @@ def _of_commands(kind: GuestKind) -> Iterator[Case]:
     )
     for verb, task in ((Verb.STOP_COPY, "stop"), (Verb.DELETE_COPY, "destroy")):
         yield Case(
-            name=verb.value, kind=kind, verb=verb, task=tool + task, command="restore-test web --no-wait"
+            name=verb.value,
+            kind=kind,
+            verb=verb,
+            task=tool + task,
+            command="restore-test web --no-wait",
         )
 
 

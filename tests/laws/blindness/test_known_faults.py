@@ -100,7 +100,9 @@ def test_law_holds_whenever_a_read_begins_to_fail(name: str, pattern: str) -> No
     ("run", "pattern", "found"),
     [
         pytest.param(_command("usual day", "backups web"), "nas/content", "0 backups", id="none"),
-        pytest.param(_command("lost guest", "restore db --no-wait"), "pbs/.*vmid", "from nas", id="order"),
+        pytest.param(
+            _command("lost guest", "restore db --no-wait"), "pbs/.*vmid", "from nas", id="order"
+        ),
         pytest.param(
             _story("journal-lost-and-a-guest-deleted"),
             "extractconfig",
