@@ -5,7 +5,6 @@ import re
 import shlex
 import signal
 import subprocess
-import os
 import time
 
 from accept import inventory, survey, waiting

@@ -138,6 +138,7 @@ def test_terminal_decides_only_about_questions_and_the_look():
         "cli/commands/state/guests.py",
         "cli/commands/state/status.py",
         "cli/demo/demo_view.py",
+        "cli/help/command_text.py",
         "cli/output.py",
         "cli/progress.py",
         "cli/status_line.py",

@@ -96,7 +96,7 @@ def drain(
             return options.ERROR
     if dry_run:
         inputs, plan = asyncio.run(read_with([order], given))
-        (found,) = (one for one in plan.drains if one.node == node)
+        (found,) = (planned for planned in plan.drains if planned.node == node)
         later = f"Start the drain first: `qlop drain {node}`. It shows how to approve this move."
         guests = (
             replace(one, remedy=later) if one.hold in {Hold.APPROVAL, Hold.FUSE} else one
