@@ -92,7 +92,7 @@ class Installation:
         write_whole(self.folder / "manifests/site.yaml", text + "\n")
 
     def _spawn(
-        self, words: Collection[str], output: Path, stdin: int = subprocess.PIPE
+        self, words: Collection[str], output: Path, stdin: int = subprocess.DEVNULL
     ) -> subprocess.Popen[bytes]:
         parent, prctl = os.getpid(), ctypes.CDLL(None).prctl
 
@@ -114,7 +114,7 @@ class Installation:
             )
 
     def begin(
-        self, *words: str, stdin: int = subprocess.PIPE
+        self, *words: str, stdin: int = subprocess.DEVNULL
     ) -> tuple[subprocess.Popen[bytes], Path]:
         """Start a command, and return it with the file that gets its output."""
         output = self.folder / f"{words[0]}.log"
@@ -125,8 +125,6 @@ class Installation:
     def ask(self, *words: str) -> tuple[int, str]:
         """Run a command, and return its exit code and its output."""
         process, output = self.begin(*words)
-        assert process.stdin
-        process.stdin.close()
         end = time.monotonic() + 900 * self._options.patience
         while process.poll() is None:
             require(time.monotonic() < end, f"`qlop {' '.join(words)}` does not end")
@@ -190,8 +188,6 @@ class Installation:
             if process.poll() is None:
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()
-            assert process.stdin
-            process.stdin.close()
         self._daemon, self._commands, self._was_off = None, [], True
 
     def stop(self) -> None:
