@@ -161,13 +161,11 @@ def test_backup_is_tried_as_a_copy_and_replaces_the_guest(
     assert [day < yesterday for day in days] == [True]
 
 
-@pytest.mark.guide("health.md#healing", "The report", "Restart a guest yourself")
+@pytest.mark.guide("health.md#healing", "The report")
 @pytest.mark.guide("changes.md#removing-a-service")
-def test_guests_are_restarted_and_kept(guide: Guide, hospital: Hospital) -> None:
-    shell = replace(hospital.shell, replace={"simrs-2": "web", "NAME": "lab"})
+def test_healing_is_reported_and_a_guest_is_kept(guide: Guide, hospital: Hospital) -> None:
+    shell = replace(hospital.shell, replace={"NAME": "lab"})
     guide.run(shell, "qlop healing")
-    guide.run(shell, "qlop restart")
-    hospital.wait(lambda: any("10001/status" in one for one in hospital.site.cluster.routes()))
 
     hospital.edit(service("lab", power="running"), "")
     hospital.wait_for("removed from the manifests")

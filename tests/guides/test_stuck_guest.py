@@ -32,3 +32,17 @@ def test_guest_is_unlocked_restarted_and_reset(guide: Guide, tmp_path: Path) -> 
             task.type for task in office.cluster.world.tasks.values()
         }
         assert guest.is_running
+
+
+@pytest.mark.guide("health.md#healing", "Restart a guest yourself")
+def test_each_restart_is_done_when_its_command_ends(guide: Guide, tmp_path: Path) -> None:
+    with opened(tmp_path, guests=GUESTS[:1]) as office:
+        [guest] = office.cluster.world.guests.values()
+        lines = guide.take("qlop restart").replace("simrs-2", guest.config["name"]).splitlines()
+
+        for line, task in zip(lines, ("qmreboot", "qmreset"), strict=True):
+            office.type(line.partition("#")[0], terminal=False)
+            ended = {
+                done.type for done in office.cluster.world.tasks.values() if done.exit == "OK"
+            }
+            assert (office.exit_code, task in ended) == (0, True)
