@@ -82,8 +82,11 @@ def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeD
     ]
     own = {vmid for vmid, home in inputs.history.drains.homes.items() if home.node == node}
     state, warning = DrainState.RETURNING, ""
+    risks_quorum = False
     if node in builder.capacity.drained:
         state, warning = _state(builder, node, moves, guests)
+        if inputs.observed.is_online(node):
+            risks_quorum = bool(quorum.against_reboot(node, inputs.observed))
     if state is DrainState.DRAINED:
         notes = [homes.runner_note(builder, node), warning]
         if has_ceph_storage(inputs):
@@ -98,6 +101,8 @@ def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeD
         guests=guests,
         expected_s=expected_s(inputs, active),
         warning=warning,
+        risks_quorum=risks_quorum,
+        has_ceph=has_ceph_storage(inputs),
         has_left=not (guests or node in inputs.observed.nodes or inputs.observed.skipped),
     )
 
