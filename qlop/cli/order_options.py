@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -30,12 +30,14 @@ from qlop.model.messages.labels import NO_LABELS, Label, Labels
 from qlop.model.orders import limits
 from qlop.model.orders.active_orders import Orders, in_force, orders_of
 from qlop.model.orders.orders import (
+    Accept,
     BreakGlass,
     Drain,
     Freeze,
     Head,
     Order,
     Revoke,
+    Silence,
     Suspend,
     with_proven_user,
 )
@@ -49,6 +51,9 @@ from qlop.ports import ErrorKind, PortError
 from qlop.reporting.audit_trail.writer import Trail
 from qlop.reporting.descriptions.order import order_document, order_text
 from qlop.reporting.telemetry.clock import SystemIds
+
+if TYPE_CHECKING:
+    from qlop.model.status.view import View
 
 Confirm = Annotated[str | None, typer.Option("--confirm", hidden=True)]
 """The old form of ``--yes``: the text that the command asks for."""
@@ -96,9 +101,13 @@ class OrderOptions:
 
 
 def head(
-    given: OrderOptions, end: EndOptions | None = None, *, default: timedelta | None = None
+    given: OrderOptions,
+    end: EndOptions | None = None,
+    *,
+    default: timedelta | None = None,
+    since: datetime | None = None,
 ) -> Head:
-    """Return the fields of an order that is given now, and by default lasts for ``default``.
+    """Return the fields of an order that is given now. It lasts from ``since``, or from now.
 
     Raises:
         typer.BadParameter: if the end is invalid, or missing without a default.
@@ -109,13 +118,28 @@ def head(
         at=now,
         by=claimed_author(),
         reason=given.reason,
-        until=end_of(end or EndOptions(), now, default=default),
+        until=end_of(end or EndOptions(), since or now, default=default),
     )
 
 
 def with_new_id(first: Head) -> Head:
     """Return the fields of one more order of the same command."""
     return {**first, "id": OrderId(SystemIds().cycle_id())}
+
+
+def start_of(option: str, at: str | None) -> datetime | None:
+    """Return the time that ``option`` gives; for a time of day, the next one.
+
+    Raises:
+        typer.BadParameter: if it is invalid or in the past.
+    """
+    if at is None:
+        return None
+    now = datetime.now(UTC)
+    found = arguments.parse_time(option, at, next_after=now, takes_days=False)
+    if found <= now:
+        raise typer.BadParameter(f"{option} {at}: this time is in the past")
+    return found
 
 
 def end_of(end: EndOptions, start: datetime, *, default: timedelta | None = None) -> datetime:
@@ -167,14 +191,17 @@ def active_orders(given: OrderOptions) -> Orders:
     daemon = options.socket_of(given.config, given.overrides)
     answer = daemon_client.ask(daemon, "orders")
     if answer is not None:
-        return orders_of(_orders_in(answer, daemon))
+        now = datetime.now(UTC)
+        return orders_of(
+            order for order in _orders_in(answer, daemon) if not order.is_planned(now)
+        )
     file = options.orders_of(given.config, given.overrides)
     with contextlib.closing(SqliteOrderBook(file)) as book:
         return in_force(book.orders(), datetime.now(UTC))
 
 
 def listed_orders(given: OrderOptions) -> Sequence[Order]:
-    """Return the orders in force, also if a bug stops ``active_orders``.
+    """Return the orders that are in force or planned, also if a bug stops ``active_orders``.
 
     Raises:
         PortError: if they can't be read.
@@ -288,6 +315,8 @@ def deliver(
         raise PortError(ErrorKind.DENIED, message)
     if limits.unconfirmed_for_later(orders):
         _check_fuse_without_daemon(orders, given)
+    if any(isinstance(order, Silence | Accept) for order in orders):  # These last for weeks.
+        orders = _with_guests(orders, given)
     file = options.orders_of(given.config, given.overrides)
     if is_first:
         terminal.show_note(
@@ -299,6 +328,28 @@ def deliver(
     syslog = options.path_of("log.audit_socket", given.config, given.overrides)
     Trail(syslog or paths.SYSLOG).write_orders(signed)
     return signed
+
+
+def _with_guests(orders: tuple[Order, ...], given: OrderOptions) -> tuple[Order, ...]:
+    from qlop.model.status.ordered_guests import with_guest
+
+    view = view_if_possible(given)
+    if view is None or view.status is None:
+        return orders
+    return tuple(with_guest(order, view.status) for order in orders)
+
+
+def view_if_possible(given: OrderOptions) -> "View | None":
+    """Return the cluster as a daemon would see it, None if it can't be read."""
+    from qlop.cli import read_guests, without_daemon
+    from qlop.cli.settings.settings_file import SettingsError
+
+    try:
+        settings = options.settings_of(given.config, given.overrides)
+        seen = read_guests.read(settings, needs_risks=lambda _: False)
+    except (SettingsError, PortError):
+        return None
+    return without_daemon.view_of_cluster(seen, given.config, given.overrides)
 
 
 def _check_fuse_without_daemon(orders: Sequence[Order], given: OrderOptions) -> None:
@@ -483,6 +534,7 @@ def parse_state(document: Plain) -> State:
     status = document if isinstance(document, dict) else {}
     guests = documents_in(status.get("guests"))
     awaiting_boot = status.get("awaiting_boot")
+    orders = (*documents_in(status.get("orders")), *documents_in(status.get("planned_orders")))
     return State(
         known=bool(guests),
         boot_proofs={str(guest.get("name")): guest.get("boot_proof") for guest in guests},
@@ -512,6 +564,6 @@ def parse_state(document: Plain) -> State:
         offers=requests_in(status.get("offers")),
         fuses=fuses_in(status.get("fuses")),
         windows=documents_in(status.get("windows")),
-        orders=frozenset(str(order.get("id")) for order in documents_in(status.get("orders"))),
+        orders=frozenset(str(order.get("id")) for order in orders),
         at=datetime.fromisoformat(str(status["at"])) if guests and status.get("at") else None,
     )

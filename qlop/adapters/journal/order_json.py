@@ -13,6 +13,7 @@ from qlop.adapters.journal.json_values import (
     to_fields,
     to_line,
 )
+from qlop.model.orders.base import PlannableOrder
 from qlop.model.orders.endless import from_written, to_written
 from qlop.model.orders.orders import KINDS, Accept, Approve, Order, Revoke, Silence, Suspend
 from qlop.model.orders.silence import from_acceptance
@@ -25,7 +26,10 @@ FORMAT_TIMED = 2
 """The format of an approval for later. The first qlop would use such an approval at once."""
 
 FORMAT_AT_END = 3
-"""The format of a snapshot with ``at_end``. Release 1.6 would apply another rule at its end."""
+"""The format of a snapshot with ``at_end``, and of a planned suspension or silence.
+
+Release 1.6 would apply another rule at the end of the snapshot, and suspend guests at once.
+"""
 
 _KINDS_BY_NAME = {name.value: kind for kind, name in KINDS.items()}
 
@@ -39,13 +43,16 @@ def encode(order: Order) -> str:
     if isinstance(order, Revoke):
         fields["revoked"] = fields.pop("order")
     if isinstance(order, Silence):
-        del fields["was_revoked"]  # It follows from a later order.
+        # They follow from a later order, and from the cluster.
+        del fields["was_revoked"], fields["is_vmid_reused"]
     head = {"format": _format_of(order), "order": KINDS[type(order)].value}
     return to_line(head | fields)
 
 
 def _format_of(order: Order) -> int:
     if isinstance(order, KeepSnapshot) and order.at_end is not None:
+        return FORMAT_AT_END
+    if isinstance(order, PlannableOrder) and order.since is not None:
         return FORMAT_AT_END
     if isinstance(order, Approve) and order.since is not None:
         return FORMAT_TIMED

@@ -27,6 +27,7 @@ from qlop.model.orders.renames import Renamings
 from qlop.model.plan.keeping import Writing
 from qlop.model.plan.plan import PlanInput, VerifiedDumps
 from qlop.model.secrets.secret import SecretRef
+from qlop.model.status.ordered_guests import for_present_guests
 from qlop.rules import stranded_actions
 
 
@@ -106,6 +107,7 @@ class InputBuilder:
             ahead = self.cluster_ahead()
             # A wrong clock must not prolong an approval, or shorten a freeze.
             orders = with_true_ends(orders, history.runs, ahead)
+            orders = for_present_guests(orders, observed)
         with contained(judgement("the running actions", stops_plan=True)):
             if not is_acting:
                 # No executor has recorded the end of actions on dead nodes. They would seem to run.
@@ -142,6 +144,8 @@ class InputBuilder:
         inputs = site_without_manifests(observed, now, self.cluster_ahead())
         observed = self.with_health(observed, inputs.desired)
         orders = order_watch.read()
+        with contained(judgement("the ends of orders", stops_plan=True)):
+            orders = for_present_guests(orders, observed)
         return replace(inputs, observed=observed, orders=orders, caller=self.caller)
 
     def cluster_ahead(self) -> timedelta:

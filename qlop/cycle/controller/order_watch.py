@@ -14,6 +14,7 @@ from qlop.model.history.uptime import Run, permission_end, protection_end
 from qlop.model.ids import OrderId, VmId
 from qlop.model.orders import orders as kind
 from qlop.model.orders.active_orders import Orders, orders_of
+from qlop.model.orders.base import PlannableOrder
 from qlop.model.orders.orders import Order
 from qlop.model.orders.renames import Renamings
 from qlop.model.orders.timed_snapshot import KeepSnapshot
@@ -97,14 +98,15 @@ def _corrected(order: Order, runs: Sequence[Run], ahead: timedelta) -> Order:
     if order.until is None:
         return order
     until = order.until
+    start = order.starts_at if isinstance(order, PlannableOrder) else order.at
     match order:
         case kind.Freeze() | kind.Suspend() | kind.Undelete():
-            until = protection_end(runs, order.at, order.until)
+            until = protection_end(runs, start, order.until)
         case (
             kind.Approve() | kind.Acknowledge() | kind.BreakGlass() | kind.Restart()
             | kind.Rebalance() | kind.RunLoadTest() | kind.Accept() | kind.Silence()
         ):  # fmt: skip
-            until = min(permission_end(runs, order.at, order.until), order.until - ahead)
+            until = min(permission_end(runs, start, order.until), order.until - ahead)
         case (
             kind.Recreate() | kind.Restore() | kind.UndoRestore() | kind.MakeCopy()
             | kind.DeleteCopy() | kind.BackUp() | kind.Adopt() | kind.Release() | kind.Claim()

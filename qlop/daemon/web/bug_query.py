@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Final
 
 from qlop.model.bugs import Part, PartKind, contained
-from qlop.model.orders.active_orders import fold, in_force, not_revoked
+from qlop.model.orders.active_orders import fold, not_revoked
 from qlop.model.orders.orders import Order
 from qlop.model.status.view import View
 from qlop.model.text.line import Line, Span, Tone, line
@@ -39,15 +39,15 @@ def finished_ids(orders: Sequence[Order] | None, view: View) -> list[str]:
     status = view.status
     if status is None or status.reconciled_at is None or status.lacks_orders:
         return []
-    with_work = {order.id for order in status.orders}
+    with_work = {order.id for order in status.listed_orders}
     seen = (order for order in orders or () if order.at < status.reconciled_at)
     return [order.id for order in seen if order.id not in with_work]
 
 
 def orders_in_force(records: Sequence[Order], now: datetime) -> list[Order]:
-    """Return the orders in force. After a bug, the list also has those that later ones replace."""
+    """Return the orders that are in force or planned. After a bug, also the replaced ones."""
     with contained(_ORDERS):
-        return [*in_force(fold(records), now)]
+        return [order for order in fold(records) if not order.has_ended(now)]
     return [order for order in not_revoked(records) if not order.has_ended(now)]
 
 

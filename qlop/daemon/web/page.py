@@ -387,7 +387,7 @@ def _plan(view: View, situation: Situation, _: Mapping[str, str]) -> Fields:
             "approvals": lambda: approvals.approval_rows(
                 situation, situation.status.awaiting_approval
             ),
-            "orders": lambda: approvals.order_rows(situation, situation.status.orders),
+            "orders": lambda: approvals.order_rows(situation, situation.status.listed_orders),
             "lines": lambda: situation.folded(
                 line.document(_plan_lines(view)), limit=PLAN_LINES_SHOWN
             ),

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
+from zoneinfo import ZoneInfo
 
 from qlop.model.action.action_id import approval_key
 from qlop.model.archives import backup_job
@@ -44,6 +45,7 @@ from qlop.model.status.status import Status
 from qlop.model.status.view import Control, OfferedRestore, View
 from qlop.model.text.json_value import iso_text
 from qlop.model.text.stops_all import STOPS_ALL_ADVICE
+from qlop.model.times.local_time import parse_typed, within_calendar
 from qlop.model.units import parse_span
 from qlop.reporting.problems import accepted
 from qlop.reporting.problems.find import problems_of
@@ -76,13 +78,14 @@ def orders_of(
         case "restart":
             return [_restart(target, form.get("vmid"), status, head(now + RESTART_WITHIN))]
         case "suspend":
-            until = now + parse_span(form.get("duration", ""))
-            order = suspension(target, status, head(until))
-            if not form.get("silence"):
-                return [order]
-            return [order, _silence(f"guest/{target}", status, head(until))]
+            since, until = _period(form, status, now)
+            orders: list[Suspend | Silence] = [suspension(target, status, head(until))]
+            if form.get("silence"):
+                orders.append(_silence(f"guest/{target}", status, head(until)))
+            return [replace(order, since=since) for order in orders]
         case "silence":
-            return [_silence(target, status, head(now + parse_span(form.get("duration", ""))))]
+            since, until = _period(form, status, now)
+            return [replace(_silence(target, status, head(until)), since=since)]
         case "drain":
             return [_drain(target, status, head(None))]
         case "undrain":
@@ -96,6 +99,17 @@ def orders_of(
             return [Revoke(**head(now + REVOKED_FOR), order=order.id) for order in ended]
         case _:
             raise ValueError("This kind of order is not valid. Reload the page.")
+
+
+def _period(form: Form, status: Status, now: datetime) -> tuple[datetime | None, datetime]:
+    """Return the start and the end that a dialog has. Without a start, the order begins at once."""
+    since = None
+    if typed := form.get("from"):
+        try:
+            since = within_calendar(parse_typed(typed, lambda: ZoneInfo(status.zone or "UTC")))
+        except ValueError as error:
+            raise ValueError(f"The start is invalid: {error}.") from None
+    return since, (since or now) + parse_span(form.get("duration", ""))
 
 
 def offered_restore(control: Control, name: str, head: Head) -> OfferedRestore:
@@ -247,10 +261,10 @@ def _silence(target: str, status: Status, head: Head) -> Silence:
 def _ended_by_revocation(ids: str, status: Status) -> list[Order]:
     """Return those of the orders that are still in force. Spaces separate their ids."""
     wanted = set(ids.split())
-    named = [order for order in status.orders if order.id in wanted]
+    named = [order for order in status.listed_orders if order.id in wanted]
     if not named:
         raise ValueError("This order is no longer in force.")
-    paired = given_with(named, status.orders)
+    paired = given_with(named, status.listed_orders)
     return [*named, *(silence for silence in paired if silence.id not in wanted)]
 
 

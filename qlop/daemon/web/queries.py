@@ -14,6 +14,8 @@ from qlop.model.orders.active_orders import fold
 from qlop.model.orders.orders import Order
 from qlop.model.orders.renames import with_new_names
 from qlop.model.status.guest_names import AmbiguousNameError
+from qlop.model.status.guest_record import GuestRecords
+from qlop.model.status.silences import includes, includes_node
 from qlop.model.status.view import View
 from qlop.model.text import line
 from qlop.model.text.json_value import Plain, json_value
@@ -91,6 +93,22 @@ def _orders(view: View) -> Answer:
     return orders_answer(orders, book=view.order_book(), finished=[*finished])
 
 
+def silenced(view: View) -> Answer:
+    """Return each guest and node with the ids of the silences that are for it, at any time."""
+    if view.status is None:
+        raise NoAnswerError(503)
+    inputs = view.with_stored_orders()
+    stored = (inputs.orders if inputs else fold(_read_orders(view))).silences
+    rows: list[Plain] = []
+    for guest in GuestRecords(view.status):
+        ids = [order.id for order in stored if includes(order, guest)]
+        rows.append({"name": guest.label, "silences": [*ids]})
+    for node in view.status.nodes:
+        ids = [order.id for order in stored if includes_node(order, node.name)]
+        rows.append({"name": f"node {node.name}", "silences": [*ids]})
+    return rows, []
+
+
 def _order(view: View, wanted: str) -> Answer:
     bug_query.require_plan(view)
     progress = progress_of(view, wanted)
@@ -160,6 +178,7 @@ ROUTES: Routes = {
     "GET /in-force": _in_force,
     "GET /names/{name}": _name,
     "GET /page/labels": _labels,
+    "GET /page/silenced": silenced,
     "GET /plan": _plan,
     "GET /explain/{name}": explain_query.explanations,
     "GET /events": _events,

@@ -33,6 +33,7 @@ from qlop.model.messages.finding import Finding
 from qlop.model.orders.orders import Order
 from qlop.model.plan import relocation
 from qlop.model.plan.plan import PlanInput
+from qlop.model.status import ordered_guests
 from qlop.model.status.status import Status
 from qlop.ports import PathProber, PortError
 from qlop.reporting.telemetry.clock import SystemClock, SystemIds
@@ -146,6 +147,7 @@ class Components:
         if self.executor is None and not is_only_watcher:
             return
         reasons = relocation.ended(inputs) | home_orders.ended(inputs)
+        reasons |= ordered_guests.ended(runner.order_watch.known, inputs.observed)
         if result.plan is not None:
             reasons |= result.plan.ended_orders
         ends: list[Order] = [

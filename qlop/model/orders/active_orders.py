@@ -1,6 +1,6 @@
 """Find the orders of people that are active.
 
-``fold`` builds ``Orders`` from the records; ``in_force`` removes orders that have ended.
+``fold`` builds ``Orders`` from the records; ``in_force`` removes orders that have ended or not begun.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -25,6 +25,8 @@ from qlop.model.orders.orders import Order
 from qlop.model.orders.renames import former_approval_keys, with_new_names
 from qlop.model.orders.timed_snapshot import KeepSnapshot
 from qlop.model.value_class import value_class
+
+Plannable = kind.Freeze | kind.Suspend | kind.Silence
 
 
 @value_class
@@ -205,10 +207,20 @@ def _ended_snapshots(order: Order, active: Iterable[Order]) -> list[OrderId]:
 
 
 def in_force(orders: Orders, now: datetime) -> Orders:
-    """Return the orders that have not ended at ``now``. If none has, this is ``orders`` itself."""
-    if not any(order.has_ended(now) for order in orders):
+    """Return the orders that apply at ``now``. If all do, this is ``orders`` itself."""
+    if not any(order.has_ended(now) or order.is_planned(now) for order in orders):
         return orders
-    return orders_of(order for order in orders if not order.has_ended(now))
+    return orders_of(
+        order for order in orders if not (order.has_ended(now) or order.is_planned(now))
+    )
+
+
+def planned(orders: Orders, now: datetime) -> tuple[Plannable, ...]:
+    """Return the orders that begin after ``now``."""
+    plannable: tuple[Plannable, ...] = (*orders.freezes, *orders.suspensions, *orders.silences)
+    return tuple(
+        order for order in plannable if order.is_planned(now) and not order.has_ended(now)
+    )
 
 
 def orders_of(orders: Iterable[Order]) -> Orders:

@@ -4,8 +4,18 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import TypeVar
 
-from qlop.model.ids import GuestName, OrderId, ReplicaId, ServiceName
+from qlop.model.ids import GuestName, OrderId, ReplicaId, ServiceName, VmId
 from qlop.model.value_class import value_class
+
+
+@value_class
+class OrderedGuest:
+    """The guest that had the VMID of an order when the order was stored."""
+
+    vmid: VmId
+    name: str
+    hardware_id: str
+    is_managed: bool
 
 
 @value_class
@@ -18,10 +28,33 @@ class BaseOrder:
     reason: str
     until: datetime | None
     """None if the order applies until somebody revokes it."""
+    guest: OrderedGuest | None = None
+    """None if the order does not find its guest by a VMID alone, and in orders up to 1.6."""
 
     def has_ended(self, now: datetime) -> bool:
         """Return whether the time of the order is over."""
         return self.until is not None and self.until <= now
+
+    def is_planned(self, now: datetime) -> bool:  # noqa: ARG002 - see PlannableOrder
+        """Return whether the order has no effect yet, because its start is later."""
+        return False
+
+
+@value_class
+class PlannableOrder(BaseOrder):
+    """Fields of the orders that people can give ahead of their work."""
+
+    since: datetime | None = None
+    """None if the order begins at once."""
+
+    @property
+    def starts_at(self) -> datetime:
+        """Return when the order begins."""
+        return self.since or self.at
+
+    def is_planned(self, now: datetime) -> bool:
+        """Return whether the order has no effect yet, because its start is later."""
+        return self.since is not None and now < self.since
 
 
 @value_class

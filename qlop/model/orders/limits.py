@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.model.messages.command_error import CommandError
+from qlop.model.orders.base import PlannableOrder
 from qlop.model.orders.orders import Accept, Approve, BreakGlass, Order, Revoke, Silence
 from qlop.model.orders.timed_snapshot import KeepSnapshot
 
@@ -30,7 +31,12 @@ def check(orders: Iterable[Order], now: datetime) -> None:
         if isinstance(order, Accept | BreakGlass) and not order.reason.strip():
             raise CommandError("This order needs a reason.", "In a command, add --reason TEXT.")
         # An order is in force as soon as it is stored, also if it claims a later time.
-        _check_duration(order, min(order.at, now))
+        start = min(order.at, now)
+        if isinstance(order, PlannableOrder) and order.since is not None:
+            start = order.since
+            if start <= now:
+                raise CommandError("The start is in the past.", "Choose a later start, or none.")
+        _check_duration(order, start)
 
 
 def check_reason(reason: str) -> None:
@@ -41,7 +47,7 @@ def check_reason(reason: str) -> None:
 
 
 def _check_duration(order: Order, start: datetime) -> None:
-    if order.has_ended(order.at) and not isinstance(order, Revoke):
+    if order.has_ended(max(order.at, start)) and not isinstance(order, Revoke):
         raise CommandError("This order would end at once.", "Choose a later end.")
 
     if isinstance(order, Silence) and not order.has_ended(start + SILENCED_FOR_MAX):

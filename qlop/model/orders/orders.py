@@ -24,7 +24,7 @@ from qlop.model.ids import (
     StorageId,
     VmId,
 )
-from qlop.model.orders.base import BaseOrder, ReplicaOrder
+from qlop.model.orders.base import BaseOrder, PlannableOrder, ReplicaOrder
 from qlop.model.orders.timed_snapshot import KeepSnapshot
 from qlop.model.value_class import value_class
 
@@ -148,7 +148,7 @@ class Approve(BaseOrder):
 
 
 @value_class
-class Suspend(BaseOrder):
+class Suspend(PlannableOrder):
     """Leave all guests in ``scope`` unchanged."""
 
     scope: Scope
@@ -159,7 +159,7 @@ class Suspend(BaseOrder):
 
 
 @value_class
-class Freeze(BaseOrder):
+class Freeze(PlannableOrder):
     """Change nothing in the whole cluster."""
 
     is_leaving: bool | None = None
@@ -490,7 +490,7 @@ class Accept(BaseOrder):
 
 
 @value_class
-class Silence(BaseOrder):
+class Silence(PlannableOrder):
     """Send no message about the outages in ``scope``."""
 
     scope: Scope
@@ -498,6 +498,8 @@ class Silence(BaseOrder):
     vmid: VmId | None = None
     was_revoked: bool = False
     """``until`` is the time of the revocation. News of what has happened before stays unsent."""
+    is_vmid_reused: bool = False
+    """Another guest has the VMID now, so only the name of the managed guest applies."""
 
     def has_ended(self, now: datetime) -> bool:
         """Return whether the silence is over. No clock that is set back undoes a revocation."""
@@ -505,7 +507,7 @@ class Silence(BaseOrder):
 
     def has_lasted_at(self, at: datetime) -> bool:
         """Return whether the silence was in force at an earlier time."""
-        return self.at <= at and not BaseOrder.has_ended(self, at)
+        return self.starts_at <= at and not BaseOrder.has_ended(self, at)
 
 
 @value_class

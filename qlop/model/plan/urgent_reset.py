@@ -8,6 +8,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.history.records import Inflight
 from qlop.model.ids import VmId
 from qlop.model.messages.text import sentence
+from qlop.model.orders.active_orders import in_force
 from qlop.model.orders.orders import Restart
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
@@ -62,7 +63,7 @@ def running_restart(vmid: VmId, inputs: PlanInput) -> Inflight | None:
 
 def overruled_restarts(inputs: PlanInput) -> list[Inflight]:
     """Return the restarts whose tasks must be stopped, because a reset waits for them."""
-    if any(not freeze.has_ended(inputs.now) for freeze in inputs.orders.freezes):
+    if in_force(inputs.orders, inputs.now).freezes:
         return []
     restarts = []
     for order in inputs.orders.restarts.values():

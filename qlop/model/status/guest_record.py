@@ -63,6 +63,9 @@ class _ForViews:
         found = own_addresses(guest.in_pve, self._want(guest), report, status.at, listed=listed)
         return found if status.is_read else tuple(replace(one, is_current=False) for one in found)
 
+    def names_in_pve(self, guest: ObservedGuest) -> tuple[str, ...]:
+        return guest.name, *self._status.seen.former_names.get(guest.vmid, ())
+
     def checks(self, guest: "GuestRecord") -> tuple[Check, ...]:
         entry = self._status.listed_checks.get(guest.vmid) if guest.vmid else None
         if entry is not None and entry.checks:
@@ -147,6 +150,11 @@ class GuestRecord:
     def label(self) -> str:
         """Return the name that people read."""
         return self._for_views.labels.of(self.name)
+
+    @property
+    def names_in_pve(self) -> tuple[str, ...]:
+        """Return the name of the guest in PVE, and its earlier names there."""
+        return self._for_views.names_in_pve(self.in_pve) if self.in_pve else ()
 
     @property
     def short_name(self) -> str:

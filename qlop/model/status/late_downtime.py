@@ -81,7 +81,7 @@ def count_blackouts(uptime: ServiceUptime, status: Status, desired: Desired) -> 
     """Count the time of each new blackout. No cycle has counted it, so all others stay unknown."""
     records = GuestRecords(status)
     silences = Silences(status)
-    edges = {at for order in status.silences for at in (order.at, written_end(order.until))}
+    edges = {at for order in status.silences for at in (order.starts_at, written_end(order.until))}
     for blackout in status.seen.blackouts:
         found = filter(None, map(records.with_vmid, blackout.vmids))
         guests = {_counted_as(guest, desired): guest for guest in found}

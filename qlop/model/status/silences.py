@@ -13,7 +13,7 @@ from qlop.model.orders.base import last_to_end
 from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import EVERYTHING, Scope, ScopeKind, Silence
 from qlop.model.status.down import network_subject
-from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
+from qlop.model.status.guest_record import GuestRecord, GuestRecords, State, awaits_adoption
 from qlop.model.status.node_outage import node_subject
 from qlop.model.status.outage import Cause
 from qlop.model.status.problem import Problem
@@ -111,8 +111,7 @@ class Silences:
 
     def of_node(self, name: NodeName, at: datetime) -> Silence | None:
         """Return the silence of a node itself."""
-        scopes = {EVERYTHING, Scope(kind=ScopeKind.NODE, name=name)}
-        return last_to_end(silence for silence in self._at(at) if silence.scope in scopes)
+        return last_to_end(silence for silence in self._at(at) if includes_node(silence, name))
 
     def of_service(self, name: str, at: datetime) -> Silence | None:
         """Return the silence that explains why no guest of a service answers."""
@@ -135,7 +134,8 @@ class Silences:
 
     def _at(self, at: datetime) -> Iterable[Silence]:
         if at == self._status.at:  # An order may be newer than the beginning of this cycle.
-            return (silence for silence in self._status.silences if not silence.has_ended(at))
+            begun = (silence for silence in self._status.silences if not silence.is_planned(at))
+            return (silence for silence in begun if not silence.has_ended(at))
         return (silence for silence in self._status.silences if silence.has_lasted_at(at))
 
     @cached_property
@@ -161,8 +161,31 @@ def includes(silence: Silence, guest: GuestRecord, node: NodeName | None = None)
         case ScopeKind.SERVICE:
             return guest.declared is not None and silence.scope.name == guest.declared.service
         case ScopeKind.GUEST:
-            has_vmid = silence.vmid is not None and silence.vmid == guest.vmid
-            return has_vmid or silence.scope.name == guest.name
+            return _is_for_guest(silence, guest)
+
+
+def _is_for_guest(silence: Silence, guest: GuestRecord) -> bool:
+    has_name = silence.scope.name == guest.name
+    # Until its adoption, the guest with the VMID of a manifest may be any other.
+    is_managed = guest.declared is not None and not awaits_adoption(guest.declared)
+    if is_managed and has_name:
+        return True
+    if silence.is_vmid_reused:
+        return False
+    if silence.vmid is None or silence.vmid != guest.vmid:
+        return has_name
+    if silence.guest is not None:
+        return True
+    # Release 1.6 has stored no hardware id, so the guest must have had the name in PVE.
+    name = silence.scope.name.removesuffix(f" ({silence.vmid})")
+    if has_name and guest.declared is not None:
+        name = guest.declared.declared_name or name
+    return name in guest.names_in_pve
+
+
+def includes_node(silence: Silence, name: NodeName) -> bool:
+    """Return whether a silence is for a node itself."""
+    return silence.scope in {EVERYTHING, Scope(kind=ScopeKind.NODE, name=name)}
 
 
 def _of_all(silences: Iterable[Silence | None]) -> Silence | None:

@@ -240,8 +240,10 @@ class Status:
     findings: tuple[Finding, ...]
     gaps: tuple[str, ...]
     orders: tuple[Order, ...] = ()
+    planned_orders: tuple[Order, ...] = ()
+    """The suspensions and silences that have not begun."""
     silences: tuple[Silence, ...] = ()
-    """Those in force, and those that have ended lately."""
+    """Those that are planned or in force, and those that have ended lately."""
     keeping: Mapping[GuestName, Keeping] = field(default_factory=dict, repr=False)
     by_hand: tuple[Watched, ...] = field(default=(), repr=False)
     """The guests that people have changed in PVE."""
@@ -346,6 +348,11 @@ class Status:
     """The problems that were open when a bug began to hide them."""
     checked_keys: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
     """The keys of the problems that were found without the ``hiding_parts``."""
+
+    @property
+    def listed_orders(self) -> tuple[Order, ...]:
+        """Return the orders that people see and can end: those in force, and the planned ones."""
+        return *self.orders, *self.planned_orders
 
     @property
     def lacks_plan(self) -> bool:

@@ -159,8 +159,12 @@ class View:
     def with_stored_orders(self) -> PlanInput | None:
         """Return the input of the last plan, also with the orders that were given since then."""
         from qlop.model.orders.active_orders import fold  # noqa: PLC0415
+        from qlop.model.status.ordered_guests import for_present_guests  # noqa: PLC0415
 
-        return self.inputs and replace(self.inputs, orders=fold(self.orders()))
+        if self.inputs is None:
+            return None
+        orders = for_present_guests(fold(self.orders()), self.inputs.observed)
+        return replace(self.inputs, orders=orders)
 
     def local(self, text: str) -> str:
         """Return a message with its times in the time zone of the site."""

@@ -60,7 +60,7 @@ JSON_KEYS = {
     "ConfirmMissing": "id at by reason until replicas",
     "DeleteCopy.id": "id at by reason until service index name",
     "Drain": "id at by reason until node unmanaged targets",
-    "Freeze": "id at by reason until",
+    "Freeze": "id at by reason until since",
     "KeepSnapshot": "id at by reason until service index name vmid snapshot ends_at deletes",
     "MakeCopy": """id at by reason until service index name purpose volume taken_at kept_until
         recoveries commit""",
@@ -79,8 +79,8 @@ JSON_KEYS = {
     "ReturnHome": "id at by reason until vmid name hardware_id node since is_confirmed",
     "Revoke": "id at by reason until order",
     "RunLoadTest": "id at by reason until service",
-    "Silence": "id at by reason until scope vmid",
-    "Suspend": "id at by reason until scope",
+    "Silence": "id at by reason until scope vmid since",
+    "Suspend": "id at by reason until scope since",
     "Undelete": "id at by reason until service index name",
     "UndoRestore": "id at by reason until service index name vmid previous hardware_id generation",
     # Other values

@@ -123,14 +123,15 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
             return f"refuse {noun_of(verb)} of {subject} ({approval_id(action)})"
         case kind.Approve(action=action, scheduled_at=since):
             subject, verb, _ = action_name(action)
-            start = "" if since is None else f" from {utc_text(since)} on"
-            return f"approve {noun_of(verb)} of {subject} ({approval_id(action)}){start}"
+            return f"approve {noun_of(verb)} of {subject} ({approval_id(action)}){_from(since)}"
         case kind.Suspend(scope=scope):
-            return f"suspend {scope.text()}"
+            return f"suspend {scope.text()}{_from(order.since)}"
         case kind.Silence(scope=scope):
-            return f"silence {scope.text()}"
-        case kind.Freeze(is_leaving=is_leaving):
-            return "freeze everything, to leave qlop" if is_leaving else "freeze everything"
+            return f"silence {scope.text()}{_from(order.since)}"
+        case kind.Freeze(is_leaving=True):
+            return "freeze everything, to leave qlop"
+        case kind.Freeze():
+            return f"freeze everything{_from(order.since)}"
         case kind.BreakGlass(scope=scope):
             return f"EMERGENCY for {scope.text()}"
         case kind.Acknowledge(fuse=fuse, actions=actions, services=services):
@@ -209,6 +210,10 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
             assert_never(never)
 
 
+def _from(since: datetime | None) -> str:
+    return "" if since is None else f" from {utc_text(since)} on"
+
+
 def order_text(order: Order, labels: Labels = NO_LABELS) -> str:
     """Return an order on one line: its content, author, end and reason."""
     end = None if isinstance(order, kind.Revoke) else order.until
@@ -247,11 +252,17 @@ def order_lines(
         (
             Span(order.id, Tone.DIM),
             Span(labelled_text(order, labels), _tone(order)),
-            Span(f"{age_text(written_end(order.until) - now)} left, {_author_text(order)}"),
+            Span(f"{_time_left(order, now)}, {_author_text(order)}"),
         )
         for order in orders
     ]
     return narrow_table(rows)
+
+
+def _time_left(order: Order, now: datetime) -> str:
+    if order.is_planned(now):
+        return f"planned until {utc_text(written_end(order.until))}"
+    return f"{age_text(written_end(order.until) - now)} left"
 
 
 def order_document(order: Order) -> Document:

@@ -6,7 +6,7 @@ from typing import assert_never
 from qlop.model.messages.remedy import Remedy
 from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import Approve, BreakGlass, Freeze, ScopeKind, Silence, Suspend
-from qlop.model.orders.silence import command_to_end, given_with
+from qlop.model.orders.silence import command_to_end, given_with, suspended_scope
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Batch, Delay, Problem, Proof
 from qlop.model.status.status import Status
@@ -23,8 +23,8 @@ def problems(status: Status, others: Iterable[Problem]) -> list[Problem]:
 
     A suspension tells of the silence that ends with it.
     """
-    paired = given_with(status.orders, status.orders)
-    lasting = (order for order in status.orders if isinstance(order, _Lasting))
+    paired = given_with(status.listed_orders, status.listed_orders)
+    lasting = (order for order in status.listed_orders if isinstance(order, _Lasting))
     paired_ids = {silence.id for silence in paired}
     found = [order for order in lasting if order.id not in paired_ids]
     told = {one.subject for one in others if one.hold and one.is_shown} if found else ()
@@ -43,6 +43,18 @@ def _problem(order: _Lasting, status: Status, *, has_silence: bool) -> Problem:
     text = f"{what_text(order)} {until}"
     outages = " and all outages are silenced" if has_silence else ""
     match order:
+        case Freeze() | Suspend() | Silence() if order.is_planned(status.at):
+            name = (
+                silence_subject(order)
+                if isinstance(order, Silence)
+                else suspended_scope(order).name
+            )
+            noun = "silence" if isinstance(order, Silence) else "suspension"
+            plan = f"planned {noun}{' and silence' if has_silence else ''}"
+            times = f"from {utc_text(order.starts_at)} {until}"
+            text = shared = (
+                f"has a {plan} {times}" if name else f"The cluster has a {plan} {times}"
+            )
         case Freeze() if order.is_leaving:
             name, text = "", "qlop was told to release all guests, and changes nothing else"
         case Freeze():

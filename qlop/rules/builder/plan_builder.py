@@ -27,6 +27,7 @@ from qlop.model.messages.finding import Finding
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.vmid_uses import NOT_READ
+from qlop.model.orders import active_orders
 from qlop.model.orders.orders import ScopeKind
 from qlop.model.plan import missing_zone
 from qlop.model.plan.edit_around import EditAround
@@ -141,6 +142,8 @@ class PlanBuilder(Decisions):
         starts = (approval.scheduled_at for approval in self.orders.approvals.values())
         for at in (*ends, *(start for start in starts if start and start > inputs.now)):
             self.replan_at(at)
+        for order in active_orders.planned(inputs.orders, inputs.now):
+            self.replan_at(order.starts_at)
 
     @cached_property
     def capacity(self) -> Capacity:

@@ -178,7 +178,7 @@ def give(
     since, window, end = when.since, when.window, when.end
     if window is not None and (since or end != EndOptions()):
         raise typer.BadParameter("--window sets the beginning and the end: remove the other times")
-    begin = None if since is None else _start(when.option, since, datetime.now(UTC))
+    begin = order_options.start_of(when.option, since)
     lasts = FROM_FOR if since else APPROVED_FOR
     order_options.end_of(
         end, begin or datetime.now(UTC), default=lasts
@@ -372,18 +372,6 @@ def break_glass(
         state = order_options.read_state(given)
         scope = suspend.scope_of(state, name=name, service=service, node=node)
     return order_options.give([BreakGlass(**head, scope=scope)], given, as_json=as_json)
-
-
-def _start(option: str, at: str, now: datetime) -> datetime:
-    """Return the time that ``option`` gives; for a time of day, the next one.
-
-    Raises:
-        typer.BadParameter: if it is invalid or in the past.
-    """
-    found = arguments.parse_time(option, at, next_after=now, takes_days=False)
-    if found <= now:
-        raise typer.BadParameter(f"{option} {at}: this time is in the past")
-    return found
 
 
 def _opening(windows: Iterable[Mapping[str, Plain]], name: str) -> tuple[datetime, datetime]:

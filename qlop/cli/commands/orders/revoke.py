@@ -2,6 +2,7 @@
 
 import contextlib
 from collections.abc import Sequence
+from datetime import UTC, datetime
 from functools import cache, cached_property
 from typing import Annotated
 
@@ -9,6 +10,7 @@ import typer
 
 from qlop.cli import arguments, options, order_options, terminal
 from qlop.cli.commands.features.drain import drain
+from qlop.cli.commands.orders.silence import show_later_ends
 from qlop.cli.order_options import OrderOptions, State
 from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import revoking
@@ -55,6 +57,7 @@ def revoke(
 
     A name ends a drain, a suspension or other work before it ends a silence. The silence of
     `qlop suspend --silence` ends with its suspension. To end only the silence, give its id.
+    A name ends planned orders only if it has none in force.
 
     With the name of a drained node, the command ends the drain or maintenance, and waits until the
     guests have returned to the node. Give such a name alone.
@@ -72,7 +75,7 @@ def revoke(
         raise typer.BadParameter("give either NAME or --all: `qlop status --all` lists the orders")
     active = order_options.listed_orders(given)
     if not names:
-        return _revoke(_only_freezes(active, given), given, as_json=as_json)
+        return _revoke(_only_freezes(_begun(active), given), given, as_json=as_json)
     typed = [*dict.fromkeys(names)]
     if stay and any(order.id in typed for order in active):
         raise typer.BadParameter("--stay needs the name of a node, not the id of an order")
@@ -81,7 +84,7 @@ def revoke(
 
     finder = _Finder(active, given)
     if len(typed) == 1 and (node := finder.node_to_return_to(typed[0], stay=stay)):
-        _show_remaining(finder.silences_beside(typed, ()))
+        _show_remaining(finder.silences_beside(typed, ()), given)
         return drain.end_maintenance(
             node, stay=stay, no_wait=no_wait, given=given, as_json=as_json
         )
@@ -102,10 +105,19 @@ class _Finder:
         """Return the orders for a text. Work in progress is chosen as if no silence existed."""
         if order := self.with_id(text):
             return revoking.with_confirmation(order, self.active)
-        others = self._among(self._others, text)
+        begun = _begun(self.active)
+        planned = [order for order in self.active if order.is_planned(datetime.now(UTC))]
+        return self._named(begun, text) or self._named(planned, text)
+
+    def _named(self, orders: Sequence[Order], text: str) -> list[Order]:
+        others = self._among(
+            [order for order in orders if not isinstance(order, kind.Silence)], text
+        )
         if others and not any(map(revoking.is_lasting_decision, others)):
             return others
-        silences = self._among(self._silences, text)
+        silences = self._among(
+            [order for order in orders if isinstance(order, kind.Silence)], text
+        )
         if others and silences:
             return self._among([*others, *silences], text)
         return others or silences
@@ -164,6 +176,10 @@ class _Finder:
         return order_options.state_if_possible(self._given)
 
 
+def _begun(orders: Sequence[Order]) -> list[Order]:
+    return [order for order in orders if not order.is_planned(datetime.now(UTC))]
+
+
 def _revoke_named(
     typed: Sequence[str], finder: _Finder, given: OrderOptions, *, as_json: bool
 ) -> int:
@@ -183,7 +199,7 @@ def _revoke_named(
 
     if chosen:
         _revoke(chosen, given, as_json=as_json)
-        _show_remaining(finder.silences_beside(typed, chosen))
+        _show_remaining(finder.silences_beside(typed, chosen), given)
     if unknown:
         left = order_options.listed_orders(given) if chosen else finder.active
         raise CommandError(
@@ -192,12 +208,13 @@ def _revoke_named(
     return 0
 
 
-def _show_remaining(silences: Sequence[Order]) -> None:
+def _show_remaining(silences: Sequence[Order], given: OrderOptions) -> None:
     for order in silences:
         terminal.show_note(
             f"The silence stays: {order_text(order)}."
             f" To end it: `{command_to_end([order.id]).text}`."
         )
+    show_later_ends(silences, given)
 
 
 def _show_orders(given: OrderOptions) -> None:
@@ -249,7 +266,9 @@ def _revoke(orders: Sequence[Order], given: OrderOptions, *, as_json: bool) -> i
         for order in orders
     ]
     if as_json:
-        return order_options.give(revocations, given, as_json=True)
-    order_options.deliver(revocations, given)
-    terminal.show(line(f"Ended: {order_text(order)}") for order in orders)
+        order_options.give(revocations, given, as_json=True)
+    else:
+        order_options.deliver(revocations, given)
+        terminal.show(line(f"Ended: {order_text(order)}") for order in orders)
+    show_later_ends(orders, given)
     return 0

@@ -1,6 +1,8 @@
 """``qlop silence``: hold back the messages about outages for some time."""
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
 from typing import Annotated
 
 import typer
@@ -9,6 +11,7 @@ from qlop.cli import arguments, by_tag, daemon_client, options, order_options, t
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.order_options import EndOptions, OrderOptions
 from qlop.cli.terminal import CommandError
+from qlop.cycle.command_rules import silence_ends
 from qlop.model.ids import VmId
 from qlop.model.orders.orders import EVERYTHING, Head, Order, Scope, ScopeKind, Silence
 from qlop.model.orders.silence import command_to_end
@@ -31,6 +34,14 @@ Node = Annotated[
     ),
 ]
 All = Annotated[bool, typer.Option("--all", help="All nodes and guests.")]
+From = Annotated[
+    str | None,
+    typer.Option(
+        "--from",
+        metavar="TIME",
+        help=f"Begin at this time: 17:00, or {arguments.HELP} --for then runs from this time.",
+    ),
+]
 
 _Resolve = Callable[[str], tuple[str, VmId | None]]
 """Returns the name in the manifests for a typed one, and the VMID of an unmanaged guest."""
@@ -43,6 +54,7 @@ def silence(
     node: Node = None,
     tags: by_tag.Tags = None,
     everything: All = False,
+    start: From = None,
     end: EndOptions,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -68,7 +80,8 @@ def silence(
     if [bool(typed), bool(tags), everything].count(True) != 1:
         raise typer.BadParameter("give either names, --tag or --all")
 
-    head = order_options.head(given, end)
+    since = order_options.start_of("--from", start)
+    head = order_options.head(given, end, since=since)
     orders = [order_for(Target(scope=EVERYTHING), head)]
     may_heal = True
     is_whole = True
@@ -85,7 +98,9 @@ def silence(
         targets = dict.fromkeys(known.target(*resolve(name)) for name in typed)
         orders = [order_for(target, head) for target in targets]
         may_heal = any(map(known.has_managed_guests, targets))
+    orders = [replace(order, since=since) for order in orders]
     exit_code = order_options.give(orders, given, as_json=as_json)
+    show_later_ends(orders, given)
     show_way_to_end(orders)
     if may_heal:
         terminal.show_note(
@@ -100,6 +115,26 @@ def show_way_to_end(orders: Sequence[Order]) -> None:
     if len(orders) > 1:
         ending = command_to_end(order.id for order in orders)
         terminal.show_note(f"To end them early: `{ending.text}`.")
+
+
+def show_later_ends(named: Sequence[Order], given: OrderOptions) -> None:
+    """Print until when other orders keep the guests of these silences silenced."""
+    silences = [order for order in named if isinstance(order, Silence)]
+    listed = order_options.listed_orders(given) if silences else ()
+    stored = [order for order in listed if isinstance(order, Silence)]
+    if {order.id for order in stored} <= {order.id for order in silences}:
+        return
+    answer = daemon_client.ask(
+        options.socket_of(given.config, given.overrides), "page", "silenced"
+    )
+    if answer is None and (view := order_options.view_if_possible(given)):
+        from qlop.cli import without_daemon
+        from qlop.daemon.web import queries
+
+        answer = without_daemon.ask(queries.silenced, view)
+    covered = documents_in(answer.document) if isinstance(answer, DaemonReply) else []
+    for text in silence_ends.notes(silences, stored, covered, datetime.now(UTC)):
+        terminal.show_note(text)
 
 
 def order_for(target: Target, head: Head) -> Silence:

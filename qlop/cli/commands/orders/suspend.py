@@ -1,18 +1,19 @@
 """``qlop suspend``: stop changes for some time."""
 
+from dataclasses import replace
 from typing import Annotated
 
 import typer
 
 from qlop.cli import by_tag, options, order_options
-from qlop.cli.commands.orders.silence import order_for, show_way_to_end
+from qlop.cli.commands.orders.silence import From, order_for, show_later_ends, show_way_to_end
 from qlop.cli.order_options import EndOptions, OrderOptions, State
 from qlop.cli.terminal import CommandError
 from qlop.model.orders.orders import (
     Freeze,
-    Order,
     Scope,
     ScopeKind,
+    Silence,
     Suspend,
 )
 from qlop.model.orders.silence import suspended_scope
@@ -46,6 +47,7 @@ def suspend(
     tags: by_tag.Tags = None,
     everything: All = False,
     silence: Silences = False,
+    start: From = None,
     end: EndOptions,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -63,7 +65,8 @@ def suspend(
         raise typer.BadParameter(REMOVE_THE_NAME)
     if tags and (name or service or node):
         raise typer.BadParameter("give either a name or --tag")
-    head = order_options.head(given, end)
+    since = order_options.start_of("--from", start)
+    head = order_options.head(given, end, since=since)
     suspensions: list[Freeze | Suspend] = []
     is_whole = True
     if everything:
@@ -84,10 +87,12 @@ def suspend(
         scope = scope_of(order_options.read_state(given), name=name, service=service, node=node)
         suspensions.append(Suspend(**head, scope=scope))
 
-    orders: list[Order] = [*suspensions]
+    orders: list[Freeze | Suspend | Silence] = [*suspensions]
     if silence:
         orders += [order_for(Target(scope=suspended_scope(order)), head) for order in suspensions]
+    orders = [replace(order, since=since) for order in orders]
     exit_code = order_options.give(orders, given, as_json=as_json)
+    show_later_ends(orders, given)
     show_way_to_end(suspensions)
     return by_tag.exit_code(exit_code, is_whole=is_whole)
 

@@ -9,7 +9,7 @@ from qlop.cycle.controller.status.status import with_progress
 from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.guest.health import Health
 from qlop.model.ids import CycleId, OrderId, SubjectId, VmId
-from qlop.model.orders.active_orders import in_force
+from qlop.model.orders.active_orders import in_force, planned
 from qlop.model.orders.orders import Order
 from qlop.model.plan import copy_checks, missing_zone
 from qlop.model.plan.plan import Plan, PlanInput
@@ -80,10 +80,12 @@ class StatusBuilder:
             others_alone = working.unhealthy_others(inputs, healths_alone, others_alone)
 
         orders = before.orders
+        planned_orders = before.planned_orders
         silences = before.silences
         lacks_orders = last is None or last.lacks_orders
         with contained(judgement("the orders in force", stops_plan=True)):
             orders = self._orders(inputs)
+            planned_orders = planned(inputs.orders, inputs.now)
             silences = status.silences(inputs)
             lacks_orders = False
 
@@ -113,6 +115,7 @@ class StatusBuilder:
             skipped=observed.skipped,
             usage=observed.usage,
             orders=orders,
+            planned_orders=planned_orders,
             silences=silences,
             lacks_orders=lacks_orders,
             by_hand=plan.by_hand,

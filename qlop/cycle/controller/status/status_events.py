@@ -109,14 +109,14 @@ def _orders(before: Status | None, after: Status) -> Iterator[Event]:
     """Yield events about orders. Orders from before the start of qlop were reported already."""
     if before is None:
         return
-    old = {order.id for order in before.orders}
-    now = {order.id for order in after.orders}
-    for order in after.orders:
+    old = {order.id for order in before.listed_orders}
+    now = {order.id for order in after.listed_orders}
+    for order in after.listed_orders:
         if order.id not in old:
             is_emergency = isinstance(order, BreakGlass)
             kind = EventKind.BREAK_GLASS if is_emergency else EventKind.ORDER_GIVEN
             yield event_in(after, kind, subject_of(order), order_text(order))
-    for order in before.orders:
+    for order in before.listed_orders:
         if order.id not in now:
             text = f"no longer in force: {order_text(order)}"
             yield event_in(after, EventKind.ORDER_ENDED, subject_of(order), text)

@@ -417,6 +417,8 @@ export default {
   "The orders end now. An action that has started continues.": "Semua perintah ini berakhir sekarang. Tindakan yang sudah dimulai tetap berlanjut.",
   "Cancel": "Batal",
   "Reason": "Alasan",
+  "Start in the time zone {zone} (empty: now)": "Mulai, dalam zona waktu {zone} (kosong: sekarang)",
+  "Planned": "Direncanakan",
   "Duration": "Durasi",
   "{count} hour|{count} hours": "{count} jam",
   "qlop makes this change as soon as possible. The approval is valid for one attempt within 24 hours.": "qlop melakukan perubahan ini secepatnya. Persetujuan berlaku untuk satu percobaan dalam 24 jam.",

@@ -141,7 +141,7 @@ function fuseQuestion({ fuses, fingerprints }) {
 export function Orders({ list, title = t("Orders in force") }) {
   const row = (order) => html`
     <div>
-      <b lang="en" class=${order.kind === "break-glass" ? "text bad" : ""}>${order.text}</b>
+      <b lang="en" class=${order.kind === "break-glass" ? "text bad" : ""}>${order.text}</b> ${order.is_planned && html`<span class="badge">${t("Planned")}</span>`}
       <p class="minor">${t("by {name}, until {time}", { name: order.by, time: time(order.until) })}${order.reason && ` · ${order.reason}`}</p>
     </div>
     <${OrderButton} kind="revoke" target=${order.id} name=${order.text} />
@@ -208,6 +208,7 @@ export class OrderDialog extends Component {
         ${kind === "accept" && html`<label>${t("For")}<select name="target">${order.subjects.map((one) => html`<option value=${one}>${shownName(one)}</option>`)}</select></label>`}
         ${order.choices && html`<label>${t("For")}<select name="target">${order.choices.map(([value, text]) => html`<option value=${value}>${text}</option>`)}</select></label>`}
         <label>${t("Reason")}<input name="reason" maxlength="200" autocomplete="off" required /></label>
+        ${["suspend", "silence"].includes(kind) && html`<label>${t("Start in the time zone {zone} (empty: now)", { zone: state.site.zone })}<input name="from" type="datetime-local" /></label>`}
         ${["suspend", "silence"].includes(kind) && html`<label>${t("Duration")}<select name="duration">${[1, 4, 8, 24, 72].map(hours)}</select></label>`}
         ${kind === "suspend" && html`<label class="check"><input name="silence" type="checkbox" />${t("Also send no messages about its outages")}</label>`}
         ${approval?.loses_data && kind !== "refuse" && html`<label>${t("Data may be lost. To confirm, type {name}", { name: shownName(name) })}<input name="confirmation" autocomplete="off" required /></label>`}

@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 from qlop.features.drain.plan.node_failures import node_failures
 from qlop.model.features.drain import NodeFailure
 from qlop.model.observed.replication import without_times
+from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import PlanInput
 
 PAUSE_PER_GUEST = timedelta(milliseconds=20)
@@ -49,7 +50,7 @@ def _state_of(inputs: PlanInput) -> tuple[object, ...]:
     return (
         inputs.desired.revision,
         inputs.orders.drains,
-        inputs.orders.suspensions,
+        in_force(inputs.orders, inputs.now).suspensions,
         observed.guests,
         observed.node_limits,
         observed.offers,

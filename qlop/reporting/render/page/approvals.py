@@ -189,14 +189,15 @@ def _follows_manifest(planned: PlannedAction, inputs: PlanInput) -> bool:
 def order_rows(situation: Situation, orders: Sequence[Order]) -> Fields:
     """Return the orders that have an end, the newest first."""
     newest_first = sorted(with_end(orders), key=lambda order: order.at, reverse=True)
-    return situation.folded(newest_first, lambda order: _order(order, situation.labels))
+    return situation.folded(newest_first, lambda order: _order(order, situation))
 
 
-def _order(order: Order, labels: Labels) -> Fields:
+def _order(order: Order, situation: Situation) -> Fields:
     return {
         "id": order.id,
         "kind": kind_of(order),
-        "text": labelled_text(order, labels),
+        "text": labelled_text(order, situation.labels),
+        "is_planned": order.is_planned(situation.now),
         "by": order.by,
         "reason": order.reason,
         "until": order.until,

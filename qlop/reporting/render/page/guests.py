@@ -127,7 +127,7 @@ def guest_view(view: View, situation: Situation, guest: GuestRecord) -> Fields:
             ],
             "approvals": lambda: approval_rows(situation, waiting),
             "orders": lambda: order_rows(
-                situation, [order for order in status.orders if _concerns(order, guest)]
+                situation, [order for order in status.listed_orders if _concerns(order, guest)]
             ),
         }
     )

@@ -111,7 +111,7 @@ def unknown_headline(situation: Situation) -> Fields:
 
 def _foreign_orders(status: Status) -> list[str]:
     """Return the orders for a managing daemon, which a watcher beside it can't end."""
-    orders = status.orders if status.only_watches else ()
+    orders = status.listed_orders if status.only_watches else ()
     return [order.id for order in orders if not isinstance(order, Accept | Silence)]
 
 
@@ -155,7 +155,7 @@ def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
 def _other_orders(situation: Situation, told: Collection[OrderId | None]) -> Fields:
     """Return the orders that still have work, and that no other part of the overview shows."""
     accepted = (problem.accepted.id for problem in situation.problems if problem.accepted)
-    in_force = situation.status.orders
+    in_force = situation.status.listed_orders
     paired = given_with((order for order in in_force if order.id in told), in_force)
     left_out = {*told, *accepted, *spent_orders(situation), *(order.id for order in paired)}
     orders = [order for order in in_force if order.id not in left_out]

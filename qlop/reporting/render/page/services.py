@@ -100,7 +100,9 @@ def service_view(view: View, situation: Situation, name: ServiceName) -> Fields:
     waiting = [
         one for one in status.awaiting_approval if one.action.subject.split("/")[-1] in names
     ]
-    orders = [one for one in status.orders if any(applies_to(one, guest) for guest in guests)]
+    orders = [
+        one for one in status.listed_orders if any(applies_to(one, guest) for guest in guests)
+    ]
     users = sorted(one.name for one in desired.services.values() if name in one.depends_on)
     routed = sorted(one.service for one in service.balancer.routes) if service.balancer else []
     survive = worst_first(one for one in status.survive if one.service == name)

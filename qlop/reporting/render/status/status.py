@@ -149,7 +149,7 @@ def _tables(situation: Situation) -> dict[str, Callable[[], list[Line]]]:
         ],
         "Maintenance": lambda: drain_lines(status.drains),
         "Orders (to end one: `qlop revoke ID`)": lambda: order_lines(
-            with_end(status.orders), now=now, labels=situation.labels
+            with_end(status.listed_orders), now=now, labels=situation.labels
         ),
         "Guests": lambda: guests_lines(situation),
         "Nodes": lambda: tables.nodes_lines(status),
@@ -297,6 +297,7 @@ def status_document(status: Status, parts: ShownParts | None = None) -> Document
         **listed("findings", lambda: [finding_document(finding) for finding in status.findings]),
         "gaps": [*status.gaps],
         **listed("orders", lambda: [order_document(order) for order in status.orders]),
+        **listed("planned_orders", lambda: [*map(order_document, status.planned_orders)]),
         **listed(
             "asks", lambda: [approval_document(planned) for planned in status.awaiting_approval]
         ),
