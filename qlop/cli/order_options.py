@@ -331,12 +331,10 @@ def deliver(
 
 
 def _with_guests(orders: tuple[Order, ...], given: OrderOptions) -> tuple[Order, ...]:
-    from qlop.model.status.ordered_guests import with_guest
+    from qlop.model.status.ordered_guests import with_guests
 
     view = view_if_possible(given)
-    if view is None or view.status is None:
-        return orders
-    return tuple(with_guest(order, view.status) for order in orders)
+    return with_guests(orders, view.status) if view and view.status else orders
 
 
 def view_if_possible(given: OrderOptions) -> "View | None":

@@ -76,7 +76,7 @@ from qlop.model.reading import Known, Unknown
 from qlop.model.secrets.masking import Masker
 from qlop.model.status.event import Event, EventKind
 from qlop.model.status.green_words import unknown_where_unproven
-from qlop.model.status.ordered_guests import with_guest
+from qlop.model.status.ordered_guests import with_guests
 from qlop.model.status.problem import Problem
 from qlop.model.status.service_uptime import ServiceUptime
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, Status
@@ -489,7 +489,7 @@ class Daemon:
             raise PortError(ErrorKind.CONFLICT, message)
         limits.check(orders, self._clock.now())
         if self._last is not None:
-            orders = [with_guest(order, self._last.status) for order in orders]
+            orders = with_guests(orders, self._last.status)
         async with self._giving:
             if limits.unconfirmed_for_later(orders):
                 view = self.view()

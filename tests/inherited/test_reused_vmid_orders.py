@@ -83,9 +83,9 @@ def test_silence_of_release_1_6_follows_a_rename_but_not_the_vmid(tmp_path, ente
 
 
 def test_renamed_moved_and_edited_guests_stay_silenced(tmp_path):
-    with watched(tmp_path, "mail", "wiki") as site:
-        site.type("qlop silence mail wiki --for 1d")
-        site.in_gui("mail", "PUT", "/config", name="post")
+    with watched(tmp_path, "erp-app", "wiki") as site:
+        site.type("qlop silence erp-app wiki --for 1d")
+        site.in_gui("erp-app", "PUT", "/config", name="post")
         site.in_gui("post", "POST", "/migrate", target="pve1", online="1", **WITH_DISKS)
         site.sleep_through(3600)
         site.in_gui("wiki", "PUT", "/config", net0="name=eth0,bridge=vmbr0")

@@ -3,7 +3,8 @@
 import re
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
+from zoneinfo import ZoneInfo
 
 import pytest
 from playwright.sync_api import expect
@@ -93,6 +94,8 @@ def test_one_button_ends_a_tag_and_the_checkbox_silences_a_suspension(browser, t
             page.get_by_role("button", name="Suspend changes: mail").click()
             dialog.get_by_label("Reason").fill("vendor")
             dialog.get_by_label("Also send no messages").set_checked(is_checked)
+            if is_checked:
+                dialog.get_by_label("Start in the time zone").fill("2026-12-05T22:00")
             dialog.get_by_role("button", name="Suspend changes").click()
             expect(dialog).to_be_hidden()
 
@@ -103,3 +106,37 @@ def test_one_button_ends_a_tag_and_the_checkbox_silences_a_suspension(browser, t
     assert [*map(type, (alone, suspension, silence))] == [Suspend, Suspend, Silence]
     assert silence.scope.text() == "mail"
     assert (silence.at, silence.until) == (suspension.at, suspension.until)
+    start = datetime(2026, 12, 5, 22, tzinfo=ZoneInfo(view.status.zone))
+    assert (alone.since, suspension.since, silence.since) == (None, start, start)
+    assert silence.until == start + timedelta(hours=1)
+
+
+def planned_work(root):
+    with adopted(root, "mail") as site:
+        site.type("qlop suspend mail --silence --from 2026-12-05T22:00 --for 3h")
+        site.sleep_through(60)
+        return replace(site.view(), orders=tuple)
+
+
+def test_page_shows_planned_work_and_ends_it(browser, tmp_path):
+    with ThreadPoolExecutor(1) as thread:
+        view = thread.submit(planned_work, tmp_path).result()
+    daemon = Obedient(seen=view)
+    with (
+        serving(daemon, operator_token(tmp_path)) as url,
+        visiting(browser, url, **DESKTOP) as visit,
+    ):
+        page = visit.page
+        visit.sign_in("act")
+        expect(page.locator("main")).to_contain_text("planned suspension and silence from")
+        page.get_by_role("link", name="mail", exact=True).first.click()
+        expect(page.get_by_text("Planned", exact=True)).to_have_count(2)
+        page.get_by_role("button", name="End order: suspend mail from").click()
+        dialog = page.get_by_role("dialog")
+        dialog.get_by_label("Reason").fill("postponed")
+        dialog.get_by_role("button", name="End order").click()
+        expect(dialog).to_be_hidden()
+
+    assert [end.order for end in daemon.given] == [
+        order.id for order in view.status.planned_orders
+    ]

@@ -9,8 +9,8 @@ from qlop.model.value_class import value_class
 
 
 @value_class
-class OrderedGuest:
-    """The guest that had the VMID of an order when the order was stored."""
+class GuestIdentity:
+    """The guest that had a VMID when an order was stored, or when its outage was sent."""
 
     vmid: VmId
     name: str
@@ -28,7 +28,7 @@ class BaseOrder:
     reason: str
     until: datetime | None
     """None if the order applies until somebody revokes it."""
-    guest: OrderedGuest | None = None
+    guest: GuestIdentity | None = None
     """None if the order does not find its guest by a VMID alone, and in orders up to 1.6."""
 
     def has_ended(self, now: datetime) -> bool:

@@ -1,36 +1,32 @@
-"""Keep each order with its guest. PVE offers the VMID of a deleted guest for the next one."""
+"""Keep each order with its guest, when another guest gets its VMID."""
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from qlop.model.action.action import ObjectAction
 from qlop.model.action.action_id import action_name, approval_key
-from qlop.model.action.traits import TRAITS
-from qlop.model.action.verb import Verb
 from qlop.model.ids import OrderId, VmId
 from qlop.model.observed.state import Observed
+from qlop.model.observed.vmid_reuse import identity_of, is_reused
 from qlop.model.orders import orders as kind
 from qlop.model.orders.active_orders import Orders, orders_of
-from qlop.model.orders.base import OrderedGuest
 from qlop.model.orders.orders import Order
-from qlop.model.reading import Known
+from qlop.model.status.guest_record import awaits_adoption
 from qlop.model.status.status import Status
 
 
-def with_guest(order: Order, status: Status) -> Order:
-    """Return a new order with the guest that has its VMID now."""
-    vmid = _vmid_of(order, status)
-    guest = status.guests.get(vmid) if vmid else None
-    if guest is None:
-        return order
-    config = guest.config.value if isinstance(guest.config, Known) else None
-    mark = config.mark if config else None
-    ordered = OrderedGuest(
-        vmid=guest.vmid,
-        name=guest.name,
-        hardware_id=config.hardware_id if config else "",
-        is_managed=mark is not None and mark.vmid == guest.vmid,
-    )
-    return replace(order, guest=ordered)
+def with_guests(orders: Iterable[Order], status: Status) -> tuple[Order, ...]:
+    """Return new orders, each with the guest that has its VMID now."""
+    managed = {guest.vmid for guest in status.subjects if not awaits_adoption(guest)}
+    managed -= {guest.vmid for guest in status.unmanaged}
+
+    def with_guest(order: Order) -> Order:
+        vmid = _vmid_of(order, status)
+        if vmid is None or vmid not in status.guests:
+            return order
+        return replace(order, guest=identity_of(status.guests[vmid], is_managed=vmid in managed))
+
+    return tuple(map(with_guest, orders))
 
 
 def _vmid_of(order: Order, status: Status) -> VmId | None:
@@ -54,11 +50,11 @@ def _vmid_of(order: Order, status: Status) -> VmId | None:
 
 def for_present_guests(orders: Orders, observed: Observed) -> Orders:
     """Return the orders without those whose VMID another guest has now."""
-    if not any(_is_vmid_reused(order, observed) for order in orders):
+    if not any(is_reused(order.guest, observed, order.at) for order in orders):
         return orders
     kept = []
     for order in orders:
-        if not _is_vmid_reused(order, observed):
+        if not is_reused(order.guest, observed, order.at):
             kept.append(order)
         elif by_name := _by_name_only(order):
             kept.append(by_name)
@@ -70,7 +66,7 @@ def ended(orders: Orders, observed: Observed) -> dict[OrderId, str]:
     return {
         order.id: "the guest was deleted, and another guest has its VMID"
         for order in orders
-        if _is_vmid_reused(order, observed)
+        if is_reused(order.guest, observed, order.at)
         and not (order.has_ended(observed.taken_at) or _by_name_only(order))
     }
 
@@ -84,22 +80,3 @@ def _by_name_only(order: Order) -> Order | None:
     if isinstance(order, kind.Accept):
         return replace(order, other_names=())
     return None
-
-
-def _is_vmid_reused(order: Order, observed: Observed) -> bool:
-    """Return whether another guest has the VMID of an order. A restored guest is the same one."""
-    ordered = order.guest
-    guest = observed.guests.get(ordered.vmid) if ordered else None
-    if ordered is None or guest is None or not isinstance(guest.config, Known):
-        return False
-    hardware_id = guest.config.value.hardware_id
-    has_other_id = ordered.hardware_id not in {"", hardware_id}
-    if ordered.hardware_id.startswith("uuid:"):
-        return has_other_id
-
-    # The id of a container is its MAC address, which an edit can change. So one sign is too few.
-    has_other_name = guest.name != ordered.name
-    if has_other_id == has_other_name:
-        return has_other_id
-    deletions = (task for task in observed.tasks if task.verb in TRAITS[Verb.DESTROY].tasks)
-    return any(task.vmid == guest.vmid and task.started_at > order.at for task in deletions)

@@ -12,6 +12,7 @@ from qlop.adapters.state import table
 from qlop.adapters.state.store import NOT_SAVED, READ_ONLY, StateFile, StateStore
 from qlop.model.features.risks import RiskKind
 from qlop.model.ids import NodeName, VmId
+from qlop.model.orders.base import GuestIdentity
 from qlop.model.status.problem import Proof
 from qlop.model.status.topic import Topic
 from qlop.model.value_class import value_class
@@ -82,6 +83,8 @@ class Notice:
     outcome: tuple[str, ...] = ()
     """The lines below "Resolved"."""
     has_lost_data: bool = False
+    guest: GuestIdentity | None = None
+    """The unmanaged guest of an outage, whose key has only its VMID."""
 
 
 class Outbox(BaseModel):

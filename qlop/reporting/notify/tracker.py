@@ -5,6 +5,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from qlop.adapters.settings.reporting import NotifySettings
+from qlop.model.observed.vmid_reuse import identity_of, is_reused
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Delay, Problem, Proof
@@ -74,6 +75,9 @@ class Tracker:
         """
         found = problems_of(status) if problems is None else problems
         self._present = {one.key for one in found if one.needs_person or one.is_news}
+        for key, sent in [*outbox.reported.items()]:
+            if inputs and is_reused(sent.guest, inputs.observed, sent.since):
+                self._forget(key, outbox)  # The guest was deleted, and the next one has its key.
         kinds = (
             {_kind(one) for one in found if one.need is not Need.INFO} if self._parts else set()
         )
@@ -368,7 +372,10 @@ def _without_told_news(
 def _first_notice(problem: Problem, outages: Outages) -> Notice:
     guest = outages.guest_of(problem)
     disks = Disks(vmid=guest.vmid, node=guest.node) if guest else None
-    return Notice(problem=texts.told(problem), since=outages.status.at, disks=disks)
+    notice = Notice(problem=texts.told(problem), since=outages.status.at, disks=disks)
+    if guest is None or guest.in_pve is None or guest.declared is not None:
+        return notice
+    return replace(notice, guest=identity_of(guest.in_pve, is_managed=False))
 
 
 def _filled(notice: Notice, problem: Problem, outages: Outages) -> Notice:

@@ -9,7 +9,16 @@ import pytest
 
 from qlop.adapters.journal import order_json
 from qlop.model.orders.active_orders import fold, in_force
-from qlop.model.orders.orders import EVERYTHING, Rename, Revoke, Scope, ScopeKind, Silence
+from qlop.model.orders.orders import (
+    EVERYTHING,
+    Freeze,
+    Rename,
+    Revoke,
+    Scope,
+    ScopeKind,
+    Silence,
+    Suspend,
+)
 
 AT = datetime(2026, 11, 2, 12, tzinfo=UTC)
 HOUR = timedelta(hours=1)
@@ -67,3 +76,14 @@ def test_silence_follows_a_rename():
     orders = fold([WEB, Rename(id="b", **HEAD, old="web", new="shop", guests={})])
 
     assert orders.silences[0].scope.name == "shop-1"
+
+
+@pytest.mark.parametrize(
+    "order", [WEB, Freeze(id="a", **HEAD), Suspend(id="a", **HEAD, scope=WEB.scope)]
+)
+def test_planned_order_has_a_format_that_release_1_6_refuses(order):
+    planned = replace(order, since=AT + HOUR / 2)
+    line = order_json.encode(planned)
+
+    assert json.loads(line)["format"] == 3
+    assert order_json.decode(line) == planned
