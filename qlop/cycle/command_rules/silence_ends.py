@@ -40,8 +40,10 @@ def notes(
 
 def _last_without_gap(silences: Iterable[Silence], start: datetime) -> Silence | None:
     """Return the silence at whose end outages are sent again. None if none covers ``start``."""
-    last, end = None, start
+    last = None
+    end = start
     for silence in sorted(silences, key=lambda silence: silence.starts_at):
         if not silence.is_planned(end) and not silence.has_ended(end):
-            last, end = silence, written_end(silence.until)
+            last = silence
+            end = written_end(silence.until)
     return last

@@ -3,16 +3,15 @@
 from collections.abc import Iterable
 from dataclasses import replace
 
-from qlop.model.action.action import ObjectAction
-from qlop.model.action.action_id import action_name, approval_key
+from qlop.model.action.action_id import action_name
 from qlop.model.ids import OrderId, VmId
 from qlop.model.observed.state import Observed
-from qlop.model.observed.vmid_reuse import identity_of, is_reused
 from qlop.model.orders import orders as kind
 from qlop.model.orders.active_orders import Orders, orders_of
 from qlop.model.orders.orders import Order
 from qlop.model.status.guest_record import awaits_adoption
 from qlop.model.status.status import Status
+from qlop.model.status.vmid_reuse import identity_of, is_reused
 
 
 def with_guests(orders: Iterable[Order], status: Status) -> tuple[Order, ...]:
@@ -33,19 +32,16 @@ def _vmid_of(order: Order, status: Status) -> VmId | None:
     """Return the VMID of an order that has no hardware id of its own."""
     match order:
         case kind.Silence(vmid=None, scope=kind.Scope(kind=kind.ScopeKind.GUEST, name=name)):
-            named = status.guest_named(name)
-            return named.vmid if named else None
+            guest = status.guest_named(name)
+        case kind.Approve(action=action):
+            guest = status.guest_named(action_name(action).subject)
         case kind.Silence() | kind.Adopt() | kind.Release() | kind.Restart() | kind.BackUp():
             return order.vmid
         case kind.Accept(other_names=(_, vmid, *_)) if vmid.isdecimal():
             return VmId(int(vmid))
-        case kind.Approve(action=key):
-            subject = action_name(key).subject
-            for action in (request.action for request in status.awaiting_approval):
-                is_for_guest = action.subject == subject and not isinstance(action, ObjectAction)
-                if is_for_guest and approval_key(action) == key:
-                    return action.vmid
-    return None
+        case _:
+            return None
+    return guest.vmid if guest else None
 
 
 def for_present_guests(orders: Orders, observed: Observed) -> Orders:

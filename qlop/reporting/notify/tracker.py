@@ -5,13 +5,13 @@ from dataclasses import replace
 from datetime import datetime
 
 from qlop.adapters.settings.reporting import NotifySettings
-from qlop.model.observed.vmid_reuse import identity_of, is_reused
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Delay, Problem, Proof
 from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status
 from qlop.model.status.topic import Topic
+from qlop.model.status.vmid_reuse import identity_of, is_reused
 from qlop.reporting.notify import new_parts, remedies, texts
 from qlop.reporting.notify.after_silence import StartsAfterSilence
 from qlop.reporting.notify.losses import LossWatch
