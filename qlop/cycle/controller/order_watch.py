@@ -95,10 +95,15 @@ def with_true_ends(orders: Orders, runs: Sequence[Run], ahead: timedelta) -> Ord
 
 
 def _corrected(order: Order, runs: Sequence[Run], ahead: timedelta) -> Order:
+    start = order.at
+    if isinstance(order, PlannableOrder) and order.since is not None:
+        start = order.since
+        has_begun = any(run.first.at <= start <= run.last.at for run in runs)
+        if has_begun and runs[-1].last.at < start:  # The clock was set back after the start.
+            order = replace(order, since=None)
     if order.until is None:
         return order
     until = order.until
-    start = order.starts_at if isinstance(order, PlannableOrder) else order.at
     match order:
         case kind.Freeze() | kind.Suspend() | kind.Undelete():
             until = protection_end(runs, start, order.until)

@@ -28,8 +28,6 @@ class BaseOrder:
     reason: str
     until: datetime | None
     """None if the order applies until somebody revokes it."""
-    guest: GuestIdentity | None = None
-    """None if the order does not find its guest by a VMID alone, and in orders up to 1.6."""
 
     def has_ended(self, now: datetime) -> bool:
         """Return whether the time of the order is over."""

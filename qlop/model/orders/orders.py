@@ -24,7 +24,7 @@ from qlop.model.ids import (
     StorageId,
     VmId,
 )
-from qlop.model.orders.base import BaseOrder, PlannableOrder, ReplicaOrder
+from qlop.model.orders.base import BaseOrder, GuestIdentity, PlannableOrder, ReplicaOrder
 from qlop.model.orders.timed_snapshot import KeepSnapshot
 from qlop.model.value_class import value_class
 
@@ -131,6 +131,7 @@ class Approve(BaseOrder):
     since: datetime | Never | None = None
     passes_fuse: bool | None = None
     """The person has confirmed that more guests are affected at ``since`` than the fuse allows."""
+    guest: GuestIdentity | None = None
 
     @property
     def is_refusal(self) -> bool:
@@ -199,6 +200,7 @@ class Adopt(ReplicaOrder):
     """Start to manage an existing guest, as this replica of a service."""
 
     vmid: VmId
+    guest: GuestIdentity | None = None
 
 
 @value_class
@@ -206,6 +208,7 @@ class Release(ReplicaOrder):
     """Stop managing a guest, which stays unchanged. The opposite of ``Adopt``."""
 
     vmid: VmId
+    guest: GuestIdentity | None = None
 
 
 @value_class
@@ -313,6 +316,7 @@ class Restart(ReplicaOrder):
     """It was down because its agent did not answer."""
     awaits_all_checks: bool | None = None
     """With False, a check that only reports gets its time to pass, but its failure stops nothing."""
+    guest: GuestIdentity | None = None
 
     @property
     def is_urgent(self) -> bool:
@@ -326,6 +330,7 @@ class BackUp(ReplicaOrder):
 
     vmid: VmId
     storage: StorageId
+    guest: GuestIdentity | None = None
 
 
 @value_class
@@ -487,6 +492,7 @@ class Accept(BaseOrder):
     """What a person may type for the subject, to end the order."""
     cause: str = ""
     """The cause of the problem. Empty if the risk has only one, and in orders up to 1.3."""
+    guest: GuestIdentity | None = None
 
 
 @value_class
@@ -496,6 +502,7 @@ class Silence(PlannableOrder):
     scope: Scope
     """An unmanaged guest has the name ``NAME (VMID)``."""
     vmid: VmId | None = None
+    guest: GuestIdentity | None = None
     was_revoked: bool = False
     """``until`` is the time of the revocation. News of what has happened before stays unsent."""
     is_vmid_reused: bool = False

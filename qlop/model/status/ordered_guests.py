@@ -13,6 +13,17 @@ from qlop.model.status.guest_record import awaits_adoption
 from qlop.model.status.status import Status
 from qlop.model.status.vmid_reuse import identity_of, is_reused
 
+_ByVmid = (
+    kind.Silence
+    | kind.Accept
+    | kind.Approve
+    | kind.Adopt
+    | kind.Release
+    | kind.Restart
+    | kind.BackUp
+)
+"""The orders that find their guest by its VMID. The other ones have a name or a hardware id."""
+
 
 def with_guests(orders: Iterable[Order], status: Status) -> tuple[Order, ...]:
     """Return new orders, each with the guest that has its VMID now."""
@@ -20,6 +31,8 @@ def with_guests(orders: Iterable[Order], status: Status) -> tuple[Order, ...]:
     managed -= {guest.vmid for guest in status.unmanaged}
 
     def with_guest(order: Order) -> Order:
+        if not isinstance(order, _ByVmid):
+            return order
         vmid = _vmid_of(order, status)
         if vmid is None or vmid not in status.guests:
             return order
@@ -28,29 +41,27 @@ def with_guests(orders: Iterable[Order], status: Status) -> tuple[Order, ...]:
     return tuple(map(with_guest, orders))
 
 
-def _vmid_of(order: Order, status: Status) -> VmId | None:
-    """Return the VMID of an order that has no hardware id of its own."""
-    match order:
-        case kind.Silence(vmid=None, scope=kind.Scope(kind=kind.ScopeKind.GUEST, name=name)):
-            guest = status.guest_named(name)
-        case kind.Approve(action=action):
-            guest = status.guest_named(action_name(action).subject)
-        case kind.Silence() | kind.Adopt() | kind.Release() | kind.Restart() | kind.BackUp():
-            return order.vmid
-        case kind.Accept(other_names=(_, vmid, *_)) if vmid.isdecimal():
-            return VmId(int(vmid))
-        case _:
-            return None
+def _vmid_of(order: _ByVmid, status: Status) -> VmId | None:
+    if isinstance(order, kind.Accept):
+        # The problems of a guest have its name, and then its VMID.
+        return next((VmId(int(text)) for text in order.other_names[1:2] if text.isdecimal()), None)
+    if isinstance(order, kind.Approve):
+        guest = status.guest_named(action_name(order.action).subject)
+    elif isinstance(order, kind.Silence) and order.vmid is None:
+        is_for_guest = order.scope.kind is kind.ScopeKind.GUEST
+        guest = status.guest_named(order.scope.name) if is_for_guest else None
+    else:
+        return order.vmid
     return guest.vmid if guest else None
 
 
 def for_present_guests(orders: Orders, observed: Observed) -> Orders:
     """Return the orders without those whose VMID another guest has now."""
-    if not any(is_reused(order.guest, observed, order.at) for order in orders):
+    if not any(_has_lost_guest(order, observed) for order in orders):
         return orders
     kept = []
     for order in orders:
-        if not is_reused(order.guest, observed, order.at):
+        if not _has_lost_guest(order, observed):
             kept.append(order)
         elif by_name := _by_name_only(order):
             kept.append(by_name)
@@ -62,17 +73,21 @@ def ended(orders: Orders, observed: Observed) -> dict[OrderId, str]:
     return {
         order.id: "the guest was deleted, and another guest has its VMID"
         for order in orders
-        if is_reused(order.guest, observed, order.at)
+        if _has_lost_guest(order, observed)
         and not (order.has_ended(observed.taken_at) or _by_name_only(order))
     }
 
 
 def _by_name_only(order: Order) -> Order | None:
     """Return an order that follows its managed guest to another VMID, None for other orders."""
+    if not isinstance(order, kind.Silence | kind.Accept):
+        return None
     if order.guest is None or not order.guest.is_managed:
         return None
     if isinstance(order, kind.Silence):
         return replace(order, is_vmid_reused=True)
-    if isinstance(order, kind.Accept):
-        return replace(order, other_names=())
-    return None
+    return replace(order, other_names=())
+
+
+def _has_lost_guest(order: Order, observed: Observed) -> bool:
+    return isinstance(order, _ByVmid) and is_reused(order.guest, observed, order.at)

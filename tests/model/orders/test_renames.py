@@ -49,6 +49,13 @@ STAYS = {
     "Rename.new": "the rename itself",
     "Rename.namesakes": "the rename itself",
     "Acknowledge.services": "consent to remove the old service must not pass to the new one",
+    **dict.fromkeys(
+        (
+            f"{kind}.guest.name"
+            for kind in ("Accept", "Adopt", "Approve", "BackUp", "Release", "Restart", "Silence")
+        ),
+        "the name in PVE, which a rename of the service does not change",
+    ),
     "CommitActive.commit.subject": "the text of a commit",
     "CommitDone.commit.subject": "the text of a commit",
     "ObjectIntended.subject": "the job or group has the old name in PVE, until it is removed",

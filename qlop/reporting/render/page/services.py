@@ -101,7 +101,9 @@ def service_view(view: View, situation: Situation, name: ServiceName) -> Fields:
         one for one in status.awaiting_approval if one.action.subject.split("/")[-1] in names
     ]
     orders = [
-        one for one in status.listed_orders if any(applies_to(one, guest) for guest in guests)
+        order
+        for order in status.listed_orders
+        if any(applies_to(order, guest) for guest in guests)
     ]
     users = sorted(one.name for one in desired.services.values() if name in one.depends_on)
     routed = sorted(one.service for one in service.balancer.routes) if service.balancer else []
