@@ -14,6 +14,7 @@ from qlop.model.history.uptime import Run, permission_end, protection_end
 from qlop.model.ids import OrderId, VmId
 from qlop.model.orders import orders as kind
 from qlop.model.orders.active_orders import Orders, orders_of
+from qlop.model.orders.base import PlannableOrder
 from qlop.model.orders.orders import Order
 from qlop.model.orders.renames import Renamings
 from qlop.model.orders.timed_snapshot import KeepSnapshot
@@ -94,17 +95,23 @@ def with_true_ends(orders: Orders, runs: Sequence[Run], ahead: timedelta) -> Ord
 
 
 def _corrected(order: Order, runs: Sequence[Run], ahead: timedelta) -> Order:
+    start = order.at
+    if isinstance(order, PlannableOrder) and order.since is not None:
+        start = order.since
+        has_begun = any(run.first.at <= start <= run.last.at for run in runs)
+        if has_begun and runs[-1].last.at < start:  # The clock was set back after the start.
+            order = replace(order, since=None)
     if order.until is None:
         return order
     until = order.until
     match order:
         case kind.Freeze() | kind.Suspend() | kind.Undelete():
-            until = protection_end(runs, order.at, order.until)
+            until = protection_end(runs, start, order.until)
         case (
             kind.Approve() | kind.Acknowledge() | kind.BreakGlass() | kind.Restart()
             | kind.Rebalance() | kind.RunLoadTest() | kind.Accept() | kind.Silence()
         ):  # fmt: skip
-            until = min(permission_end(runs, order.at, order.until), order.until - ahead)
+            until = min(permission_end(runs, start, order.until), order.until - ahead)
         case (
             kind.Recreate() | kind.Restore() | kind.UndoRestore() | kind.MakeCopy()
             | kind.DeleteCopy() | kind.BackUp() | kind.Adopt() | kind.Release() | kind.Claim()

@@ -4,8 +4,18 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import TypeVar
 
-from qlop.model.ids import GuestName, OrderId, ReplicaId, ServiceName
+from qlop.model.ids import GuestName, OrderId, ReplicaId, ServiceName, VmId
 from qlop.model.value_class import value_class
+
+
+@value_class
+class GuestIdentity:
+    """The guest that had a VMID when an order was stored, or when its outage was sent."""
+
+    vmid: VmId
+    name: str
+    hardware_id: str
+    is_managed: bool
 
 
 @value_class
@@ -22,6 +32,27 @@ class BaseOrder:
     def has_ended(self, now: datetime) -> bool:
         """Return whether the time of the order is over."""
         return self.until is not None and self.until <= now
+
+    def is_planned(self, now: datetime) -> bool:  # noqa: ARG002 - see PlannableOrder
+        """Return whether the order has no effect yet, because its start is later."""
+        return False
+
+
+@value_class
+class PlannableOrder(BaseOrder):
+    """Fields of the orders that people can give ahead of their work."""
+
+    since: datetime | None = None
+    """None if the order begins at once."""
+
+    @property
+    def starts_at(self) -> datetime:
+        """Return when the order begins."""
+        return self.since or self.at
+
+    def is_planned(self, now: datetime) -> bool:
+        """Return whether the order has no effect yet, because its start is later."""
+        return self.since is not None and now < self.since
 
 
 @value_class

@@ -24,7 +24,7 @@ from qlop.model.ids import (
     StorageId,
     VmId,
 )
-from qlop.model.orders.base import BaseOrder, ReplicaOrder
+from qlop.model.orders.base import BaseOrder, GuestIdentity, PlannableOrder, ReplicaOrder
 from qlop.model.orders.timed_snapshot import KeepSnapshot
 from qlop.model.value_class import value_class
 
@@ -131,6 +131,7 @@ class Approve(BaseOrder):
     since: datetime | Never | None = None
     passes_fuse: bool | None = None
     """The person has confirmed that more guests are affected at ``since`` than the fuse allows."""
+    guest: GuestIdentity | None = None
 
     @property
     def is_refusal(self) -> bool:
@@ -148,7 +149,7 @@ class Approve(BaseOrder):
 
 
 @value_class
-class Suspend(BaseOrder):
+class Suspend(PlannableOrder):
     """Leave all guests in ``scope`` unchanged."""
 
     scope: Scope
@@ -159,7 +160,7 @@ class Suspend(BaseOrder):
 
 
 @value_class
-class Freeze(BaseOrder):
+class Freeze(PlannableOrder):
     """Change nothing in the whole cluster."""
 
     is_leaving: bool | None = None
@@ -199,6 +200,7 @@ class Adopt(ReplicaOrder):
     """Start to manage an existing guest, as this replica of a service."""
 
     vmid: VmId
+    guest: GuestIdentity | None = None
 
 
 @value_class
@@ -206,6 +208,7 @@ class Release(ReplicaOrder):
     """Stop managing a guest, which stays unchanged. The opposite of ``Adopt``."""
 
     vmid: VmId
+    guest: GuestIdentity | None = None
 
 
 @value_class
@@ -313,6 +316,7 @@ class Restart(ReplicaOrder):
     """It was down because its agent did not answer."""
     awaits_all_checks: bool | None = None
     """With False, a check that only reports gets its time to pass, but its failure stops nothing."""
+    guest: GuestIdentity | None = None
 
     @property
     def is_urgent(self) -> bool:
@@ -326,6 +330,7 @@ class BackUp(ReplicaOrder):
 
     vmid: VmId
     storage: StorageId
+    guest: GuestIdentity | None = None
 
 
 @value_class
@@ -487,17 +492,21 @@ class Accept(BaseOrder):
     """What a person may type for the subject, to end the order."""
     cause: str = ""
     """The cause of the problem. Empty if the risk has only one, and in orders up to 1.3."""
+    guest: GuestIdentity | None = None
 
 
 @value_class
-class Silence(BaseOrder):
+class Silence(PlannableOrder):
     """Send no message about the outages in ``scope``."""
 
     scope: Scope
     """An unmanaged guest has the name ``NAME (VMID)``."""
     vmid: VmId | None = None
+    guest: GuestIdentity | None = None
     was_revoked: bool = False
     """``until`` is the time of the revocation. News of what has happened before stays unsent."""
+    is_vmid_reused: bool = False
+    """Another guest has the VMID now, so only the name of the managed guest applies."""
 
     def has_ended(self, now: datetime) -> bool:
         """Return whether the silence is over. No clock that is set back undoes a revocation."""
@@ -505,7 +514,7 @@ class Silence(BaseOrder):
 
     def has_lasted_at(self, at: datetime) -> bool:
         """Return whether the silence was in force at an earlier time."""
-        return self.at <= at and not BaseOrder.has_ended(self, at)
+        return self.starts_at <= at and not BaseOrder.has_ended(self, at)
 
 
 @value_class
