@@ -36,6 +36,6 @@ VOLUME /var/lib/qlop
 EXPOSE 9650 9651
 # Alive, not ready: a cluster that can't be reached is no reason for a restart.
 HEALTHCHECK --interval=30s --timeout=5s --start-period=60s \
-    CMD ["python", "-c", "import urllib.request as r; r.urlopen('http://127.0.0.1:9650/healthz', timeout=4)"]
+    CMD ["python", "-c", "import urllib.request as r; r.build_opener(r.ProxyHandler({})).open('http://127.0.0.1:9650/healthz', timeout=4)"]
 ENTRYPOINT ["qlop"]
 CMD ["run"]

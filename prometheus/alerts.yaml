@@ -4,31 +4,84 @@
 #
 # `critical`: act now. `warning`: act on the next working day.
 #
-# A value that qlop does not know has no series. With `last_over_time`, a short gap neither ends an
-# alert nor restarts its waiting time.
+# Give each cluster a job of its own. A daemon and its standby share one job.
+#
+# A value that qlop does not know has no series, and `last_over_time` bridges a short time without
+# it. A failed scrape or a restart of qlop takes all series away. The last line of each expression
+# then keeps the alert. A kept alert has the value 0, because its real value is unknown.
 #
 # `qlop silence` prevents new alerts about outages, by the gauge qlop_silenced. An outage that was
 # firing before goes on, so that its end is sent when it is really over. The effects of a silenced
 # outage start no alert either, because Alertmanager has no alert by which to inhibit them.
 groups:
+  # One group, so that each rule sees the results of the rules above it from the same moment.
   - name: qlop
     rules:
+      # Gaps in the data
+
+      - record: qlop:job:known
+        # The jobs in which qlop has ever answered, until they are removed from prometheus.yml.
+        expr: group by (job) (qlop_leading or up and on (job) last_over_time(qlop:job:known[7d]))
+
+      - record: qlop:job:missing
+        # No daemon of the job has a status: it does not answer, starts, or waits for the lease.
+        expr: >-
+          (qlop:job:known or group by (job) (last_over_time(qlop_leading[10m])))
+          unless on (job) (qlop_leading == 1 or qlop_last_observation_timestamp_seconds > 0)
+
+      - record: qlop:job:gap
+        # After a start, qlop needs some minutes to check everything again. The counter shows a
+        # restart between two scrapes.
+        expr: >-
+          group by (job) (last_over_time(qlop:job:missing[5m])
+          or resets(qlop_cycles_total[5m]) > 0 and on (job, instance) qlop_leading == 1)
+
+      - record: qlop:alert:kept
+        # If you add a label to an alert, also add it to `without`.
+        expr: |
+          0 * max without (alertstate, severity) (
+            # A firing alert lasts for the whole gap.
+            ALERTS{alertname=~"Qlop.+", alertstate="firing"} and on (job) qlop:job:gap
+
+            # A pending alert goes on waiting for 10 minutes without data.
+            or ALERTS{alertname=~"Qlop.+"} and on (job) qlop:job:missing
+            and on (job) max_over_time(qlop_leading[10m]) == 1
+
+            # It also waits for the checks after a start, unless it is new. A guest may only be booting.
+            or ALERTS{alertname=~"Qlop.+"} and ALERTS{alertname=~"Qlop.+"} offset 5m
+            and on (job) (qlop:job:gap unless qlop:job:missing)
+
+            # After a takeover, an alert lasts until that of the other daemon fires.
+            or ALERTS{alertname=~"Qlop.+", alertstate="firing"} and on (job) qlop:job:known
+            and ignoring (instance, alertstate) ALERTS{alertname=~"Qlop.+", alertstate="pending"}
+
+            # These two alerts have the job of an exporter.
+            or ALERTS{alertname="QlopExporterDown"} and on (job, instance) up == 0 and on () qlop:job:gap
+            or ALERTS{alertname="QlopBalancerHasNoServer"}
+            and on (job, instance) (up == 0 and max_over_time(up[10m]) == 1)
+          )
+
+      # The daemon
+
       - alert: QlopNotRunning
-        expr: absent(qlop_leading) or max by (job) (qlop_leading) == 0
+        expr: qlop:job:known unless on (job) qlop_leading == 1 or absent(qlop:job:known)
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: No qlop daemon manages the cluster.
+          summary: No qlop daemon manages the cluster{{ with $labels.job }} (job {{ . }}){{ end }}.
           description: >-
             Guests keep running, but nothing starts or repairs them. Run `systemctl status qlop` on
             the machine of qlop. If it is running, `qlop status` shows what it waits for.
 
       - alert: QlopClusterNotSeen
         # Only a node that answers can report a lost quorum. So no silence covers a blind qlop.
+        # A daemon that starts reports the time 0, and the range has the time of its last run.
         expr: >-
-          time() - max by (job) (qlop_last_observation_timestamp_seconds) > 300
+          time() - max by (job) (max_over_time(qlop_last_observation_timestamp_seconds[10m])) > 300
+          and on (job) qlop_last_observation_timestamp_seconds
           unless on (job) (qlop_silenced{code="no-quorum"}
           unless on (job) ALERTS{alertname="QlopClusterNotSeen", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopClusterNotSeen"}
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -42,16 +95,19 @@ groups:
           qlop_stalled == 1
           unless on (instance) (qlop_silenced{code="no-quorum"}
           unless on (instance) ALERTS{alertname="QlopStalled", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopStalled"}
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: qlop has changed nothing for 10 minutes, because something prevents it.
           description: >-
             Run `qlop status`. The part NEEDS YOU gives the reason, for example a cluster without
-            quorum or an error in the manifests.
+            quorum.
 
       - alert: QlopJournalFailing
-        expr: qlop_journal_failing == 1
+        expr: >-
+          qlop_journal_failing == 1
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopJournalFailing"}
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -61,7 +117,9 @@ groups:
             read-only. qlop continues when it can write again.
 
       - alert: QlopFuseTripped
-        expr: qlop_fuses_blown > 0
+        expr: >-
+          qlop_fuses_blown > 0
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopFuseTripped"}
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -71,7 +129,9 @@ groups:
             intended, run the command `qlop approve` that is shown.
 
       - alert: QlopJournalIncomplete
-        expr: qlop_guests_held{reason="journal-incomplete"} > 0
+        expr: >-
+          qlop_guests_held{reason="journal-incomplete"} > 0
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopJournalIncomplete"}
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -81,7 +141,9 @@ groups:
             that do not exist and asks you to confirm the list.
 
       - alert: QlopEmergency
-        expr: qlop_orders{kind="break-glass"} > 0
+        expr: >-
+          qlop_orders{kind="break-glass"} > 0
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopEmergency"}
         labels: {severity: warning}
         annotations:
           summary: Somebody has declared an emergency with `qlop approve --emergency`.
@@ -90,7 +152,9 @@ groups:
             declared the emergency, and when it ends. `qlop revoke` ends it earlier.
 
       - alert: QlopClocksDiffer
-        expr: qlop_clock_difference_seconds != 0
+        expr: >-
+          qlop_clock_difference_seconds != 0
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopClocksDiffer"}
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -107,6 +171,7 @@ groups:
           <= count by (instance) (qlop_node_online == 0
           and on (instance, node) label_replace(qlop_silenced{code="node"}, "node", "$1", "subject", "(.+)")))
           unless on (instance, endpoint) ALERTS{alertname="QlopEndpointDown", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopEndpointDown"}
         # Longer than the planned reboot of a node.
         for: 1h
         labels: {severity: warning}
@@ -117,7 +182,9 @@ groups:
             pveproxy` on it.
 
       - alert: QlopCommandsUnreachable
-        expr: qlop_listening{at="socket"} == 0
+        expr: >-
+          qlop_listening{at="socket"} == 0
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopCommandsUnreachable"}
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -126,7 +193,9 @@ groups:
             Guests are managed as usual. The log has the reason: `journalctl -u qlop -g listen`.
 
       - alert: QlopCycleFailed
-        expr: increase(qlop_cycles_total{outcome="failed"}[15m]) > 0
+        expr: >-
+          increase(qlop_cycles_total{outcome="failed"}[15m]) > 0
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopCycleFailed"}
         labels: {severity: warning}
         annotations:
           summary: A cycle of qlop failed because of a bug.
@@ -134,7 +203,9 @@ groups:
             qlop tries again. Run `qlop status`. `qlop doctor` prints the data for a bug report.
 
       - alert: QlopPartFailed
-        expr: increase(qlop_bugs_total{part!="cycle"}[15m]) > 0
+        expr: >-
+          increase(qlop_bugs_total{part!="cycle"}[15m]) > 0
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopPartFailed"}
         labels: {severity: warning}
         annotations:
           summary: A bug has stopped a part of qlop ({{ $labels.part }}).
@@ -142,7 +213,9 @@ groups:
             The other parts go on. Run `qlop status`. `qlop doctor` prints the data for a bug report.
 
       - alert: QlopGitFailing
-        expr: qlop_git_failing == 1
+        expr: >-
+          qlop_git_failing == 1
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopGitFailing"}
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -152,7 +225,9 @@ groups:
             for the reason.
 
       - alert: QlopFleetReportsFailing
-        expr: qlop_fleet_reports_failing == 1
+        expr: >-
+          qlop_fleet_reports_failing == 1
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopFleetReportsFailing"}
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -160,7 +235,9 @@ groups:
           description: New commits may not reach later rings. Run `qlop status` for the reason.
 
       - alert: QlopStandbyNotReady
-        expr: qlop_standby_not_ready == 1
+        expr: >-
+          qlop_standby_not_ready == 1
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopStandbyNotReady"}
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -177,10 +254,11 @@ groups:
           unless on (instance, code, topic) ALERTS{alertname="QlopNeedsYou", alertstate="firing"})
           unless on (instance, code, subject)
           (qlop_silenced unless on (instance, code, subject) qlop:problem:alerted)) > 0
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopNeedsYou"}
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "qlop needs you: {{ $labels.code }} ({{ $value }})."
+          summary: "qlop needs you: {{ $labels.code }}{{ with $value }} ({{ . }}){{ end }}."
           description: Run `qlop status` for the subjects, the reason and the remedy.
 
       - record: qlop:problem:alerted
@@ -189,9 +267,12 @@ groups:
           qlop_problem and on (instance, code, subject) qlop:problem:alerted
           or qlop_problem and on (instance, code, topic) ALERTS{alertname="QlopNeedsYou", alertstate="firing"}
           unless on (instance, code, subject) qlop_silenced
+          or qlop:problem:alerted and on (job) qlop:job:gap
 
       - alert: QlopNotificationsFailing
-        expr: qlop_notifications_failing > 0
+        expr: >-
+          qlop_notifications_failing > 0
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopNotificationsFailing"}
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -209,6 +290,7 @@ groups:
           "guest", "$1", "subject", "(.+)"))
           unless on (instance, guest) (label_replace(qlop_silenced{code="guest"}, "guest", "$1", "subject", "(.+)")
           unless on (instance, guest) ALERTS{alertname="QlopGuestsNotReady", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopGuestsNotReady"}
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -216,7 +298,9 @@ groups:
           description: Run `qlop explain {{ $labels.guest }}` for the reason.
 
       - alert: QlopAccessWrong
-        expr: qlop_access_paths{result="wrong"} > 0
+        expr: >-
+          qlop_access_paths{result="wrong"} > 0
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopAccessWrong"}
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -228,6 +312,7 @@ groups:
           qlop_software_held and on (instance, kind, guest) label_replace(label_replace(
           qlop_hold_needs_person{reason!="approval"} == 1,
           "kind", "$1", "subject", "(.+)/.+"), "guest", "$1", "subject", ".+/(.+)")
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopSoftwareNotCurrent"}
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -239,6 +324,7 @@ groups:
           qlop_template_held and on (instance, template) label_replace(
           qlop_hold_needs_person{reason!="approval"} == 1,
           "template", "$1", "subject", "template/(.+)")
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopTemplateHeld"}
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -248,7 +334,9 @@ groups:
             template/{{ $labels.template }}` for the reason.
 
       - alert: QlopDrainBlocked
-        expr: qlop_drain_state{state="blocked"} == 1
+        expr: >-
+          qlop_drain_state{state="blocked"} == 1
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopDrainBlocked"}
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -256,7 +344,9 @@ groups:
           description: Do not reboot the node yet. `qlop status` shows the guest and the reason.
 
       - alert: QlopApprovalWaiting
-        expr: last_over_time(qlop_approval_waiting[10m])
+        expr: >-
+          last_over_time(qlop_approval_waiting[10m])
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopApprovalWaiting"}
         for: 1d
         labels: {severity: warning}
         annotations:
@@ -265,13 +355,14 @@ groups:
             Run `qlop status`. Approve the change with `qlop approve ID`, or revert it in the
             manifests.
 
-  - name: qlop-outages
-    rules:
+      # Outages
+
       - alert: QlopNoQuorum
         expr: >-
           qlop_cluster_quorum_lost == 1
           unless on (instance) (qlop_silenced{code="no-quorum"}
           unless on (instance) ALERTS{alertname="QlopNoQuorum", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopNoQuorum"}
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -287,6 +378,7 @@ groups:
           or label_replace(last_over_time(qlop_silenced{code="node"}[10m]), "node", "$1", "subject", "(.+)")
           unless on (instance, node) qlop_node_down)
           unless on (instance, node) ALERTS{alertname="QlopNodeDown", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopNodeDown"}
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -311,6 +403,8 @@ groups:
           or label_replace(last_over_time(qlop_silenced{code="guest"}[10m]), "guest", "$1", "subject", "(.+)")
           unless on (instance, guest) qlop_guest_down)
           unless on (instance, guest) ALERTS{alertname="QlopGuestDown", alertstate="firing"})
+          unless on (job) qlop:job:missing
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopGuestDown"}
         for: 3m
         labels: {severity: critical}
         annotations:
@@ -327,6 +421,7 @@ groups:
           unless on (instance, guest) ALERTS{alertname="QlopMaintenanceTooLong", alertstate="firing"})
           unless on (instance, guest) (label_replace(qlop_silenced{code="guest"}, "guest", "$1", "subject", "(.+)")
           unless on (instance, guest) ALERTS{alertname="QlopMaintenanceTooLong", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopMaintenanceTooLong"}
         for: 30m
         labels: {severity: critical}
         annotations:
@@ -341,6 +436,8 @@ groups:
           last_over_time(qlop_guest_held{reason="missing"}[10m])
           unless on (instance, guest) qlop_guest_info
           unless on (instance, guest) last_over_time(qlop_guest_deleted_by_hand[10m])
+          unless on (job) qlop:job:missing
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopGuestMissing"}
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -350,7 +447,9 @@ groups:
             command that restores its newest backup.
 
       - alert: QlopGuestDeleted
-        expr: qlop_guest_deleted_by_hand
+        expr: >-
+          qlop_guest_deleted_by_hand
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopGuestDeleted"}
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -364,6 +463,7 @@ groups:
           qlop_guest_held{reason="unhealthy"}
           unless on (instance, guest) (label_replace(qlop_silenced{code="guest"}, "guest", "$1", "subject", "(.+)")
           unless on (instance, guest) ALERTS{alertname="QlopGuestNotHealed", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopGuestNotHealed"}
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -378,6 +478,7 @@ groups:
           unless on (instance, guest) ALERTS{alertname="QlopGuestUnseen", alertstate="firing"})
           unless on (instance, guest) (label_replace(qlop_silenced{code="guest"}, "guest", "$1", "subject", "(.+)")
           unless on (instance, guest) ALERTS{alertname="QlopGuestUnseen", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopGuestUnseen"}
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -390,6 +491,7 @@ groups:
           and ignoring(condition) qlop_guests_health{condition="unknown"} > 2
           unless on (instance) (qlop_silenced{code="no-guest-answers"}
           unless on (instance) ALERTS{alertname="QlopGuestsUnreachable", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopGuestsUnreachable"}
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -404,6 +506,7 @@ groups:
           qlop_problem{code="network-lost"}
           unless on (instance, subject) (qlop_silenced{code="network-lost"}
           unless on (instance, subject) ALERTS{alertname="QlopNetworkLost", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopNetworkLost"}
         for: 3m
         labels: {severity: critical}
         annotations:
@@ -413,7 +516,9 @@ groups:
             of this network. Run `qlop status` for the guests.
 
       - alert: QlopStorageInactive
-        expr: qlop_storage_inactive
+        expr: >-
+          qlop_storage_inactive
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopStorageInactive"}
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -421,16 +526,19 @@ groups:
           description: >-
             Disks and backups on this storage do not work. Run `pvesm status` on {{ $labels.node }}.
 
-  - name: qlop-usage
-    rules:
+      # Usage
+
       - alert: QlopGuestCpuHigh
         expr: >-
           avg_over_time(qlop_guest_cpu_ratio[5m]) > 0.9
           unless on (instance, guest) qlop_guest_maintenance{reason="backup"}
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopGuestCpuHigh"}
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Guest {{ $labels.guest }} uses {{ $value | humanizePercentage }} of its CPU.
+          summary: >-
+            Guest {{ $labels.guest }} uses
+            {{ with $value }}{{ humanizePercentage . }}{{ else }}most{{ end }} of its CPU.
           description: >-
             Run `top` in the guest. If the load is normal, raise `cpu.cores` in the manifest of
             {{ $labels.service }}.
@@ -443,13 +551,15 @@ groups:
           or (qlop_guest_memory_used_bytes / qlop_guest_memory_bytes > 0.9
           and on (instance, guest) qlop_guest_info{type="container"}))
           unless on (instance, guest) qlop_guest_maintenance{reason="backup"}
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopGuestMemoryLow"}
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: Guest {{ $labels.guest }} is short of memory.
           description: >-
-            The guest uses {{ $value | humanizePercentage }} of its memory. Run `free -h` and `top`
-            there. If the load is normal, raise `memory` in the manifest of {{ $labels.service }}.
+            The guest uses {{ with $value }}{{ humanizePercentage . }}{{ else }}most{{ end }} of its
+            memory. Run `free -h` and `top` there. If the load is normal, raise `memory` in the
+            manifest of {{ $labels.service }}.
 
       - alert: QlopGuestDiskFilling
         # The last condition ignores a single jump, such as one large file.
@@ -457,6 +567,7 @@ groups:
           qlop_guest_filesystem_used_bytes / qlop_guest_filesystem_size_bytes > 0.6
           and predict_linear(qlop_guest_filesystem_used_bytes[6h], 86400) > qlop_guest_filesystem_size_bytes
           and delta(qlop_guest_filesystem_used_bytes[30m]) > qlop_guest_filesystem_size_bytes / 1000
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopGuestDiskFilling"}
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -471,12 +582,13 @@ groups:
         expr: >-
           last_over_time(qlop_guest_filesystem_used_bytes[10m])
           / last_over_time(qlop_guest_filesystem_size_bytes[10m]) > 0.85
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopGuestDiskLow"}
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: >-
             File system {{ $labels.mountpoint }} of guest {{ $labels.guest }} is
-            {{ $value | humanizePercentage }} full.
+            {{ with $value }}{{ humanizePercentage . }}{{ else }}almost{{ end }} full.
           description: >-
             Run `du -xh -d2` on this path in the guest, and delete old data. Or raise `size` of the
             disk in the manifest of {{ $labels.service }}, and grow the file system.
@@ -485,12 +597,13 @@ groups:
         expr: >-
           last_over_time(qlop_guest_filesystem_used_bytes[10m])
           / last_over_time(qlop_guest_filesystem_size_bytes[10m]) > 0.95
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopGuestDiskFull"}
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: >-
             File system {{ $labels.mountpoint }} of guest {{ $labels.guest }} is
-            {{ $value | humanizePercentage }} full.
+            {{ with $value }}{{ humanizePercentage . }}{{ else }}almost{{ end }} full.
           description: >-
             Programs fail when it is full. Run `du -xh -d2` on this path in the guest, and delete
             old data. Or raise `size` of the disk in the manifest of {{ $labels.service }}, and grow
@@ -501,6 +614,7 @@ groups:
           qlop_guest_agent_up == 0
           unless on (instance, guest) (label_replace(qlop_silenced{code="guest"}, "guest", "$1", "subject", "(.+)")
           unless on (instance, guest) ALERTS{alertname="QlopGuestDisksUnknown", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopGuestDisksUnknown"}
         for: 2h
         labels: {severity: warning}
         annotations:
@@ -514,10 +628,13 @@ groups:
           avg_over_time(qlop_node_cpu_ratio[5m]) > 0.9
           unless on (instance, node) (qlop_guest_info
           and on (instance, guest) qlop_guest_maintenance{reason="backup"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopNodeCpuHigh"}
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: Node {{ $labels.node }} uses {{ $value | humanizePercentage }} of its CPU.
+          summary: >-
+            Node {{ $labels.node }} uses
+            {{ with $value }}{{ humanizePercentage . }}{{ else }}most{{ end }} of its CPU.
           description: >-
             Its guests become slow. Run `top` on the node, and move a guest to another node.
 
@@ -526,33 +643,40 @@ groups:
         expr: >-
           qlop_node_memory_used_bytes / qlop_node_memory_bytes and on (instance, node)
           label_replace(qlop_problem{code="node-memory"} > 0, "node", "$1", "subject", "(.*)")
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopNodeMemoryLow"}
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Node {{ $labels.node }} uses {{ $value | humanizePercentage }} of its memory.
+          summary: >-
+            Node {{ $labels.node }} uses
+            {{ with $value }}{{ humanizePercentage . }}{{ else }}most{{ end }} of its memory.
           description: >-
             Without free memory, the kernel kills a guest. Run `free -h` on the node, and move a
             guest to another node.
 
       - alert: QlopNodeDiskLow
-        expr: qlop_node_root_used_ratio > 0.9
+        expr: >-
+          qlop_node_root_used_ratio > 0.9
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopNodeDiskLow"}
         for: 15m
         labels: {severity: critical}
         annotations:
           summary: >-
-            The root file system of node {{ $labels.node }} is {{ $value | humanizePercentage }}
-            full.
+            The root file system of node {{ $labels.node }} is
+            {{ with $value }}{{ humanizePercentage . }}{{ else }}almost{{ end }} full.
           description: >-
             PVE stops working when it is full. Run `du -xh -d2 /` on the node, and delete old data.
 
       - alert: QlopStorageFilling
-        expr: last_over_time(qlop_storage_full_in_seconds[10m]) / 86400 < 30
+        expr: >-
+          last_over_time(qlop_storage_full_in_seconds[10m]) / 86400 < 30
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopStorageFilling"}
         for: 6h
         labels: {severity: warning}
         annotations:
           summary: >-
-            Storage {{ $labels.storage }}{{ with $labels.node }} on {{ . }}{{ end }} will be full in
-            {{ $value | printf "%.0f" }} days.
+            Storage {{ $labels.storage }}{{ with $labels.node }} on {{ . }}{{ end }} will be full
+            {{ with $value }}in {{ printf "%.0f" . }} days{{ else }}soon{{ end }}.
           description: >-
             This forecast uses the growth of the last week. Run `pvesm list {{ $labels.storage }}`
             on the node. Delete old snapshots and backups, or add space.
@@ -562,6 +686,7 @@ groups:
           predict_linear(qlop_storage_used_bytes[1h], 4 * 3600) > qlop_storage_size_bytes
           and delta(qlop_storage_used_bytes[10m]) > qlop_storage_size_bytes / 1000
           unless on (instance) last_over_time(qlop_guest_maintenance{reason="backup"}[10m])
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopStorageFillingFast"}
         for: 30m
         labels: {severity: critical}
         annotations:
@@ -576,12 +701,13 @@ groups:
         expr: >-
           last_over_time(qlop_storage_used_bytes[10m])
           / last_over_time(qlop_storage_size_bytes[10m]) > 0.85
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopStorageLow"}
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: >-
             Storage {{ $labels.storage }}{{ with $labels.node }} on {{ . }}{{ end }} is
-            {{ $value | humanizePercentage }} full.
+            {{ with $value }}{{ humanizePercentage . }}{{ else }}almost{{ end }} full.
           description: >-
             Run `pvesm list {{ $labels.storage }}` on the node. Delete old snapshots and backups, or
             add space.
@@ -590,21 +716,24 @@ groups:
         expr: >-
           last_over_time(qlop_storage_used_bytes[10m])
           / last_over_time(qlop_storage_size_bytes[10m]) > 0.95
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopStorageFull"}
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: >-
             Storage {{ $labels.storage }}{{ with $labels.node }} on {{ . }}{{ end }} is
-            {{ $value | humanizePercentage }} full.
+            {{ with $value }}{{ humanizePercentage . }}{{ else }}almost{{ end }} full.
           description: >-
             Guests stop and backups fail when it is full. Run `pvesm list {{ $labels.storage }}` on
             the node. Delete old snapshots and backups, or add space.
 
-  - name: qlop-backups
-    rules:
+      # Backups
+
       # Without `for`: qlop sets this state shortly before the age of the copy passes maxDataLoss.
       - alert: QlopCopyLate
-        expr: qlop_guest_survive_state{state="late"}
+        expr: >-
+          qlop_guest_survive_state{state="late"}
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopCopyLate"}
         labels: {severity: critical}
         annotations:
           summary: The copy of guest {{ $labels.guest }} on another node is getting too old.
@@ -613,7 +742,9 @@ groups:
             {{ $labels.guest }}`, and `pvesr status` on its node.
 
       - alert: QlopSurviveBroken
-        expr: qlop_guest_survive_state{state="broken"}
+        expr: >-
+          qlop_guest_survive_state{state="broken"}
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopSurviveBroken"}
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -621,7 +752,9 @@ groups:
           description: Run `qlop explain {{ $labels.guest }}` for the reason and the remedy.
 
       - alert: QlopSurviveUnknown
-        expr: qlop_guest_survive_state{state="unknown"}
+        expr: >-
+          qlop_guest_survive_state{state="unknown"}
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopSurviveUnknown"}
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -629,7 +762,9 @@ groups:
           description: Run `qlop explain {{ $labels.guest }}` for the reason.
 
       - alert: QlopSurvivePreparing
-        expr: last_over_time(qlop_guest_survive_state{state="preparing"}[10m])
+        expr: >-
+          last_over_time(qlop_guest_survive_state{state="preparing"}[10m])
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopSurvivePreparing"}
         for: 12h
         labels: {severity: warning}
         annotations:
@@ -639,7 +774,9 @@ groups:
             {{ $labels.guest }}`.
 
       - alert: QlopBackupLate
-        expr: qlop_guest_backup_state{state="late"}
+        expr: >-
+          qlop_guest_backup_state{state="late"}
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopBackupLate"}
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -650,7 +787,9 @@ groups:
             full or offline, or the guest may be locked.
 
       - alert: QlopBackupDamaged
-        expr: qlop_guest_backup_state{state="damaged"}
+        expr: >-
+          qlop_guest_backup_state{state="damaged"}
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopBackupDamaged"}
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -660,7 +799,9 @@ groups:
             storage.
 
       - alert: QlopBackupKeyMissing
-        expr: qlop_backup_keys_missing > 0
+        expr: >-
+          qlop_backup_keys_missing > 0
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopBackupKeyMissing"}
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -670,7 +811,9 @@ groups:
             may still have it.
 
       - alert: QlopBackupMissing
-        expr: last_over_time(qlop_guest_backup_state{state="missing"}[10m])
+        expr: >-
+          last_over_time(qlop_guest_backup_state{state="missing"}[10m])
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopBackupMissing"}
         for: 1d
         labels: {severity: critical}
         annotations:
@@ -680,7 +823,9 @@ groups:
             node in PVE.
 
       - alert: QlopBackupSmall
-        expr: qlop_guest_backup_state{state="small"}
+        expr: >-
+          qlop_guest_backup_state{state="small"}
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopBackupSmall"}
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -691,7 +836,9 @@ groups:
             backups. Keep the older backups until then.
 
       - alert: QlopBackupUnknown
-        expr: qlop_guest_backup_state{state="unknown"}
+        expr: >-
+          qlop_guest_backup_state{state="unknown"}
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopBackupUnknown"}
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -700,7 +847,9 @@ groups:
             Run `qlop backups` for the name of the storage. New backups fail too until it answers.
 
       - alert: QlopBackupHeld
-        expr: qlop_guest_backup_state{state="held"}
+        expr: >-
+          qlop_guest_backup_state{state="held"}
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopBackupHeld"}
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -708,7 +857,9 @@ groups:
           description: Run `qlop explain backup-job/{{ $labels.service }}` for the reason.
 
       - alert: QlopBackupStuck
-        expr: qlop_guest_maintenance{reason="backup"}
+        expr: >-
+          qlop_guest_maintenance{reason="backup"}
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopBackupStuck"}
         for: 12h
         labels: {severity: warning}
         annotations:
@@ -718,7 +869,9 @@ groups:
             {{ $labels.guest }}`, and look at the backup task in PVE.
 
       - alert: QlopRestoreTestFailed
-        expr: qlop_guest_restore_test_failed
+        expr: >-
+          qlop_guest_restore_test_failed
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopRestoreTestFailed"}
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -728,7 +881,9 @@ groups:
             {{ $labels.guest }}`.
 
       - alert: QlopLoadTestFailed
-        expr: qlop_load_tests_failed > 0
+        expr: >-
+          qlop_load_tests_failed > 0
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopLoadTestFailed"}
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -737,7 +892,9 @@ groups:
             Its changes are held. Run `qlop status` for the service and the reason.
 
       - alert: QlopDumpTooOld
-        expr: time() - qlop_dump_verified_timestamp_seconds > qlop_dump_max_data_loss_seconds
+        expr: >-
+          time() - qlop_dump_verified_timestamp_seconds > qlop_dump_max_data_loss_seconds
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopDumpTooOld"}
         # A new dump and its test take their time.
         for: 4h
         labels: {severity: critical}
@@ -748,7 +905,9 @@ groups:
             {{ $labels.dump }}` for the reason.
 
       - alert: QlopDumpFailed
-        expr: qlop_dump_failed == 1
+        expr: >-
+          qlop_dump_failed == 1
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopDumpFailed"}
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -758,7 +917,9 @@ groups:
             reason.
 
       - alert: QlopDumpSmall
-        expr: qlop_dump_small == 1
+        expr: >-
+          qlop_dump_small == 1
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopDumpSmall"}
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -769,7 +930,9 @@ groups:
             week.
 
       - alert: QlopDumpSpaceMissing
-        expr: qlop_dump_missing_bytes > 0
+        expr: >-
+          qlop_dump_missing_bytes > 0
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopDumpSpaceMissing"}
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -779,13 +942,14 @@ groups:
             {{ $labels.dump }}` shows how much is missing. qlop never deletes the newest verified
             dump.
 
-  - name: qlop-gateways
-    rules:
+      # Gateways
+
       - alert: QlopGatewayFailing
         expr: >-
           qlop_gateway_working == 0
           unless on (instance, guest) (label_replace(qlop_silenced{code="guest"}, "guest", "$1", "subject", "(.+)")
           unless on (instance, guest) ALERTS{alertname="QlopGatewayFailing", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopGatewayFailing"}
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -793,7 +957,9 @@ groups:
           description: Run `qlop status` for the reason.
 
       - alert: QlopVpnPeerNotRemoved
-        expr: qlop_vpn_unwanted_peers > 0
+        expr: >-
+          qlop_vpn_unwanted_peers > 0
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopVpnPeerNotRemoved"}
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -801,8 +967,8 @@ groups:
           description: >-
             Run `qlop explain {{ $labels.guest }}`. A freeze or a missing approval may hold the change.
 
-  - name: qlop-load-balancers
-    rules:
+      # Load balancers
+
       - alert: QlopBalancerHasNoServer
         # Except for a service whose guests are all stopped on purpose: none should run, none is down.
         expr: >-
@@ -815,6 +981,7 @@ groups:
           or haproxy_backend_active_servers
           and on (guest) label_replace(qlop_silenced{code="guest"}, "guest", "$1", "subject", "(.+)"))
           unless on (guest, proxy) ALERTS{alertname="QlopBalancerHasNoServer", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopBalancerHasNoServer"}
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -827,20 +994,22 @@ groups:
           unless (qlop_objects{kind="route", state="held"}
           <= on (instance) group_left count by (instance) (qlop_silenced{code="route"})
           unless on (instance) ALERTS{alertname="QlopRouteHeld", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopRouteHeld"}
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: A load balancer has a problem with a server or a certificate.
           description: Run `qlop status --all`, and read the lines that begin with route.
 
-  - name: qlop-exporters
-    rules:
+      # Exporters
+
       - alert: QlopExporterDown
         expr: >-
           up{guest!=""} == 0 and on (guest) qlop_guest_running == 1
           unless on (guest) qlop_guest_maintenance
           unless (up and on (guest) label_replace(qlop_silenced{code="guest"}, "guest", "$1", "subject", "(.+)")
           unless on (job, instance) ALERTS{alertname="QlopExporterDown", alertstate="firing"})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopExporterDown"}
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -851,7 +1020,9 @@ groups:
             of {{ $labels.service }}.
 
       - alert: QlopExportersNotScraped
-        expr: qlop_scrape_targets > 0 unless on () up{guest!=""}
+        expr: >-
+          qlop_scrape_targets > 0 unless on (job) (qlop_guest_info and on (guest) up{guest!=""})
+          or ignoring (alertname) qlop:alert:kept{alertname="QlopExportersNotScraped"}
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -50,14 +50,19 @@ def test_two_commands_lead_to_the_message_about_a_crash(tmp_path: Path) -> None:
             for pasted in (f"/{receivers.TOKEN}", f"{push_url}\n{push_url}", push_url):
                 terminal.wait_for("Paste the push URL")
                 terminal.paste(f"{pasted}\n")
+            alive_url = push_url.replace("/push/", "/push/alive-")
+            for pasted in (push_url, alive_url):
+                terminal.wait_for("Paste the push URL of the second monitor")
+                terminal.paste(f"{pasted}\n")
             assert terminal.exit_code() == 0, terminal.text
         assert "qlop run --watch" in terminal.text
         assert receivers.TOKEN not in terminal.text
         assert [one["title"] for one in bodies] == ["[qlop] Test message"]
         assert stat.S_IMODE((tmp_path / "etc" / "notify-urls").stat().st_mode) == 0o600
-        saved = tmp_path / "etc" / "uptime-kuma-url"
-        assert (saved.read_text(), stat.S_IMODE(saved.stat().st_mode)) == (f"{push_url}\n", 0o600)
-        assert len(kuma.requests) == 1
+        for name, url in (("uptime-kuma-url", push_url), ("uptime-kuma-alive-url", alive_url)):
+            saved = tmp_path / "etc" / name
+            assert (saved.read_text(), stat.S_IMODE(saved.stat().st_mode)) == (f"{url}\n", 0o600)
+        assert len(kuma.requests) == 2
 
         fast = {"QLOP_INTERVAL": "1s", "QLOP_NOTIFY_DELAY": "1s", "QLOP_NOTIFY_GROUP_WAIT": "1s"}
         with served.run_daemon(settings | fast, words=WATCH) as daemon:

@@ -191,7 +191,17 @@ FILE_SYSTEMS = f"{usage('filesystem_used_bytes')} / {usage('filesystem_size_byte
 BACKUP_AGES = "time() - max by (guest) (qlop_guest_newest_backup_timestamp_seconds{})"
 STORAGES = "qlop_storage_used_bytes{} / qlop_storage_size_bytes{}"
 STORAGE = "{{storage}} {{node}}"
-FIRING = 'ALERTS{alertstate="firing",alertname=~"Qlop.*"'
+FIRING = 'ALERTS{alertstate="firing",alertname=~"Qlop.*"}'
+ALERTS = (
+    f'{FIRING} and ALERTS{{job="$job"}}'
+    f' or {FIRING} and on (job, instance) up{{guest!=""}}'
+    ' and on (guest) last_over_time(qlop_guest_state{job="$job"}[1d])'
+)
+"""The alerts of the chosen cluster. An exporter has another job, so its guest decides."""
+NEWEST = (
+    "3 * max(qlop_manifests_refused{}) > 0 or 2 * max(qlop_git_failing{}) > 0"
+    " or max(qlop_commit_waiting{})"
+)
 LAST_SEEN = number(
     "Time since the cluster was read",
     "time() - max(qlop_last_observation_timestamp_seconds{} > 0)",
@@ -229,7 +239,20 @@ CLUSTER = dashboard(
     [
         table("Problems", "topic, code, subject", "qlop_problem{}"),
         table("Guests that are down or unknown", "guest, node, state", guests("down|unknown")),
-        table("Alerts", "alertname, severity, guest, node, storage", FIRING + "}"),
+        table("Alerts", "alertname, severity, guest, node, storage", ALERTS),
+    ],
+    [
+        number(
+            "Newest manifests",
+            faults(NEWEST),
+            (*GOOD, ("orange", 1), ("red", 3)),
+            words=("in force", "wait for the previous ring", "can't be fetched", "refused"),
+        ),
+        table(
+            "Commit in force",
+            "commit, author, revision",
+            "qlop_desired_commit_info{} or on () qlop_desired_revision_info{}",
+        ),
     ],
     [
         plot("CPU of nodes", SHARE, {"{{node}}": "qlop_node_cpu_ratio{}"}),
@@ -314,7 +337,9 @@ GUEST = dashboard(
             {"down": IS_DOWN, "{{reason}}": "qlop_guest_maintenance{}"},
         ),
         table("Problems", "topic, code", 'qlop_problem{job="$job",subject="$guest"}'),
-        table("Alerts", "alertname, severity, mountpoint", FIRING + ',guest="$guest"}'),
+        table(
+            "Alerts", "alertname, severity, mountpoint", f'({ALERTS}) and ALERTS{{guest="$guest"}}'
+        ),
         table("Location", "service, type, node, vmid", "qlop_guest_state{}"),
     ],
 )

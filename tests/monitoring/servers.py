@@ -117,6 +117,7 @@ def monitored(directory: Path, port: int, *, scrapes_guests: bool = False) -> It
         changes = Changes(
             interval="1s",
             wait="0s",
+            after_start="8s",
             receiver={"webhook_configs": [{"url": f"http://127.0.0.1:{receiver.port}/"}]},
             scrapes_guests=scrapes_guests,
         )

@@ -9,7 +9,7 @@ import pytest
 from qlop.daemon.wiring import features
 from qlop.reporting.telemetry.metrics import Metrics
 from tests.inherited.site import InheritedSite, adopted, watched
-from tests.monitoring import panels
+from tests.monitoring import panels, promtool
 from tests.monitoring.dashboards import Json
 from tests.monitoring.panels import nothing_green, offers, shows
 
@@ -152,3 +152,39 @@ def test_guests_with_the_same_name_stay_apart(tmp_path: Path) -> None:
                 {'guest="mail (104)",node="pve2",state="down"': 1},
             ),
         )
+
+
+def test_tables_of_alerts_leave_other_clusters_out(tmp_path: Path) -> None:
+    series = []
+    for job, guest in (("qlop", "web"), ("branch", "mail")):
+        firing = 'alertstate="firing",severity="warning"'
+        exporter = f'job="guests",instance="{guest}:9100",guest="{guest}"'
+        series += [
+            f'qlop_guest_state{{job="{job}",guest="{guest}"}}',
+            f"up{{{exporter}}}",
+            f'ALERTS{{alertname="QlopExporterDown",{firing},{exporter}}}',
+            f'ALERTS{{alertname="QlopGuestDown",{firing},job="{job}",guest="{guest}"}}',
+        ]
+    series.append(f'ALERTS{{alertname="QlopBackupLate",{firing},job="branch",guest="web"}}')
+    rows = [f'alertname="Qlop{name}",severity="warning"' for name in ("GuestDown", "ExporterDown")]
+    checks = [
+        shows("cluster/Alerts", {f'{row},guest="web"': 1 for row in rows}),
+        shows("guest/Alerts", dict.fromkeys(rows, 1), "web"),
+    ]
+
+    case = {
+        "interval": checks[0]["eval_time"],
+        "input_series": [{"series": name, "values": "_ 1"} for name in series],
+        "promql_expr_test": checks,
+    }
+    promtool.check(tmp_path, case, rules=())
+
+
+def test_metrics_have_no_control_character_of_a_name(tmp_path: Path) -> None:
+    with watched(tmp_path, "dns") as site:
+        site.guest("dns").config["hostname"] = "dns\x1b[2J"
+        site.sleep_through(120)
+        metrics = site.view().metrics().decode()
+
+    assert r'guest="dns\\x1b[2J (120)"' in metrics
+    assert metrics.replace("\n", "").isprintable()

@@ -1,5 +1,6 @@
 """A real daemon, Prometheus and Alertmanager work together with the example files."""
 
+import contextlib
 import json
 import re
 from collections.abc import Iterator
@@ -8,7 +9,17 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.served import ROOT, Daemon, Site, run_daemon, serve_site, spec, wait_until
+from tests.e2e.served import (
+    ROOT,
+    Daemon,
+    Site,
+    managed_vm,
+    run_daemon,
+    serve_site,
+    service,
+    spec,
+    wait_until,
+)
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell
 from tests.monitoring.dashboards import DASHBOARDS
@@ -24,6 +35,7 @@ class Monitored:
     daemon: Daemon
     servers: Servers
     kuma: Receiver
+    alive: Receiver
 
 
 @pytest.fixture
@@ -32,10 +44,13 @@ def hospital(tmp_path: Path, guide: Guide) -> Iterator[Monitored]:
         serve_site(tmp_path, spec(), speed=10) as site,
         receiving(b"patients 7\n") as exporter,
         receiving(b'{"ok":true}') as kuma,
+        receiving(b'{"ok":true}') as alive,
     ):
         guide.run(Shell(directory=tmp_path, replace={"/etc/qlop": str(tmp_path)}), "kuma-url")
         url = f"http://127.0.0.1:{kuma.port}/api/push/hush?status=up&msg=OK&ping="
         (tmp_path / "uptime-kuma-url").write_text(f"{url}\n")
+        alive_url = f"http://127.0.0.1:{alive.port}/api/push/hush"
+        (tmp_path / "uptime-kuma-alive-url").write_text(f"{alive_url}\n")
         site.desired.mkdir()
         file, text = site.desired / "all.yaml", MANIFESTS.replace("9100", str(exporter.port))
         file.write_text(text.replace("  backup:", "  # backup:"))
@@ -48,7 +63,7 @@ def hospital(tmp_path: Path, guide: Guide) -> Iterator[Monitored]:
             wait_until(daemon.is_converged, why=daemon.log)
             site.do(f"backup {DB} nas")
             file.write_text(text)  # Only now does the daemon read the list of backups.
-            yield Monitored(site, daemon, servers, kuma)
+            yield Monitored(site, daemon, servers, kuma, alive)
 
 
 def empty_queries(servers: Servers, guests: tuple[str, ...]) -> list[str]:
@@ -111,6 +126,7 @@ def test_outage_reaches_probes_people_and_dashboards(hospital: Monitored, guide:
     assert site.cluster.world.guests[LAB].is_running
     assert daemon.get("/cluster-ok") == (200, "ok\n")
     wait_until(lambda: pushes[-1][0] == "/api/push/hush?status=up&msg=OK")
+    assert {path for path, _ in hospital.alive.requests} == {"/api/push/hush?status=up&msg=OK"}
     assert "Kuma" not in daemon.get("/status")[1]
     hospital.kuma.status = 404
     wait_until(lambda: "push to Uptime Kuma has failed" in daemon.get("/status")[1])
@@ -119,6 +135,28 @@ def test_outage_reaches_probes_people_and_dashboards(hospital: Monitored, guide:
     site.do("fault refuse times=all")
     wait_until(lambda: daemon.get("/targets")[0] == 503)
     assert daemon.get("/cluster-ok") == (503, "The state of the cluster is unknown.\n")
+
+
+def test_restart_of_the_daemon_resolves_no_alert(tmp_path: Path) -> None:
+    alert, guest = "QlopNeedsYou", managed_vm("web", 10000)
+    with serve_site(tmp_path, spec(guest), speed=10) as site, contextlib.ExitStack() as first_run:
+        site.declare(service("web", power="running"))
+        site.do("storage nas fill 97%")
+        daemon = first_run.enter_context(run_daemon(site, QLOP_INTERVAL="1s"))
+        with monitored(tmp_path, daemon.port) as servers:
+            fired = servers.wait_for("firing", alert, code="space")
+
+            first_run.close()
+            servers.wait_for("firing", "QlopNotRunning", job="qlop")
+            with run_daemon(site, QLOP_INTERVAL="1s", QLOP_WEB_LISTEN=f"127.0.0.1:{daemon.port}"):
+                servers.wait_for("resolved", "QlopNotRunning")
+                wait_until(lambda: not servers.query("qlop:job:gap"))
+                assert servers.sent("resolved", alert, code="space") == []
+
+                site.do("storage nas fill 10%")
+                resolved = servers.wait_for("resolved", alert, code="space")
+
+    assert resolved["startsAt"] == fired["startsAt"]
 
 
 def test_dashboard_files_are_up_to_date() -> None:

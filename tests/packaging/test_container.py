@@ -1,7 +1,14 @@
 """Test the Dockerfile without building the image."""
 
+import json
 import re
+import subprocess
+import sys
 from pathlib import Path
+
+import pytest
+
+from tests.monitoring.servers import receiving
 
 ROOT = Path(__file__).parents[2]
 LINES = (ROOT / "Dockerfile").read_text().replace("\\\n", " ").splitlines()
@@ -54,3 +61,14 @@ def test_container_starts_the_daemon_and_has_no_secrets() -> None:
 
 def test_image_does_not_contain_pvesim() -> None:
     assert not any("pvesim" in line for line in LINES)
+
+
+@pytest.mark.real
+def test_health_check_ignores_a_proxy() -> None:
+    (check,) = instructions("HEALTHCHECK")
+    _, *arguments = json.loads(check.partition("CMD")[2])
+    with receiving() as daemon, receiving() as proxy:
+        command = [sys.executable, *(word.replace("9650", str(daemon.port)) for word in arguments)]
+        subprocess.run(command, env={"http_proxy": f"http://127.0.0.1:{proxy.port}"}, check=True)
+
+    assert (daemon.requests, proxy.requests) == ([("/healthz", b"")], [])

@@ -171,3 +171,22 @@
     The peers of a deleted `Vpn` no longer keep their access in silence.
   step: >-
     Approve the shutdown of its gateway.
+
+# Monitors
+
+- gain: >-
+    A restart of qlop or a failed scrape resolves no alert, and `QlopNotRunning` fires for a dead daemon beside another cluster.
+  step: >-
+    Load the alerting rules again, and import the dashboards. The rules are now one group. If you add a label to an alert, also add it
+    to `without` in the rule `qlop:alert:kept`.
+
+- gain: >-
+    A refused commit wakes nobody up. It sets `qlop_git_failing`, and no longer `qlop_stalled`.
+  step: >-
+    In your own rules about errors in manifests, use `qlop_manifests_refused`.
+
+- gain: >-
+    A second monitor in Uptime Kuma reports a dead qlop, also while a guest is down.
+  step: >-
+    Add a push monitor, and run `qlop setup`, which asks for its URL after the first one. Give both monitors a heartbeat of 180 seconds
+    and 0 retries.

@@ -41,16 +41,20 @@ class LogLevel(Enum):
 
 
 class UptimeKumaSettings(Section):
-    """A push monitor of Uptime Kuma, which shows whether something is down."""
+    """Two push monitors of Uptime Kuma. One shows whether something is down, and one whether qlop runs."""
 
     url: SecretStr | None = None
-    """Push URL of the monitor. Not allowed in the settings file: use the variable, `url_file`, the systemd credential `uptime-kuma-url`, or a file `uptime-kuma-url` beside the settings file."""
+    """Push URL of the monitor for outages. Not allowed in the settings file: use the variable, `url_file`, the systemd credential `uptime-kuma-url`, or a file `uptime-kuma-url` beside the settings file."""
     url_file: Path | None = None
     """File with the URL on one line. Other users must not be able to read it."""
+    alive_url: SecretStr | None = None
+    """Push URL of the monitor for qlop itself. Not allowed in the settings file: use the variable, `alive_url_file`, the systemd credential `uptime-kuma-alive-url`, or a file `uptime-kuma-alive-url` beside the settings file."""
+    alive_url_file: Path | None = None
+    """File with this URL on one line. Other users must not be able to read it."""
     ca_file: Path | None = None
     """CA certificate of Uptime Kuma, if this machine does not already trust that CA."""
     interval: Span = timedelta(seconds=20)
-    """Time between pushes. It must be shorter than the heartbeat interval of the monitor."""
+    """Time between pushes. It must be shorter than the heartbeat interval of the monitors."""
     follow_silences: bool = False
     """Push `up` if [silences](alarms.md#silence-planned-work) cover all outages."""
 

@@ -23,6 +23,7 @@ _PROGRAMS = {
 
 LATE_ALERTS = frozenset({"QlopBackupMissing", "QlopDumpTooOld", "QlopGuestsNotReady"})
 """These alerts keep their waiting time, because their causes are normal in a new cluster."""
+_OF_EXPORTERS = frozenset({"QlopExporterDown", "QlopExportersNotScraped"})
 
 
 @value_class
@@ -33,6 +34,8 @@ class Changes:
     """The time between scrapes, evaluations and notifications."""
     wait: str = "20s"
     """How long the cause of an alert must last."""
+    after_start: str = "20s"
+    """How long alerts are kept after a start of the daemon."""
     receiver: Mapping[str, object] = field(default_factory=dict)
     """The settings of every receiver. By default nothing is sent."""
     scrapes_guests: bool = False
@@ -124,15 +127,17 @@ def _prometheus_config(daemon: str, alertmanager: str, changes: Changes) -> obje
 
 
 def _rules(changes: Changes) -> object:
-    groups = [
-        group
-        for group in yaml.safe_load(_example("alerts.yaml"))["groups"]
-        if changes.scrapes_guests or group["name"] != "qlop-exporters"
-    ]
-    for rule in (rule for group in groups for rule in group["rules"]):
-        if "for" in rule and rule["alert"] not in LATE_ALERTS:
+    (group,) = yaml.safe_load(_example("alerts.yaml"))["groups"]
+    if not changes.scrapes_guests:
+        group["rules"] = [
+            rule for rule in group["rules"] if rule.get("alert") not in _OF_EXPORTERS
+        ]
+    for rule in group["rules"]:
+        if "record" in rule:
+            rule["expr"] = rule["expr"].replace("5m", changes.after_start)
+        elif "for" in rule and rule["alert"] not in LATE_ALERTS:
             rule["for"] = changes.wait
-    return {"groups": groups}
+    return {"groups": [group]}
 
 
 def _alertmanager_config(changes: Changes) -> object:

@@ -34,8 +34,13 @@ async def check_notifications(settings: Settings) -> list[CheckResult]:
 
 def check_outside_monitor(settings: Settings) -> CheckResult:
     """Return whether a monitor gets pushes. qlop can't know of one that asks it instead."""
-    if settings.uptime_kuma.url is not None:
+    if settings.uptime_kuma.alive_url is not None:
         return passed("An outside monitor is set up: the daemon pushes to Uptime Kuma.")
+    if settings.uptime_kuma.url is not None:
+        return warning(
+            "While a guest or a node is down, Uptime Kuma does not report that qlop has stopped.",
+            "Add a second monitor for qlop itself: docs/monitoring.md#uptime-kuma",
+        )
     return skipped(
         "No outside monitor is set up in qlop. Without one, nobody is told while qlop is off.",
         "Add one, unless a monitor already asks /cluster-ok: docs/monitoring.md#uptime-kuma",

@@ -50,6 +50,9 @@ SECRETS: Final = (
     ),
     Secret(path="web.token", credential="web-token"),
     Secret(path="uptime_kuma.url", credential="uptime-kuma-url", is_beside_settings=True),
+    Secret(
+        path="uptime_kuma.alive_url", credential="uptime-kuma-alive-url", is_beside_settings=True
+    ),
     Secret(path="git.token", credential="git-token", is_beside_settings=True, only_with="git.url"),
     Secret(
         path="git.webhook_secret",

@@ -1,4 +1,4 @@
-"""Ask for the monitor that notices when qlop itself stops, and send it a test push."""
+"""Ask for the monitors that notice when qlop itself stops, and send each a test push."""
 
 import asyncio
 from pathlib import Path
@@ -6,7 +6,6 @@ from pathlib import Path
 import typer
 from pydantic import SecretStr
 
-from qlop.adapters.settings.reporting import UptimeKumaSettings
 from qlop.cli import options, terminal
 from qlop.cli.setup import files
 from qlop.cli.setup.dialog import Dialog
@@ -14,41 +13,66 @@ from qlop.daemon.web import uptime_kuma
 from qlop.model.text.line import line
 
 FILE_NAME = "uptime-kuma-url"
+ALIVE_FILE_NAME = "uptime-kuma-alive-url"
 _ABOUT = (
     "",
     "qlop can't send a message while it is off, as in a power cut. Uptime Kuma on a machine",
-    "outside the cluster can. Add a monitor of the type Push: docs/monitoring.md#uptime-kuma",
+    "outside the cluster can. Add a monitor of the type Push, with a heartbeat of 180 seconds",
+    "and 0 retries: docs/monitoring.md#uptime-kuma",
 )
 _QUESTION = "Paste the push URL of the outside monitor (it is not shown), or press Enter to skip: "
+_ABOUT_ALIVE = (
+    "",
+    "While a guest is down, the first monitor in Uptime Kuma is red, and can't report that qlop",
+    "has stopped too. Add a second monitor with the same settings. It only shows that qlop runs.",
+)
+_ALIVE_QUESTION = (
+    "Paste the push URL of the second monitor (it is not shown), or press Enter to skip: "
+)
 
 
 def offer(config: Path, dialog: Dialog) -> bool:
-    """Ask until a test push arrives, unless there is a URL. Return whether anybody answers.
+    """Ask for each URL that is missing. Return whether anybody answers.
 
-    A script that does not know this question has no more input. That is no error.
+    A script that does not know these questions has no more input. That is no error.
     """
     settings = options.settings_of(config, None).uptime_kuma
-    if settings.url is not None or not dialog.can_ask:
-        return dialog.can_ask
-    terminal.show(map(line, _ABOUT))
-    file = config.with_name(FILE_NAME)
+    if not dialog.can_ask:
+        return False
+    url, alive_url, ca_file = settings.url, settings.alive_url, settings.ca_file
     try:
-        while url := dialog.read_secret(_QUESTION).strip():
-            error = _try(url, settings)
-            if not error:
-                files.write(file, f"{url}\n", files.SECRET_MODE)
-                terminal.say(f"The URL is in {file}. The daemon uses it from its next start.")
-                break
-            terminal.say(f"The URL was not saved: {error}.")
+        if url is None:
+            terminal.show(map(line, _ABOUT))
+            url = _ask(dialog, _QUESTION, config.with_name(FILE_NAME), ca_file, other=alive_url)
+        if url is not None and alive_url is None:
+            terminal.show(map(line, _ABOUT_ALIVE))
+            _ask(dialog, _ALIVE_QUESTION, config.with_name(ALIVE_FILE_NAME), ca_file, other=url)
     except typer.Abort:
         terminal.say("")
         return False
     return True
 
 
-def _try(url: str, settings: UptimeKumaSettings) -> str:
-    """Return why a push fails, empty if it arrives."""
-    if len(url.split()) > 1:
+def _ask(
+    dialog: Dialog, question: str, file: Path, ca_file: Path | None, *, other: SecretStr | None
+) -> SecretStr | None:
+    """Ask until a test push arrives, and save the URL. Return None if the person skips it."""
+    while text := dialog.read_secret(question).strip():
+        url = SecretStr(text)
+        error = _try(url, ca_file, other)
+        if not error:
+            files.write(file, f"{text}\n", files.SECRET_MODE)
+            terminal.say(f"The URL is in {file}. The daemon uses it from its next start.")
+            return url
+        terminal.say(f"The URL was not saved: {error}.")
+    return None
+
+
+def _try(url: SecretStr, ca_file: Path | None, other: SecretStr | None) -> str:
+    """Return why a push fails, empty if it arrives. ``other`` is the URL of the other monitor."""
+    if len(url.get_secret_value().split()) > 1:
         return "paste only one URL, on one line"
+    if uptime_kuma.is_same_monitor(url, other):
+        return uptime_kuma.SAME_MONITOR
     query = {"status": "up", "msg": "Test by qlop setup"}
-    return asyncio.run(uptime_kuma.send(SecretStr(url), settings.ca_file, query))
+    return asyncio.run(uptime_kuma.send(url, ca_file, query))

@@ -21,7 +21,11 @@ START_LIMIT_S = 240.0
 """The service is ready after its first cycle. systemd waits three minutes for it."""
 _PROGRAM = "/opt/qlop/bin/qlop"
 _SECRET = "/etc/qlop/api-token"  # noqa: S105 - a path
-_URLS = (Path("/etc/qlop/notify-urls"), Path("/etc/qlop/uptime-kuma-url"))
+_URLS = (
+    Path("/etc/qlop/notify-urls"),
+    Path("/etc/qlop/uptime-kuma-url"),
+    Path("/etc/qlop/uptime-kuma-alive-url"),
+)
 HIDDEN = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")  # noqa: S108 - only compared
 """The service can't see these directories (``ProtectHome``, ``PrivateTmp``)."""
 

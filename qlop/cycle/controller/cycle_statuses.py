@@ -93,10 +93,13 @@ class CycleStatuses:
             leading=daemon.is_leading,
             progress=progress,
         )
+        stalled = report.stalled
+        if not report.stops_orders:  # A refused commit must not hide a problem of the lease.
+            stalled = self.lease_obstacle() or stalled
         report = replace(
             daemon.features.added_to(report, inputs, plan),
             acting=daemon.executor is not None,
-            stalled=daemon.file_error or report.stalled or self.lease_obstacle(),
+            stalled=daemon.file_error or stalled,
         )
         return self._finished(report, inputs, plan, active, daemon)
 

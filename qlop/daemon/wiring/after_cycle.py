@@ -43,7 +43,8 @@ def publish_metrics(
         outcome = CycleOutcome.SUCCEEDED if complete else CycleOutcome.STALLED
         metrics.cycle_finished(outcome, seconds)
     if parts.git is not None:
-        metrics.git_checked(is_failing=parts.git.problem is not None)
+        is_refused = result.status.refused is not None
+        metrics.git_checked(is_failing=is_refused or parts.git.problem is not None)
     metrics.endpoints_checked(parts.api.endpoints.answering())
 
 

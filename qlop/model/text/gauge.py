@@ -12,6 +12,7 @@ from typing import TypeVar
 
 from qlop.model.bugs import Part, PartKind, contained
 from qlop.model.status.status import Status
+from qlop.model.text.line import printable
 
 Series = Iterable[tuple[tuple[str, ...], float | None]]
 """Label values with a value each. None means that the value is unknown: there is no series."""
@@ -20,7 +21,7 @@ GUEST = ("guest", "service")
 """The labels of a guest. Its node is not one of them, so a migration does not reset an alert."""
 
 _T = TypeVar("_T")
-_ESCAPES = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})
+_ESCAPES = str.maketrans({"\\": r"\\", '"': r"\""})
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,4 +103,5 @@ def _lines(gauge: StatusGauge, status: Status, texts: dict[tuple[str, ...], str]
 
 def _label_text(names: tuple[str, ...], values: tuple[str, ...]) -> str:
     pairs = sorted(zip(names, values, strict=True))
-    return "{" + ",".join([f'{name}="{value.translate(_ESCAPES)}"' for name, value in pairs]) + "}"
+    labels = [f'{name}="{printable(value).translate(_ESCAPES)}"' for name, value in pairs]
+    return "{" + ",".join(labels) + "}"

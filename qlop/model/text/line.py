@@ -40,6 +40,8 @@ class Span:
 
 def printable(text: str) -> str:
     """Return ``text`` with an escape for each character that can't be printed."""
+    if text.isprintable():
+        return text
     return "".join(char if char.isprintable() else ascii(char)[1:-1] for char in text)
 
 

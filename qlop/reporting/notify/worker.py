@@ -20,6 +20,7 @@ from typing import Any, Final
 
 import apprise
 from apprise.conversion import convert_between
+from apprise.plugins.ntfy import NotifyNtfy
 from typing_extensions import override
 
 from qlop.model.bugs import origin_of
@@ -33,6 +34,8 @@ _OUTAGES: Final = frozenset({"401", "404", "408", "429", "502", "503", "504"})
 """Another text would get the same answer."""
 _TITLE_MARKUP: Final = 20
 """The room for what apprise puts around a title."""
+_NTFY_BYTES: Final = 4000
+"""ntfy turns more than 4,096 bytes into an attachment that expires. apprise allows twice as much."""
 
 
 def main() -> None:
@@ -66,6 +69,8 @@ def send(url: str, message: Mapping[str, Any] | None) -> str:
         return ""
     if service.overflow_mode == apprise.OverflowMode.UPSTREAM:
         service.overflow_mode = apprise.OverflowMode.TRUNCATE
+    if isinstance(service, NotifyNtfy):
+        service.body_maxlen = _NTFY_BYTES
     if not re.search(r"[?&]rto=", url):
         service.socket_read_timeout = max(service.socket_read_timeout, ANSWER_S)
     body, fits = message["body"], functools.partial(_fits, service, message["title"])
@@ -88,8 +93,12 @@ def _fits(service: apprise.NotifyBase, title: str, body: str) -> bool:
         return True
     has_title = service.title_maxlen <= 0 or service.overflow_amalgamate_title
     text = f"{title}\n{body}" if has_title else body
-    marked = convert_between(apprise.NotifyFormat.TEXT, service.resolve_format("text"), text)  # type: ignore[no-untyped-call]
-    length = len(marked)
+    markup = service.resolve_format("text")
+    marked = convert_between(apprise.NotifyFormat.TEXT, markup, text)  # type: ignore[no-untyped-call]
+    # apprise cuts the text again after it has translated the markup for a service like Google Chat.
+    length = max(len(marked), len(service.dialect_convert(marked, markup)))
+    if isinstance(service, NotifyNtfy):
+        length = len(marked.encode(errors="replace"))
     if has_title:
         length += _TITLE_MARKUP
     return bool(length <= service.body_maxlen)

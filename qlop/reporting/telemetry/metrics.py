@@ -45,7 +45,7 @@ NEED_PLAN = frozenset(
         "guests_backup", "backup_keys_missing", "backup_oldest_timestamp_seconds",
         "guest_backup_state", "guest_backup_timestamp_seconds", "guest_survive_state",
         "guest_copy_timestamp_seconds", "guest_max_data_loss_seconds",
-        "software_held", "access_paths",
+        "software_held", "access_paths", "manifests_refused",
     }
 )  # fmt: skip
 """While a bug prevents the plan, these gauges show the last one, so that their alerts go on."""

@@ -122,6 +122,30 @@ def test_refusal_differs_from_an_outage(status: int, *, is_refused: bool) -> Non
 
 
 @pytest.mark.real
+@pytest.mark.parametrize("detail", ["Why it fails. " * 5, "Größe → 大きい " * 5])
+def test_ntfy_gets_no_text_that_it_would_turn_into_an_attachment(detail: str) -> None:
+    with server(200) as (address, bodies):
+        url = f"ntfy://{address}/qlop?mode=private"
+        assert worker.send(url, asdict(long_message(detail))) == ""
+
+    (text,) = (body["message"] for body in bodies)
+    assert 3000 < len(text.encode()) <= 4096
+    assert text.endswith(f"more. See `qlop status --all`.\n\n{LINK}")
+
+
+@pytest.mark.real
+def test_google_chat_gets_the_end_of_a_long_message(monkeypatch: pytest.MonkeyPatch) -> None:
+    url = "gchat://workspace/key/token"
+    with server(200) as (address, bodies):
+        chat = type(apprise.Apprise.instantiate(url))
+        monkeypatch.setattr(chat, "notify_url", f"http://{address}/")
+        assert worker.send(url, asdict(long_message("A & B & C & D & E"))) == ""
+
+    (text,) = (body["text"] for body in bodies)
+    assert ("Not listed: " in text, text.endswith(LINK)) == (True, True)
+
+
+@pytest.mark.real
 @pytest.mark.parametrize("repeats", [1, 1000])
 def test_telegram_gets_whole_lines_and_the_link(
     monkeypatch: pytest.MonkeyPatch, repeats: int

@@ -42,7 +42,8 @@ def metrics_page() -> str:
 
 def _alert_row(name: str) -> str:
     rule = RULES[name]
-    summary = re.sub(r"{{ with .*{{ end }}", "", rule["annotations"]["summary"])
+    summary = re.sub(r"{{ else }}.*?{{ end }}", "", rule["annotations"]["summary"])
+    summary = re.sub(r"{{ with .*?{{ end }}|{{ with .*?}}", "", summary)
     summary = re.sub(r"{{.*?}}", "…", summary)
     return f"| `{name}` | {rule['labels']['severity']} | {rule.get('for', '')} | {summary} |\n"
 

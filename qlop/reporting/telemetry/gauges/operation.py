@@ -89,8 +89,9 @@ GAUGES = (
     ),
     single(
         "stalled",
-        "1 while qlop can't change anything; `qlop status` says why.",
-        lambda status: bool(status.stalled),
+        "1 while qlop can't change anything; `qlop status` says why. Refused manifests"
+        " stall nothing while the last valid ones stay in force.",
+        lambda status: status.stops_orders,
     ),
     single(
         "leading",
@@ -113,6 +114,11 @@ GAUGES = (
         "Always 1; the labels have the commit with the active manifests, and its author.",
         ("commit", "author"),
         lambda status: [((status.commit.id, status.commit.author), 1)] if status.commit else [],
+    ),
+    single(
+        "manifests_refused",
+        "1 while the newest manifests, or their commit, are refused.",
+        lambda status: status.refused is not None,
     ),
     single(
         "commit_waiting",
