@@ -57,6 +57,7 @@ groups:
 
             # These two alerts have the job of an exporter.
             or ALERTS{alertname="QlopExporterDown"} and on (job, instance) up == 0 and on () qlop:job:gap
+            or ALERTS{alertname="QlopBalancerHasNoServer", alertstate="firing"} and on (job, instance) up == 0
             or ALERTS{alertname="QlopBalancerHasNoServer"}
             and on (job, instance) (up == 0 and max_over_time(up[10m]) == 1)
           )

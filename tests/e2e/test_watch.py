@@ -64,6 +64,10 @@ def test_two_commands_lead_to_the_message_about_a_crash(tmp_path: Path) -> None:
             assert (saved.read_text(), stat.S_IMODE(saved.stat().st_mode)) == (f"{url}\n", 0o600)
         assert len(kuma.requests) == 2
 
+        assert "An outside monitor is set up" in served.run(settings, "doctor").stdout
+        (tmp_path / "etc" / "uptime-kuma-alive-url").unlink()
+        assert "Add a second monitor" in served.run(settings, "doctor").stdout
+
         fast = {"QLOP_INTERVAL": "1s", "QLOP_NOTIFY_DELAY": "1s", "QLOP_NOTIFY_GROUP_WAIT": "1s"}
         with served.run_daemon(settings | fast, words=WATCH) as daemon:
             served.wait_until(lambda: daemon.get("/cluster-ok")[0] == 200, why=daemon.log)

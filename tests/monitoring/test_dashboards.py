@@ -1,6 +1,7 @@
 """The panels show what is true in the cluster, whoever manages its guests."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 
@@ -8,7 +9,7 @@ import pytest
 
 from qlop.daemon.wiring import features
 from qlop.reporting.telemetry.metrics import Metrics
-from tests.inherited.site import InheritedSite, adopted, watched
+from tests.inherited.site import InheritedSite, adopted, part, watched
 from tests.monitoring import panels, promtool
 from tests.monitoring.dashboards import Json
 from tests.monitoring.panels import nothing_green, offers, shows
@@ -181,10 +182,12 @@ def test_tables_of_alerts_leave_other_clusters_out(tmp_path: Path) -> None:
 
 
 def test_metrics_have_no_control_character_of_a_name(tmp_path: Path) -> None:
-    with watched(tmp_path, "dns") as site:
-        site.guest("dns").config["hostname"] = "dns\x1b[2J"
-        site.sleep_through(120)
+    spec = part("mail")
+    guests = [
+        replace(guest, config={**guest.config, "name": "mail\x1b[2J"}) for guest in spec.guests
+    ]
+    with watched(tmp_path, spec=replace(spec, guests=tuple(guests))) as site:
         metrics = site.view().metrics().decode()
 
-    assert r'guest="dns\\x1b[2J (120)"' in metrics
+    assert r'guest="mail\\x1b[2J (110)"' in metrics
     assert metrics.replace("\n", "").isprintable()

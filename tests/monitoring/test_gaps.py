@@ -41,7 +41,7 @@ COURSES: dict[str, dict[int, str]] = {
 """What the daemon does in each minute in which it does not simply work."""
 
 ENDED = {"BalancerHasNoServer", "ExporterDown"}
-"""Prometheus sees the end of these causes without qlop."""
+"""The repair removes the exporter of these alerts, which Prometheus sees without qlop."""
 
 STARTING = scrape(Metrics(version="0", gauges=features.GAUGES))
 CYCLES = 'qlop_cycles_total{outcome="succeeded"}'

@@ -95,6 +95,15 @@ async def test_reason_for_no_changes_is_in_the_status_and_an_event(
     assert messages == ([stalled] if stalled else [])
 
 
+async def test_refused_manifests_do_not_hide_a_problem_of_the_lease() -> None:
+    setup = Setup(WANT, [ON], findings=(BAD,))
+    setup.cycle_runner.statuses.lease_obstacle = lambda: "the lease was not renewed in time"
+
+    result = await setup.cycle_runner.cycle(read_manifests=True, act=True)
+
+    assert result.status.stalled == "the lease was not renewed in time"
+
+
 async def test_error_of_the_journal_is_in_the_status() -> None:
     setup = Setup(WANT, [ON])
     setup.executor.journal_error = "disk full"
