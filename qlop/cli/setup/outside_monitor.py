@@ -39,7 +39,9 @@ def offer(config: Path, dialog: Dialog) -> bool:
     settings = options.settings_of(config, None).uptime_kuma
     if not dialog.can_ask:
         return False
-    url, alive_url, ca_file = settings.url, settings.alive_url, settings.ca_file
+    url = settings.url
+    alive_url = settings.alive_url
+    ca_file = settings.ca_file
     try:
         if url is None:
             terminal.show(map(line, _ABOUT))
