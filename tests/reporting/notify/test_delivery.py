@@ -139,7 +139,7 @@ def test_google_chat_gets_the_end_of_a_long_message(monkeypatch: pytest.MonkeyPa
     with server(200) as (address, bodies):
         chat = type(apprise.Apprise.instantiate(url))
         monkeypatch.setattr(chat, "notify_url", f"http://{address}/")
-        assert worker.send(url, asdict(long_message("A & B & C & D & E"))) == ""
+        assert worker.send(url, asdict(long_message("&" * 30))) == ""
 
     (text,) = (body["text"] for body in bodies)
     assert ("Not listed: " in text, text.endswith(LINK)) == (True, True)
