@@ -120,10 +120,10 @@ def test_unmounted_disk_holds_only_what_would_write_into_its_folder(tmp_path):
         assert "/srv/data/a" in installed(site).files
 
 
-@pytest.mark.parametrize("change", ["growth", "move"])
-def test_change_of_an_unmounted_disk_does_not_mount_it(tmp_path, change):
+@pytest.mark.parametrize(("change", "after_s"), [("growth", 180), ("move", 180), ("move", 0)])
+def test_change_of_an_unmounted_disk_does_not_mount_it(tmp_path, change, after_s):
     with with_disk(tmp_path) as site:
-        site.do("guest 114 umount /srv/data", wait_s=180)
+        site.do("guest 114 umount /srv/data", wait_s=after_s)
 
         if change == "growth":
             edit(site, "size: 2GiB", "size: 3GiB")

@@ -1,11 +1,13 @@
 """Nodes in Jakarta: new sites get that zone, and older ones are asked for it."""
 
 from dataclasses import replace
+from zoneinfo import ZoneInfo
 
 import pytest
 import yaml
 
 from pvesim.cluster_spec import ClusterSpec
+from qlop.reporting.render.page.approvals import tonight
 from tests.inherited.site import InheritedSite, adopted, part
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
@@ -57,3 +59,32 @@ def test_old_window_stays_in_utc_and_a_changed_one_waits_for_the_zone(tmp_path):
         site.sleep_through(300)
         assert reboots(site) == 2
         assert "no time zone" not in site.type("qlop status")
+
+
+def test_removal_of_the_zone_opens_no_window_at_another_time(tmp_path):
+    with adopted(tmp_path, spec=in_jakarta("erp-app")) as site:
+        window = "{name: night, start: '00:30', end: '04:00'}"  # It is 08:00 in Jakarta.
+        site.add("cluster", f"policy: {{windows: [{window}]}}")
+        site.add("erp-app", f"{{cpu: {{cores: 3}}, {REBOOTS_IN_WINDOW}}}")
+        site.sleep_through(60)
+
+        site.add("cluster", "policy: {timezone: null}")
+        site.sleep_through(300)
+        assert reboots(site) == 0
+
+        site.add("erp-app", "changes: {impact: {reboot: ask}}")
+        site.sleep_through(60)
+        said = site.type("qlop approve erp-app --window night --yes", fails=True)
+        site.sleep_through(120)
+        assert reboots(site) == 0
+        assert "policy.timezone" in said
+
+
+def test_tonight_is_the_night_of_the_nodes_if_the_site_has_no_zone(tmp_path):
+    with adopted(tmp_path, spec=in_jakarta("wiki")) as site:
+        site.add("cluster", "policy: {timezone: null}")
+        site.sleep_through(60)
+
+        since, _ = tonight(site.now(), site.view().status.local_zone)
+
+        assert since.astimezone(ZoneInfo(JAKARTA)).hour == 1

@@ -122,7 +122,29 @@
   step: >-
     Shorten longer reasons, and send a valid end to `POST /orders`.
 
+- gain: >-
+    An id or a name in an order has at most 512 characters, so no request can flood the status and the messages.
+  step: >-
+    Send shorter ids to `POST /orders`.
+
+- gain: >-
+    `qlop maintain` approves all moves of a node at once, so the team gets no request for them. It prints each move. These moves go on if the
+    command is interrupted.
+  step: >-
+    To stop the moves away from a node, run `qlop revoke NODE`.
+
 # Defaults of manifests
+
+- gain: >-
+    With `byHand: undo`, a second stop of a guest within an hour stays, and qlop asks.
+  step: >-
+    A script that stops a guest and leaves its start to qlop must start it itself, or use `qlop restart`.
+
+- gain: >-
+    If the nodes are not in UTC, no window opens at another time after the removal of `policy.timezone`. Without that key, `qlop approve
+    --window` refuses a window that stays closed, and **Tonight** is the night of the nodes.
+  step: >-
+    Write `policy.timezone`.
 
 - gain: >-
     A new mount point in a container that has run needs an approval, because it hides files.

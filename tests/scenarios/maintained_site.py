@@ -15,7 +15,7 @@ from qlop.features.drain.show.drain import step_lines
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
-from qlop.model.orders.active_orders import orders_of
+from qlop.model.orders.active_orders import not_revoked, orders_of
 from qlop.model.orders.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import Questions
@@ -60,7 +60,7 @@ class SimSite:
         questions = wanted.questions.joined(Questions(votes=True))
         observed = await observer.observe(replace(wanted, questions=questions))
         await observer.close()
-        orders = orders_of([*environment.book.orders(), *assumed])
+        orders = orders_of(not_revoked([*environment.book.orders(), *assumed]))
         source = replace(source, observed=observed, orders=orders, now=observed.taken_at)
         return source, planner.plan(source)
 

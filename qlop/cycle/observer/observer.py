@@ -227,7 +227,7 @@ class Observer:
             )
         with contained(_USAGE):
             mounts = self._answers.mounts
-            await mounts.read_due(now, wanted.questions, observed.usage.details)
+            await mounts.read_due(now, wanted.questions, observed)
             observed = replace(observed, mounts=mounts.found)
         with contained(_ADDRESSES):
             if asked := wanted.questions.addresses | self._answers.servers.to_ask(observed):

@@ -127,7 +127,7 @@ def expected_fuses(form: Form, view: View, status: Status) -> Sequence[TrippedFu
     """
     since, until = None, view.now + APPROVED_FOR
     if form.get("kind") == "tonight":
-        since, until = tonight(view.now, status.zone)
+        since, until = tonight(view.now, status.local_zone)
     head = Head(id=OrderId(""), at=view.now, by="", reason="", until=until)
     approval = Approve(**head, action=approval_key(_request(form, status).action), since=since)
     return view.foresight([approval]).expected_fuses
@@ -188,7 +188,7 @@ def _decision(form: Form, status: Status, head: Head) -> Approve:
     is_standing = bool(backup_job.storage_in(found.action.subject))
     if form["kind"] == "approve":
         return replace(approval, until=None) if is_standing else approval
-    since, until = tonight(approval.at, status.zone)
+    since, until = tonight(approval.at, status.local_zone)
     if form.get("since") != iso_text(since):
         raise ValueError("This time has passed. Close this dialog, and choose again.")
     return replace(approval, since=since, until=None if is_standing else until)

@@ -18,6 +18,8 @@ from qlop.model.value_class import value_class
 
 SERIES_GAP = timedelta(hours=3)
 """Edits of a field are one series while no pause is longer."""
+STOP_STAYS_WITHIN = timedelta(hours=1)
+"""A person who stops a guest again so soon after qlop has started it needs the guest off."""
 SIZE = ".size"
 NOT_KNOWN = "(not recorded)"
 """The earlier value of a long field, if the manifest no longer has it."""
@@ -88,6 +90,8 @@ class HandChange:
     """The checksum of the values that the manifest had then."""
     is_written: bool = False
     """qlop has written the wanted value, and its reboot has not followed yet."""
+    is_repeated: bool = False
+    """This stop has followed one that qlop undid. So qlop asks, also with ``byHand: undo``."""
     origin: Origin | None = dataclasses.field(default=None, repr=False)
     """None on a site where qlop writes no manifests."""
 
@@ -144,3 +148,8 @@ class Watched:
     def open(self) -> tuple[HandChange, ...]:
         """Return the changes that the guest still has."""
         return tuple(one for one in self.changes if one.state is HandState.OPEN)
+
+    @property
+    def has_repeated_stop(self) -> bool:
+        """Return whether the guest is off because a person has stopped it again."""
+        return any(change.is_repeated for change in self.open)

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.desired.change_policy import POWER
 from qlop.model.guest import wording
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.option import base_of
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.history.by_hand import NOT_KNOWN, SIZE, HandChange, HandState, Watched
@@ -62,6 +62,15 @@ def way_back(guest: Watched, changes: Iterable[HandChange]) -> str:
         return ""
     notes = " --notes" if _NOTES in undone else ""
     return f"To bring it back: `qlop import {guest.name} --undone{notes}`."
+
+
+def next_stop(changes: Iterable[HandChange]) -> str:
+    """Return what another stop does, empty unless qlop undid one without a question."""
+    for change in changes:
+        is_stop = change.field == POWER and change.after != Power.RUNNING.value
+        if is_stop and change.state is HandState.UNDONE and change.approval is None:
+            return "If somebody stops it again within an hour, it stays off."
+    return ""
 
 
 def staying(guest: Watched) -> tuple[str, ...]:

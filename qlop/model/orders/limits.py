@@ -1,16 +1,19 @@
 """Refuse a new order that exceeds a limit, wherever it comes from. Stored orders stay valid."""
 
 import unicodedata
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import fields
 from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.model.messages.command_error import CommandError
-from qlop.model.orders.orders import Accept, Approve, BreakGlass, Order, Revoke, Silence
+from qlop.model.orders.orders import Accept, Approve, BreakGlass, Order, Revoke, Scope, Silence
 from qlop.model.orders.timed_snapshot import KeepSnapshot
 
 REASON_LENGTH_MAX: Final = 200
 """The status, the history and messages repeat each reason."""
+NAME_LENGTH_MAX: Final = 512
+"""For each id and name in an order. The longest that commands write are those of backups."""
 SILENCED_FOR_MAX: Final = timedelta(days=31)
 """People forget a longer silence."""
 KEPT_FOR_MIN: Final = timedelta(minutes=1)
@@ -20,13 +23,14 @@ _CONTROL: Final = frozenset({"Cc", "Zl", "Zp"})
 
 
 def check(orders: Iterable[Order], now: datetime) -> None:
-    """Check the reason and the duration of each new order.
+    """Check the reason, the names and the duration of each new order.
 
     Raises:
         CommandError: if one exceeds a limit.
     """
     for order in orders:
         check_reason(order.reason)
+        _check_names(order)
         if isinstance(order, Accept | BreakGlass) and not order.reason.strip():
             raise CommandError("This order needs a reason.", "In a command, add --reason TEXT.")
         # An order is in force as soon as it is stored, also if it claims a later time.
@@ -38,6 +42,26 @@ def check_reason(reason: str) -> None:
     is_plain = _CONTROL.isdisjoint(map(unicodedata.category, reason))
     if len(reason) > REASON_LENGTH_MAX or not is_plain:
         raise CommandError(f"The reason must be one line, {REASON_LENGTH_MAX} characters at most.")
+
+
+def _check_names(order: Order) -> None:
+    for field in fields(order):
+        if field.name == "cause":
+            continue  # It lists all parts of an accepted problem.
+        if any(len(text) > NAME_LENGTH_MAX for text in _texts_in(getattr(order, field.name))):
+            raise CommandError(
+                f"The field {field.name} of this order has more than {NAME_LENGTH_MAX} characters."
+            )
+
+
+def _texts_in(value: object) -> Iterator[str]:
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, Scope):
+        yield value.name
+    elif isinstance(value, Collection):
+        for part in value.items() if isinstance(value, Mapping) else value:
+            yield from _texts_in(part)
 
 
 def _check_duration(order: Order, start: datetime) -> None:

@@ -131,6 +131,8 @@ class Approve(BaseOrder):
     since: datetime | Never | None = None
     passes_fuse: bool | None = None
     """The person has confirmed that more guests are affected at ``since`` than the fuse allows."""
+    is_for_maintenance: bool | None = None
+    """``qlop maintain`` approves all its moves at once, and they take place one after the other."""
 
     @property
     def is_refusal(self) -> bool:

@@ -57,18 +57,24 @@ def hold_of(inputs: PlanInput, windows: Iterable[Window], lead: str) -> Held | N
     nodes = f"The nodes use {zone}" if zone else "The zone of the nodes could not be read"
     return Held(
         reason=Hold.WINDOW,
-        message=f"{lead}. The window is new, and stays closed until the site has a time zone. {nodes}.",
+        message=f"{lead}. The window stays closed until the site has a time zone. {nodes}.",
         remedy=_remedy(zone or "ZONE"),
     )
 
 
 def noted(inputs: PlanInput, seen: GuestsSeen | None) -> GuestsSeen | None:
-    """Add the schedules that go on in UTC to a record, once."""
+    """Add the schedules that go on in UTC to a record, if the journal lacks them."""
     history = inputs.history
-    if history.utc_schedules is not None or not _is_in_doubt(inputs):
+    if inputs.desired.cluster.policy.timezone != "UTC":
+        # No schedule is written for UTC. After a removal of the key, each would open at another time.
+        if history.utc_schedules == frozenset():
+            return seen
+        existing: tuple[str, ...] = ()
+    elif history.utc_schedules is None and _is_in_doubt(inputs):
+        existing = tuple(sorted({*_keys(inputs.desired)}))
+    else:
         return seen
     if history.has_seen_guests:
-        existing = tuple(sorted({*_keys(inputs.desired)}))
         return replace(seen or GuestsSeen(at=inputs.now), utc_schedules=existing)
     # A record of its own would end the check for a lost journal.
     return replace(seen, utc_schedules=()) if seen is not None else None

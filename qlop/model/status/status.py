@@ -348,6 +348,11 @@ class Status:
     """The keys of the problems that were found without the ``hiding_parts``."""
 
     @property
+    def local_zone(self) -> str:
+        """Return the zone in which the users of the site live, also without ``policy.timezone``."""
+        return self.zone_of_nodes or self.zone
+
+    @property
     def lacks_plan(self) -> bool:
         """Return whether a bug has ended the cycle."""
         return self.lacks_plan_since is not None

@@ -16,6 +16,7 @@ from qlop.model.desired.change_policy import POWER
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.value_record import checksum
 from qlop.model.guest.wording import DIFFERS
+from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import SERIES_GAP
 from qlop.model.ids import GuestName
 from qlop.model.messages.remedy import Remedy, command
@@ -106,7 +107,7 @@ def changes_by_hand(status: Status) -> Problems:
             subjects=(event.guest.name,),
             need=Need.INFO,
             title=f"qlop undid a change of {event.guest.name} that was made in PVE.",
-            message=sentence(event.summary),
+            message=f"{sentence(event.summary)} {by_hand_text.next_stop(event.changes)}".strip(),
             remedy=event.remedy,
             delay=Delay.SHORT,
             is_news=True,

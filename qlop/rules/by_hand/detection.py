@@ -27,7 +27,15 @@ from qlop.model.units import format_size
 from qlop.rules.around import surroundings
 from qlop.rules.builder import power_tasks
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.by_hand import authors, edited_notes, origin, restored, unnamed, values
+from qlop.rules.by_hand import (
+    authors,
+    edited_notes,
+    origin,
+    repeated_stop,
+    restored,
+    unnamed,
+    values,
+)
 from qlop.rules.by_hand.values import Fields
 from qlop.rules.existence import lost_time
 from qlop.rules.existence.interrupted_creation import never_started
@@ -197,20 +205,25 @@ def _of_power(
     if guest.power is Power.UNKNOWN or guest.lock == "backup" or builder.is_busy(guest):
         return old, None
     differs = guest.power is not want.power and policy.of_field(POWER) is not ChangeMode.IGNORE
+    previous = last
     if last is not None and last.state is HandState.OPEN:
         if power == last.after and (guest.power is Power.RUNNING or _stays_off(builder, guest)):
             kept = replace(last, state=HandState.KEPT, ended_at=inputs.now)
             return power, None if differs else kept
         is_own = before is not None and before.expected.get(POWER) == power
+        is_own = is_own or memory.was_undone_unseen(builder, guest, last)
         state = HandState.UNDONE if is_own else HandState.WITHDRAWN
         old = last.before if power == last.after else old  # No list has shown the time between.
-        last = replace(last, state=state, ended_at=inputs.now)
+        previous = last = replace(last, state=state, ended_at=inputs.now)
     else:
         last = None
     is_watched = before.values is not None if before is not None else policy.asks_by_hand
     if not differs or not is_watched:
         return power, last
-    must_know = policy.asks_by_hand and old != power
+    may_stay = guest.power is not Power.RUNNING and repeated_stop.would_repeat(
+        previous, inputs.now
+    )
+    must_know = (policy.asks_by_hand or may_stay) and old != power
     if must_know and (unread := read_older(builder, guest)):
         builder.unread_tasks[want.name] = unread
         return old, last
@@ -230,6 +243,8 @@ def _of_power(
     change = HandChange(
         field=POWER, before=earlier, after=power, at=at, noticed_at=inputs.now, by=by
     )
+    if guest.power is not Power.RUNNING and not policy.asks_by_hand:
+        change = replace(change, is_repeated=repeated_stop.would_repeat(previous, at))
     return power, _dated(builder, change, before)
 
 

@@ -23,7 +23,7 @@ from qlop.rules.stops.why_off import Cause, Off, why_off
 def find(builder: PlanBuilder) -> dict[GuestName, datetime | None]:
     """Return these guests, each with the end of its suspension.
 
-    The end is None if a freeze or ``changes.byHand: ask`` keeps the guest off. Then nobody has
+    The end is None if a freeze or an open question keeps the guest off. Then nobody has
     said that it should be off, so its shutdown is still reported as a change by hand.
     """
     inputs, found = builder.inputs, dict[GuestName, datetime | None]()
@@ -43,7 +43,7 @@ def find(builder: PlanBuilder) -> dict[GuestName, datetime | None]:
                 is_off or off.is_settling or _is_shutting_down(builder, guest)
             ):
                 found[want.name] = until
-            elif builder.orders.freezes or want.change_policy.asks_by_hand:
+            elif builder.orders.freezes or _is_asked(builder, want, guest):
                 is_planned = off.is_settling or (is_off and not off.was_failing)
                 if is_planned:
                     found[want.name] = None
@@ -59,6 +59,12 @@ def suspended_until(
         order for order in orders if order.scope.covers(want.name, want.service, nodes)
     )
     return None if last is None else written_end(last.until)
+
+
+def _is_asked(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
+    """Return whether qlop asks before it undoes the stop of a guest."""
+    watched = builder.watched.get(guest.vmid) or builder.inputs.history.watched.get(guest.vmid)
+    return want.change_policy.asks_by_hand or (watched is not None and watched.has_repeated_stop)
 
 
 def _is_undecided(builder: PlanBuilder, guest: ObservedGuest) -> bool:

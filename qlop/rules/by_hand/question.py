@@ -1,7 +1,8 @@
 """Leave the changes by hand of a guest alone until a person has chosen (``changes.byHand: ask``).
 
 While the plan is made, these fields are ignored. So other changes, files, playbooks, rollouts and
-care go on as if the guest matched its manifest. The question is added at the end.
+care go on as if the guest matched its manifest. The question is added at the end. A repeated stop
+is such a question with any policy.
 
 A guest has one request for all its changes: the last step of undoing them. The journal notes its
 approval with each change, and the usual rules then make the steps without asking again.
@@ -46,6 +47,7 @@ from qlop.rules.preconditions import suspend
 from qlop.rules.reverts.fields import ISO, key_of
 
 _HALTED = frozenset({Power.PAUSED.value, Power.SUSPENDED.value})
+_REPEATED = "qlop undid a stop of this guest in the hour before, so it does not undo this one."
 
 
 def protected(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> DesiredGuest:
@@ -55,7 +57,8 @@ def protected(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) ->
     want = keeping.without_unasked_reboot(builder, want, guest, found)
     want = edited_notes.protected(want, guest, found)
     is_unread = want.name in builder.unread_tasks
-    if not want.change_policy.asks_by_hand or not (found.open or is_unread):
+    asks = want.change_policy.asks_by_hand or found.has_repeated_stop
+    if not (is_unread or (asks and found.open)):
         return want
     if restored.lacks_changes(builder, want, guest):
         return restored.with_changes(want, guest, restored.undecided(want, found))
@@ -193,6 +196,7 @@ def _ask(builder: PlanBuilder, live: Fields, found: Watched) -> None:
             *_detaching(live, waiting),
             *losses,
             *by_hand_text.staying(found),
+            *([_REPEATED] if found.has_repeated_stop else []),
             *filter(None, [choice.why_asked]),
         )
         impact = Impact.DATA_LOSS if losses else step.impact
@@ -235,6 +239,7 @@ def _undecided(builder: PlanBuilder, live: Fields, found: Watched) -> list[HandC
         one
         for one in found.open
         if (mode is not ChangeMode.WARN if one.field == POWER else live.can_undo(one.field))
+        and (live.want.change_policy.asks_by_hand or one.is_repeated)
         and not one.has_grown
         and not _is_approved(builder, live, one)
     ]

@@ -51,7 +51,17 @@ def stop_by_hand(facts: PlanFacts, guest: ObservedGuest) -> HandChange | None:
         and task.started_at - facts.inputs.cluster_ahead > change.at
         and power_tasks.is_person(facts, task.user)
     )
-    return None if was_started else change
+    return None if was_started or was_undone_unseen(facts, guest, change) else change
+
+
+def was_undone_unseen(facts: PlanFacts, guest: ObservedGuest, stop: HandChange) -> bool:
+    """Return whether qlop has started a guest after a stop, and another stop has followed."""
+    tasks = power_tasks.recent(facts, guest)
+    start = power_tasks.newest(tasks, power_tasks.STARTS)
+    if start is None or start is power_tasks.newest(tasks, power_tasks.SWITCHES):
+        return False
+    is_own = power_tasks.has_succeeded(start) and not power_tasks.is_person(facts, start.user)
+    return is_own and start.started_at - facts.inputs.cluster_ahead > stop.at
 
 
 def to_remember(

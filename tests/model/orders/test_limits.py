@@ -42,6 +42,13 @@ SNAPSHOT = KeepSnapshot(
     [
         (replace(FREEZE, reason="x" * 200), {"reason": "x" * 201}, "200 characters"),
         (replace(FREEZE, reason="caf\udce9\xa0"), {"reason": "two\nlines"}, "one line"),
+        (replace(FREEZE, id="x" * 512), {"id": "x" * 513}, "field id .* 512 characters"),
+        (replace(ACCEPT, reason="Veeam"), {"other_names": ("x" * 513,)}, "512 characters"),
+        (
+            replace(EMERGENCY, reason="fire"),
+            {"scope": replace(EMERGENCY.scope, name="x" * 513)},
+            "512 characters",
+        ),
         (replace(FREEZE, until=None), {"until": NOW}, "would end at once"),
         (replace(EMERGENCY, reason="fire"), {"reason": " "}, "needs a reason"),
         (replace(ACCEPT, reason="Veeam"), {"reason": ""}, "needs a reason"),

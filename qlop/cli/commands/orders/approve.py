@@ -10,6 +10,7 @@ import typer
 from qlop.cli import arguments, options, order_options, terminal
 from qlop.cli.commands.orders import approval_review, suspend
 from qlop.cli.order_options import EndOptions, OrderOptions, State
+from qlop.cli.site_zone import SITE_ZONE
 from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import approving, undoing
 from qlop.cycle.command_rules.waiting import WaitingFuse, fuses_in
@@ -391,10 +392,16 @@ def _opening(windows: Iterable[Mapping[str, Plain]], name: str) -> tuple[datetim
 
     Raises:
         typer.BadParameter: if the cluster has no such window.
+        CommandError: instead, if the window may only wait for the time zone of the site.
     """
     known = {str(window["name"]): window for window in windows}
     if name not in known:
         names = ", ".join(sorted(known)) or "none"
+        if SITE_ZONE.name() and SITE_ZONE.of_nodes:  # The daemon tells both zones in one answer.
+            raise CommandError(
+                f"--window {name}: not among the windows that open ({names})",
+                "A new window stays closed until the Cluster document has policy.timezone.",
+            )
         raise typer.BadParameter(f"--window {name}: not found in policy.windows (it has {names})")
     since, until = str(known[name]["since"]), str(known[name]["until"])
     return datetime.fromisoformat(since), datetime.fromisoformat(until)

@@ -139,7 +139,7 @@ class StatusBuilder:
                     for test in inputs.history.last_restore_tests
                 ),
                 fuse_limit=later_approvals.lowest_limit(inputs.desired, plan.awaiting_approval),
-                windows=status.windows(inputs.desired, inputs.now),
+                windows=status.windows(inputs),
             )
         return report(stalled="")
 

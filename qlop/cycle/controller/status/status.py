@@ -32,7 +32,7 @@ from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import Order, Restore, UndoRestore
 from qlop.model.orders.renames import former_names
 from qlop.model.orders.timed_snapshot import KeepSnapshot
-from qlop.model.plan import coming_back, urgent_reset
+from qlop.model.plan import coming_back, missing_zone, urgent_reset
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.status import green_words
@@ -204,11 +204,14 @@ def _marks(service: ServiceName, index: int, observed: Observed) -> list[OwnerMa
     return [mark for mark in marks if mark and (mark.service, mark.index) == (service, index)]
 
 
-def windows(desired: Desired, now: datetime) -> tuple[Opening, ...]:
-    """Return the current or next opening of each maintenance window that has a name."""
-    policy = desired.cluster.policy
+def windows(inputs: PlanInput) -> tuple[Opening, ...]:
+    """Return the current or next opening of each maintenance window that has a name, and opens."""
+    policy = inputs.desired.cluster.policy
+    named = [window for window in policy.windows if window.name]
     found = (
-        next_opening(window, policy.blackouts, now) for window in policy.windows if window.name
+        next_opening(window, policy.blackouts, inputs.now)
+        for window in named
+        if not missing_zone.window_waits(inputs, window)
     )
     return tuple(opening for opening in found if opening is not None)
 

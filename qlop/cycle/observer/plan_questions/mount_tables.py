@@ -12,6 +12,7 @@ from qlop.model.guest import agent_limits
 from qlop.model.guest.guest_run import RunPlace
 from qlop.model.ids import VmId
 from qlop.model.observed.mount_table import MountTable
+from qlop.model.observed.state import Observed
 from qlop.model.observed.usage import VmDetails
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
@@ -33,6 +34,7 @@ class MountTableReader:
         self._tables = InGuestReader(self._read, is_busy=lambda _: False)
         self._with_runs: Mapping[VmId, RunPlace] = {}
         self._signs: Mapping[VmId, object] = {}
+        self._disks: Mapping[VmId, object] = {}
 
     @property
     def found(self) -> Mapping[VmId, Known[MountTable] | Unknown]:
@@ -43,17 +45,20 @@ class MountTableReader:
         """Read a VM again in the next observation."""
         self._tables.forget(vmid)
 
-    async def read_due(
-        self, now: datetime, asked: Questions, details: Mapping[VmId, VmDetails]
-    ) -> None:
+    async def read_due(self, now: datetime, asked: Questions, observed: Observed) -> None:
         """Read what is missing or old. A VM without runs is asked only while its agent answers."""
         self._with_runs = {place.vmid: place for place in asked.guest_runs}
+        details = observed.usage.details
         signs = {place.vmid: _sign(details.get(place.vmid)) for place in asked.mounts}
+        disks = {place.vmid: _disks(observed, place.vmid) for place in asked.mounts}
         for vmid, found in self.found.items():
             boots_until = found.value.boots_until if isinstance(found, Known) else None
             if signs.get(vmid) != self._signs.get(vmid) or (boots_until and now >= boots_until):
                 self.forget(vmid)
+            elif disks.get(vmid) != self._disks.get(vmid):
+                self.forget(vmid)  # The run for these disks must not undo a recent `umount`.
         self._signs = signs
+        self._disks = disks
         places = [
             self._with_runs.get(place.vmid, place)
             for place in asked.mounts
@@ -83,6 +88,14 @@ class MountTableReader:
         if left <= timedelta(0):
             return table
         return replace(table, boots_until=self._clock.now() + left)
+
+
+def _disks(observed: Observed, vmid: VmId) -> object:
+    """Return the disks of a VM, None if they are unknown."""
+    guest = observed.guests.get(vmid)
+    if guest is None or not isinstance(guest.config, Known):
+        return None
+    return guest.config.value.disks
 
 
 def _sign(details: VmDetails | None) -> frozenset[tuple[str, str]] | None:

@@ -4,7 +4,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import timedelta
 
-from qlop.features.drain.plan import homes, obstacles, targets
+from qlop.features.drain.plan import homes, in_turn, obstacles, targets
 from qlop.features.drain.plan.move import Move, blocked, waiting
 from qlop.model.action import expect
 from qlop.model.action.action import MigrateGuest
@@ -54,6 +54,7 @@ def plan_moves(builder: PlanBuilder) -> list[Move]:
         if move.held is None and move.target is not None:
             with builder.planning(move.name):
                 _plan(builder, move, move.target)
+    in_turn.hold_all_but_one(builder, moves)
     return moves
 
 

@@ -15,11 +15,15 @@ from qlop.features.drain.plan.maintenance_step import step_of
 from qlop.features.drain.plan.progress import has_ceph_storage
 from qlop.features.drain.run.maintenance_file import MaintenanceFile, Progress, Stage
 from qlop.features.drain.run.read_ceph import CephState
-from qlop.features.drain.show.drain import summary_text
-from qlop.model.features.drain import DrainState, MaintenanceStep, NodeDrain
+from qlop.features.drain.run.step_consent import StepConsent
+from qlop.features.drain.show.drain import move_news, summary_text
+from qlop.model.action.action_id import approval_key
+from qlop.model.features.drain import DrainState, GuestMove, MaintenanceStep, NodeDrain
 from qlop.model.ids import ActionId, NodeName, OrderId, VmId
+from qlop.model.messages.text import short
 from qlop.model.observed.state import Observed
-from qlop.model.orders.orders import Approve, Drain, Head, Order, Revoke, approval_id
+from qlop.model.orders import limits
+from qlop.model.orders.orders import Drain, Head, Order, Revoke
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.text.duration import duration_text
 from qlop.model.value_class import value_class
@@ -107,6 +111,7 @@ class Maintenance:
         self, nodes: Sequence[NodeName], inputs: PlanInput, command: str
     ) -> Progress:
         """Return the interrupted run for these nodes, or a new one. This changes nothing."""
+        limits.check_reason(self.reason)
         found = self.file.resumed(nodes, inputs)
         if found is not None and found.stage is not Stage.CHECK:
             return replace(found, command=command)  # Other nodes can't be checked beside this one.
@@ -144,18 +149,21 @@ class Maintenance:
         """
         while run.steps:
             step, node = run.steps[0], run.steps[0].node
+            away = self._consent(step)
             if run.stage is Stage.CHECK:
-                run = await self._begin(self._saved(run))
+                run = await self._begin(self._saved(run), away)
             if run.stage is Stage.DRAIN:
-                await self._follow(step, run.order, DrainState.DRAINED)
+                await self._follow(away, run.order, DrainState.DRAINED)
             if run.stage < Stage.RETURN:
                 run = self._saved(await self._patch(run), stage=Stage.RETURN)
             await self._await_node(node, partial(_missing, node, run.storages))
             inputs, _ = await self.site.read([])
             _check_drains(inputs, run)
             drains = (one.id for one in inputs.orders.drains if one.node == node)
-            self.site.give([Revoke(**self._head(), order=one) for one in drains])
-            await self._follow(step, run.order, None)
+            back = self._consent(step)
+            ends = [Revoke(**self._head(), order=drain) for drain in drains]
+            self.site.give(await self._with_approvals(ends, back))
+            await self._follow(back, run.order, None)
             await self._await_ceph(node, _online(inputs))
             await self._await_working(run.working)
             run = self._saved(run, done=(*run.done, node), steps=run.steps[1:], stage=Stage.CHECK)
@@ -165,7 +173,7 @@ class Maintenance:
         self.file.save(run := replace(run, at=self.clock.now(), **changes))
         return run
 
-    async def _begin(self, run: Progress) -> Progress:
+    async def _begin(self, run: Progress, consent: StepConsent) -> Progress:
         step = run.steps[0]
         self._check(again := await self._step(step.node))
         if await self._await_ceph(step.node, sorted(run.cluster)):
@@ -176,8 +184,9 @@ class Maintenance:
                 f"Node {step.node} has other guests than when the run was planned."
             )
         order = replace(self._drain(step.node, "drain"), targets=again.targets)
+        orders = await self._with_approvals([order], consent)
         run = self._saved(run, stage=Stage.DRAIN, order=order.id, working=working)
-        self.site.give([order])
+        self.site.give(orders)
         return run
 
     async def _step(self, node: NodeName) -> MaintenanceStep:
@@ -278,14 +287,21 @@ class Maintenance:
             remedy = "Install the script of docs/nodes.md#drain-a-node again, or continue without --patch."
             raise DeviationError(f"The upgrade may still run ({error}). {remedy}") from None
 
-    async def _follow(self, step: MaintenanceStep, order: OrderId, end: DrainState | None) -> None:
-        """Wait for the end of the drain or of the return, and approve the planned restarts."""
-        approved: set[ActionId] = set()
+    def _consent(self, step: MaintenanceStep) -> StepConsent:
+        return StepConsent(step, partial(self._head, _time_limit(step)))
+
+    async def _with_approvals(self, orders: Sequence[Order], consent: StepConsent) -> list[Order]:
+        """Return orders with the approvals of their moves, so that the daemon asks nobody."""
+        _, plan = await self.site.read(orders)
+        asks = [approval_key(request.action) for request in plan.awaiting_approval]
+        return [*orders, *consent.new_approvals(plan.drains, asks, ())]
+
+    async def _follow(self, consent: StepConsent, order: OrderId, end: DrainState | None) -> None:
+        """Wait for the end of the drain or of the return, and print each move."""
+        step = consent.step
         shown, blocked_for = None, timedelta()
-        limit = TIMEOUT * (1 + len(step.restarted)) + SLOWER_MAX * timedelta(
-            seconds=step.expected_s
-        )
-        for _ in range(limit // POLL):
+        left: Sequence[GuestMove] = ()
+        for _ in range(_time_limit(step) // POLL):
             await self.clock.sleep(POLL)
             view = self.site.view()
             if (order in view.orders) != (end is not None):
@@ -294,32 +310,28 @@ class Maintenance:
                 continue
             drain = next((one for one in view.drains if one.node == step.node), None)
             if drain is None:
+                self._say_moves(left, ())
                 return
+            if drain.state is not DrainState.UNKNOWN:
+                self._say_moves(left, drain.guests)
+                left = drain.guests
             if shown != (shown := (drain.state is end, drain.moved)) and not drain.is_blocked:
                 self.say(summary_text(drain))
             if drain.state is end:
                 return
             blocked_for = blocked_for + POLL if drain.is_blocked else timedelta()
-            if drain.is_blocked and self._approve_next(step, drain, view, approved):
+            # Some requests come later, as for another target or after the guests of PVE HA.
+            if approvals := consent.new_approvals(view.drains, view.asks, view.orders):
+                self.site.give(approvals)
                 blocked_for = timedelta()
             if blocked_for > BLOCKED_MAX:
                 guest = min(drain.guests, key=lambda one: not one.remedy)
                 raise DeviationError(f"{guest.name} does not move. {guest.message} {guest.remedy}")
         raise DeviationError(f"The guests of {step.node} take much longer than expected.")
 
-    def _approve_next(
-        self, step: MaintenanceStep, drain: NodeDrain, view: DaemonView, approved: set[ActionId]
-    ) -> bool:
-        """Approve one move that the person has confirmed. A move that has failed is not approved again."""
-        if approved.intersection(view.asks):
-            return False
-        for action in view.asks:
-            guests = [one for one in drain.guests if one.approval == approval_id(action)]
-            if guests and all(map(step.has_shown, guests)):
-                self.site.give([Approve(**self._head(), action=action)])
-                approved.add(action)
-                return True
-        return False
+    def _say_moves(self, before: Sequence[GuestMove], now: Sequence[GuestMove]) -> None:
+        for text in move_news(before, now):
+            self.say(text)
 
     def _not_working(self, names: frozenset[str]) -> str:
         failed = sorted(names - self.site.view().working)
@@ -357,13 +369,19 @@ class Maintenance:
             await self.clock.sleep(READ_POLL)
         return bool(shown)
 
-    def _head(self) -> Head:
+    def _head(self, lasts: timedelta = TIMEOUT) -> Head:
         now, name = self.clock.now(), OrderId(self.ids.cycle_id())
-        return Head(id=name, at=now, by=self.by, reason=self.reason, until=now + TIMEOUT)
+        return Head(id=name, at=now, by=self.by, reason=self.reason, until=now + lasts)
 
     def _drain(self, node: NodeName, purpose: str) -> Drain:
         order = Drain(**self._head(), node=node, unmanaged=self.unmanaged, is_for_maintenance=True)
-        return replace(order, reason=f"{self.reason}: {purpose}", until=None)
+        room = limits.REASON_LENGTH_MAX - len(f"…: {purpose}")
+        return replace(order, reason=f"{short(self.reason, room)}: {purpose}", until=None)
+
+
+def _time_limit(step: MaintenanceStep) -> timedelta:
+    """Return how long one way of the guests may take."""
+    return TIMEOUT * (1 + len(step.restarted)) + SLOWER_MAX * timedelta(seconds=step.expected_s)
 
 
 def _online(inputs: PlanInput) -> list[NodeName]:

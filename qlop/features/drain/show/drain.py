@@ -92,6 +92,19 @@ def guest_text(guest: GuestMove) -> str:
     return f"to {guest.target}, {_MODES[guest.mode]}{size}. {text}".strip()
 
 
+def move_news(before: Sequence[GuestMove], now: Sequence[GuestMove]) -> Iterator[str]:
+    """Yield a line for each guest that has arrived since, and for each that has begun to move."""
+    left = {guest.vmid for guest in now}
+    for guest in before:
+        if guest.vmid not in left:
+            yield f"    done     {guest.name} ({guest.vmid})"
+    moving = {guest.vmid for guest in before if guest.state is MoveState.MOVING}
+    for guest in now:
+        if guest.state is MoveState.MOVING and guest.vmid not in moving:
+            target = f" to {guest.target}" if guest.target else ""
+            yield f"    moving   {guest.name} ({guest.vmid}){target}"
+
+
 def summary_text(drain: NodeDrain, *, is_beside_name: bool = False) -> str:
     """Return the state of a node, with the progress, the data to copy and the expected time."""
     progress = f"{drain.moved} of {counted(drain.moved + len(drain.guests), 'guest')} moved"

@@ -55,7 +55,7 @@ def headline(situation: Situation) -> Fields:
     return {
         "now": situation.now,
         "zone": status.zone,
-        "tonight": tonight(situation.now, status.zone),
+        "tonight": tonight(situation.now, status.local_zone),
         "beyond_fuse": beyond_fuse(status),
         "observed_at": status.observed_at,
         "is_current": situation.is_current,
@@ -83,7 +83,9 @@ def unknown_headline(situation: Situation) -> Fields:
     """Return what the page needs after a bug in ``headline``. It then shows no state as current."""
     status = situation.status
     no_rows: Fields = {"rows": [], "total": 0}
-    night = situation.parts.make("headline", lambda: tonight(situation.now, status.zone), None)
+    night = situation.parts.make(
+        "headline", lambda: tonight(situation.now, status.local_zone), None
+    )
     return {
         "now": situation.now,
         "zone": status.zone,

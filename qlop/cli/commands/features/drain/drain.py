@@ -20,7 +20,7 @@ from qlop.features.drain.run.read_ceph import CephState, read_ceph
 from qlop.features.drain.show.drain import drain_lines, guest_lines
 from qlop.model.features.drain import BY_MANIFEST, DrainState, MoveState, NodeDrain
 from qlop.model.ids import NodeName, VmId
-from qlop.model.orders.active_orders import orders_of
+from qlop.model.orders.active_orders import not_revoked, orders_of
 from qlop.model.orders.orders import (
     APPROVED_FOR,
     REVOKED_FOR,
@@ -216,7 +216,7 @@ async def read_with(orders: Sequence[Order], given: OrderOptions) -> tuple[PlanI
     from qlop.cycle.controller.prediction.preview import problem_of
     from qlop.daemon.wiring import for_commands
 
-    assumed = orders_of([*order_options.active_orders(given), *orders])
+    assumed = orders_of(not_revoked([*order_options.active_orders(given), *orders]))
 
     async with for_commands.read_only(options.settings_of(given.config, given.overrides)) as parts:
         parts.cycle_runner.order_watch.read_orders = lambda: assumed
