@@ -59,8 +59,10 @@ def _texts_in(value: object) -> Iterator[str]:
         yield value
     elif isinstance(value, Scope):
         yield value.name
+    elif isinstance(value, Mapping):
+        yield from _texts_in(value.items())
     elif isinstance(value, Collection):
-        for part in value.items() if isinstance(value, Mapping) else value:
+        for part in value:
             yield from _texts_in(part)
 
 

@@ -16,8 +16,9 @@ def hold_all_but_one(builder: PlanBuilder, moves: Sequence[Move]) -> None:
     """Hold the approved moves except the next one, and that one while another guest moves."""
     queued = [move for move in moves if _is_queued(builder, move)]
     queued.sort(key=lambda move: move.runs_qlop)  # That guest waits for all the others.
-    is_busy = any(_is_under_way(builder, move) for move in moves)
-    for move in queued if is_busy else queued[1:]:
+    if not any(_is_under_way(builder, move) for move in moves):
+        queued = queued[1:]
+    for move in queued:
         move.held = waiting("The maintenance moves one guest after the other.")
         move.is_last = True
         builder.hold(move.name, move.held)
