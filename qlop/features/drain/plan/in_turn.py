@@ -27,7 +27,8 @@ def hold_all_but_one(builder: PlanBuilder, moves: Sequence[Move]) -> None:
 def _is_queued(builder: PlanBuilder, move: Move) -> bool:
     if not move.is_planned or move.name not in builder.actions or _is_under_way(builder, move):
         return False
-    inputs, action = builder.inputs, builder.actions[move.name][0].action
+    inputs = builder.inputs
+    action = builder.actions[move.name][0].action
     approval = approvals.approval_of(builder.orders, inputs.history, action, inputs.now)
     return approval is not None and bool(approval.is_for_maintenance)
 
