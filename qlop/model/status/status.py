@@ -355,6 +355,11 @@ class Status:
         return *self.orders, *self.planned_orders
 
     @property
+    def local_zone(self) -> str:
+        """Return the zone in which the users of the site live, also without ``policy.timezone``."""
+        return self.zone_of_nodes or self.zone
+
+    @property
     def lacks_plan(self) -> bool:
         """Return whether a bug has ended the cycle."""
         return self.lacks_plan_since is not None
