@@ -10,6 +10,10 @@ QLOP = Path(__file__).parents[2] / "qlop"
 _NOT_MATCHES = re.compile(r"(?i:converg|in sync|up.to.date|guests? ready)|^READY$|^ ready$")
 _FOR_PROGRAMS = re.compile(r"[a-z_-]+")
 _FLAG = re.compile(r"_?(is|are|has|was|may)_\w+")
+_START = re.compile(
+    r"\b(qm|pct) (start|resume)\b|--state started| started`|(^|[.,:] )(Or |You can also |so |first )?"
+    r"([Ss]tart( or resume)?|[Rr]esume) (it(?! again)|them|(the|that|a|a crashed) guest(?! agent)|guest)\b"
+)
 _TRUTH_FUNCTIONS = {"bool", "any", "all", "isinstance", "startswith", "endswith"}
 
 
@@ -63,6 +67,35 @@ def parsed(source):
                 if {_name_of(one).lstrip("_") for one in (a, b)} & {"pause", "pause_s"}:
                     found.idioms.add("growing pause")
         due += ast.iter_child_nodes(node)
+    return found
+
+
+def unchecked_starts(source):
+    """Return the functions that advise a guest's start, and do not call ``start_remedy``.
+
+    A text outside of any function has the empty name.
+    """
+    found = set()
+    due = [("", ast.parse(source))]
+    while due:
+        name, node = due.pop()
+        match node:
+            case ast.Expr(ast.Constant()):
+                continue
+            case ast.FunctionDef() | ast.AsyncFunctionDef():
+                if "start_remedy" in map(_name_of, ast.walk(node)):
+                    continue
+                name = node.name
+            case ast.Constant(str(text)) if _START.search(text):
+                found.add(name)
+            case ast.Call(ast.Name("command" | "_commands"), words):
+                if {getattr(word, "value", None) for word in words} & {
+                    "start",
+                    "resume",
+                    "started",
+                }:
+                    found.add(name)
+        due += ((name, child) for child in ast.iter_child_nodes(node))
     return found
 
 

@@ -12,7 +12,7 @@ import pytest
 from qlop.model.action.action import Action
 from qlop.model.verdict import Hold
 from tests.architecture.forgotten import assert_only
-from tests.architecture.syntax import modules, parsed
+from tests.architecture.syntax import modules, parsed, paths, source_of, unchecked_starts
 
 CALL_IT = "call it in cycle/planner/changes_in_place.py, cycle/planner/planner.py or cycle/safety/audit.py"
 
@@ -119,6 +119,7 @@ def test_every_action_has_a_safety_rule_or_needs_none():
     [
         ("action_calls.agent_exec", "adapters/pve/reads/guest_agent.py"),
         ("agent_exec_status", "adapters/pve/reads/guest_agent.py"),
+        ("trouble_text.remedy", "model/status/guest_outage.py"),
         ("ClientSession", "adapters/system/http_client.py"),
     ],
 )
@@ -126,6 +127,57 @@ def test_low_level_call_has_one_user(name, file):
     users = {path for path, module in modules().items() if name in module.names}
 
     assert_only(users, {file}, f"use {file} instead of {name}")
+
+
+@pytest.mark.parametrize(
+    ("source", "found"),
+    [
+        ("def a(): return f'Run `qm start {vmid}`.'", {"a"}),
+        ("def a(): return command(tool, 'start', vmid)", {"a"}),
+        ("HINT = 'If it is needed, start it there.'", {""}),
+        ("def a(): return builder.start_remedy(guest, 'Start it in PVE.')", set()),
+        ("def a(): return 'PVE HA may start it. Start the guest agent.'", set()),
+    ],
+)
+def test_advice_to_start_a_guest_is_recognised(source, found):
+    assert unchecked_starts(source) == found
+
+
+_NO_GUEST = "it starts a program"
+_BACK_TO_HA = "it only gives a guest back to PVE HA"
+_NAMES_RISK = "it is the choice between two copies"
+_STEPS = "guest_outage.py passes these steps to start_remedy"
+OTHER_STARTS = {
+    "cli/commands/manifests/report.py report": _NO_GUEST,
+    "cli/commands/moving_in/permission.py check_daemon": _NO_GUEST,
+    "cli/doctor/machine.py check_service": _NO_GUEST,
+    "cli/recovery/dumps/dump_tasks.py": _NO_GUEST,
+    "moving_in/server_checks.py changes": _NO_GUEST,
+    "cli/help/usual_words.py": "it is help, and about no certain guest",
+    "manifest/schema/service.py": "it describes a key",
+    "cli/setup/high_availability.py steps_by_hand": "the VM of qlop runs already",
+    "rules/gates/forced_stop.py _ask": _BACK_TO_HA,
+    "rules/rollback/late_rollback.py ask": _BACK_TO_HA,
+    "rules/rollback/obstacles.py find": _BACK_TO_HA,
+    "cycle/command_rules/claiming.py _refuse_second_copy": _NAMES_RISK,
+    "cycle/controller/failback/obstacles.py against_freeing": _NAMES_RISK,
+    "cycle/controller/failback/obstacles.py against_rejoin": _NAMES_RISK,
+    "rules/gates/guest_copies.py _other_address": "the copy starts without a network",
+    "cycle/controller/failback/root_work.py rejoin": "root's block looks for twins itself",
+    "model/status/trouble_text.py remedy": _STEPS,
+    "model/status/trouble_text.py _start": _STEPS,
+    "model/status/trouble_text.py _start_in_ha": _STEPS,
+}
+
+
+def test_advice_to_start_a_guest_is_checked_in_one_place():
+    found = set()
+    for path in paths():
+        source = source_of(path)
+        if re.search("[Ss]tart|[Rr]esume", source):
+            found.update(f"{path} {name}".strip() for name in unchecked_starts(source))
+
+    assert_only(found, OTHER_STARTS, "pass the text to start_remedy of the status or the builder")
 
 
 def test_pauses_grow_in_one_place():

@@ -82,13 +82,14 @@ def mount(name: str, path: str, kind: str = "ext4", total: int = 10) -> Json:
     return {"name": name, "mountpoint": path, "type": kind, "used-bytes": 5, "total-bytes": total}
 
 
-def test_images_bind_mounts_and_impossible_sizes_are_left_out() -> None:
+def test_images_reserved_volumes_bind_mounts_and_impossible_sizes_are_left_out() -> None:
     mounts = [
         mount("sda1", "/srv/bound"),
         mount("sda1", "/"),
         mount("sdb1", "/"),
         mount("loop0", "/snap/core", "squashfs"),
         mount("cd", "D:\\", "CDFS"),
+        mount("recovery", "System Reserved", "NTFS"),
         mount("empty", "/empty", total=0),
         mount("huge", "/huge", total=10**400),
         mount("c", "C:\\\x1b\n", "NTFS"),

@@ -40,7 +40,10 @@ def reset(target: Target, status: Status, stored: Orders, head: Head) -> Restart
             remedy = "Wait for that task, or stop it in the task list of PVE. Then try again."
         raise CommandError(f"{want.name} can't be reset now. {held.message}", remedy)
     if guest.power is not Power.RUNNING:
-        raise CommandError(f"Guest {want.name} is not running.", "Start or resume it in PVE.")
+        raise CommandError(
+            f"Guest {want.name} is not running.",
+            target.builder.start_remedy(guest, "Start or resume it in PVE."),
+        )
     record = GuestRecords(status).with_vmid(guest.vmid)
     outage = record.outage if record is not None else None
     return Restart(

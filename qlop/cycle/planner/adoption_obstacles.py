@@ -34,7 +34,7 @@ def hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held
             reason=Hold.LOCKED,
             message=f"{who} can't be adopted: it is hibernated, and PVE refuses"
             " changes until it has been started.",
-            remedy="Start it in PVE, then shut it down.",
+            remedy=builder.start_remedy(guest, "Start it in PVE, then shut it down."),
             is_stuck=True,
         )
     in_flight = builder.inputs.history.inflight.values()

@@ -161,7 +161,9 @@ def _hibernated(
         reason=Hold.LOCKED,
         message="The guest is hibernated and differs from its manifest. PVE refuses"
         " changes until it has been started.",
-        remedy="Start it in PVE and shut it down, or write power: running in the manifest.",
+        remedy=builder.start_remedy(
+            guest, "Start it in PVE and shut it down, or write power: running in the manifest."
+        ),
         is_stuck=True,
     )
     return Proposal(held=held)

@@ -199,7 +199,10 @@ def only_of(predecessor: VmId) -> str:
     return f"only the replaced guest {predecessor} has backups"
 
 
-SHARED_STORAGE = "backup-beside-disk"
+SHARED_STORAGE = "disk-beside-backup"
+"""The code of the warning about a manifest. A guest that exists has the risk with this code."""
+FORMER_SHARED_STORAGE = "backup-beside-disk"
+"""Its code up to release 1.6, in stored acceptances and notifications."""
 
 
 def shared_storage_warning(storage: str) -> tuple[str, str]:

@@ -143,6 +143,8 @@ class WatchReport:
     """Since when qlop waits for the agent of a running VM, which has answered before."""
     silent_with_checks: Mapping[VmId, datetime] = field(default_factory=dict)
     """The same for the VMs that fail a check, also if their checks judge them in its place."""
+    failing_since: Mapping[VmId, datetime] = field(default_factory=dict)
+    """When the checks of each guest began to fail. A new daemon sees only the later failures."""
     unanswered: frozenset[VmId] = frozenset()
     """The running VMs whose agent has never answered, as far as qlop remembers."""
     without_sizes: tuple[VmId, ...] = ()

@@ -5,6 +5,7 @@ such as a size or an error, keeps them apart. JSON, metrics and keys of problems
 """
 
 import re
+import shlex
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -27,10 +28,10 @@ _COMPARED_MAX: Final = 50
 """An entry is compared with so many similar items, which limits the work in a large cluster."""
 
 _WORD = r"[a-z0-9][a-z0-9-]*"
-_TAKE_SEVERAL = "approve|adopt|forget|import|keep|release|restart|undo"
-_TARGETS = (
-    rf"`qlop (?P<verb>{_TAKE_SEVERAL}) (?P<targets>{_WORD}(?: {_WORD})*)(?=`| --refuse`| --force`)"
-)
+_TAKE_SEVERAL = "approve|adopt|forget|import|keep|release|restart|revoke|undo"
+_NAMES = rf"{_WORD}(?: {_WORD})*(?=`| --refuse`| --force`)"
+_ACCEPTED = rf"(?:'[^'`]+'|[\w./@-]+)(?= {_WORD} -r WHY`)"
+_TARGETS = rf"`qlop (?P<verb>(?P<accept>accept)|{_TAKE_SEVERAL}) (?P<targets>(?(accept){_ACCEPTED}|{_NAMES}))"
 """With another option, such as ``--emergency``, a command may take only one name."""
 _FOR_SEVERAL = {"import": "keep"}
 """``qlop import`` takes one name. ``qlop keep`` does the same if the daemon may not write."""
@@ -57,7 +58,7 @@ class SharedCause(Generic[T]):
     """Each once. A file or a run is left out if its guest is there."""
     texts: tuple[str, ...]
     texts_of_first: tuple[str, ...]
-    """The same with the first subject in place of ``NAME``. The commands are still for all."""
+    """The same with the first subject in place of ``NAME``. Commands are still for all, or have ``NAME``."""
     remarks: tuple[str, ...]
     """Each once. One that only some entries have begins with their names: ``For db: …``."""
     names_all: bool
@@ -119,6 +120,7 @@ class _Piece:
     text: str
     value: str
     verb: str = ""
+    is_in_command: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,7 +147,10 @@ def _split(text: str, guests: Collection[str]) -> _Split:
         start = found.start("verb" if kind == "targets" else kind)
         fixed.append(text[end:start])
         end = found.end()
-        pieces.append(_Piece(kind, text[start:end], found[kind], found["verb"] or ""))
+        is_in_command = text.count("`", 0, start) % 2 == 1
+        pieces.append(
+            _Piece(kind, text[start:end], found[kind], found["verb"] or "", is_in_command)
+        )
     fixed.append(text[end:])
     return _Split(tuple(fixed), tuple(pieces))
 
@@ -182,7 +187,7 @@ def _ways_of(member: _Member[T]) -> list[_Way]:
 
 def _is_own(piece: _Piece, member: _Member[T]) -> bool:
     """Return whether a piece only says who the member is. The id of an approval does."""
-    if piece.kind == "vmid" or piece.verb == "approve":
+    if piece.kind == "vmid" or piece.verb in {"approve", "accept"}:
         return True
     return piece.value == member.guest
 
@@ -218,7 +223,7 @@ class _Group(Generic[T]):
         common = [_common(column) for column in columns]
         texts = self._texts(common)
         of_first = [
-            column[0].text if column[0].kind in {"name", "vmid"} else text
+            column[0].text if _may_name_first(column[0]) else text
             for column, text in zip(columns, common, strict=True)
         ]
         in_texts = {
@@ -282,6 +287,11 @@ class _Group(Generic[T]):
         return None
 
 
+def _may_name_first(piece: _Piece) -> bool:
+    """Return whether a piece may name only the first guest. A command would leave the others out."""
+    return piece.kind in {"name", "vmid"} and not piece.is_in_command
+
+
 def _is_near(first: _Piece, other: _Piece) -> bool:
     if first.kind != "time":
         return False
@@ -304,8 +314,8 @@ def _common(column: Sequence[_Piece]) -> str:
         return column[0].text
     if column[0].kind == "targets":
         verb = column[0].verb
-        targets = dict.fromkeys(word for piece in column for word in piece.value.split())
-        return " ".join((_FOR_SEVERAL.get(verb, verb), *targets))
+        targets = dict.fromkeys(word for piece in column for word in shlex.split(piece.value))
+        return shlex.join((_FOR_SEVERAL.get(verb, verb), *targets))
     if column[0].kind == "time":
         return f"about {min(different)}"
     return "VMID" if column[0].kind == "vmid" else EACH_GUEST

@@ -14,10 +14,14 @@ from itertools import combinations
 from typing import Final
 
 from qlop.model.addresses import reports
-from qlop.model.addresses.guest_addresses import disconnected_addresses, observed_addresses
+from qlop.model.addresses.guest_addresses import (
+    disconnected_addresses,
+    known_addresses,
+    observed_addresses,
+)
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.ids import VmId
-from qlop.model.messages.remedy import Command, command
+from qlop.model.ids import GuestName, VmId
+from qlop.model.messages.remedy import Command, Remedy, chained, command
 from qlop.model.observed.last_known import AddressClaim
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.observed.task_words import RESTORES
@@ -36,6 +40,8 @@ _LEFT_OFF_BY_HA: Final = frozenset({"stopped", "request_stop", "disabled", "erro
 
 _Network = tuple[str, str, str]
 """A bridge, a VLAN, and the node if the bridge does not leave it."""
+_Use = frozenset[tuple[str, _Network]]
+"""A fixed address, or all that a guest reports on a card. Two guests must not have the same."""
 
 
 class Likeness(Enum):
@@ -90,6 +96,29 @@ class Twins:
         """Return the twins that run, or start at boot. qlop itself looks after its ``own``."""
         twins = filter(_runs_or_will, self.of(guest))
         return [twin for twin in twins if twin.vmid not in own]
+
+    def met_at_start(self, guest: ObservedGuest) -> list[tuple[ObservedGuest, Likeness]]:
+        """Return the guests that would disturb one that starts, if they run.
+
+        A guest that is off reports nothing. So its last report counts, and without one its name.
+        """
+        met: dict[VmId, Likeness] = {}
+        likenesses = {use: _likeness_of(use) for use in self._uses(guest)}
+        for use, likeness in likenesses.items():
+            for other in self._by_use.get(use, ()):
+                if met.get(other.vmid) is not Likeness.MAC:
+                    met[other.vmid] = likeness
+        if Likeness.ADDRESS not in likenesses.values():
+            for other in self._namesakes(guest):
+                if other.kind is guest.kind and self.share_network(guest, other):
+                    met.setdefault(other.vmid, Likeness.NAME)
+        met.pop(guest.vmid, None)
+        return [(self._inputs.observed.guests[vmid], met[vmid]) for vmid in sorted(met)]
+
+    def share_network(self, first: ObservedGuest, second: ObservedGuest) -> bool:
+        """Return whether two guests have connected NICs in one network."""
+        networks = {network for _, network in self._connections(first)}
+        return any(network in networks for _, network in self._connections(second))
 
     def doubt(
         self,
@@ -206,8 +235,7 @@ class Twins:
             report = reports.current(guest, observed)
             if report is None or report.is_outdated or guest.power is not Power.RUNNING:
                 continue
-            for claims in reports.signatures(guest, report):
-                reported = frozenset((ip, self._network(guest, *where)) for ip, *where in claims)
+            for reported in self._reported(guest):
                 groups.setdefault(reported, {})[vmid] = guest
         with_claim: dict[tuple[str, _Network], list[frozenset[tuple[str, _Network]]]] = {}
         for key in groups:
@@ -224,6 +252,30 @@ class Twins:
             alike, key=lambda found: (-len(found[1]), found[0], found[1][0].vmid)
         ):
             yield Copies(guests=guests, likeness=Likeness.ADDRESS, shared=shared)
+
+    def _reported(self, guest: ObservedGuest) -> Iterator[_Use]:
+        """Yield the groups of addresses in the last report of a guest, however old it is."""
+        if report := self._inputs.observed.usage.addresses.get(guest.vmid):
+            for claims in reports.signatures(guest, report):
+                yield frozenset((ip, self._network(guest, *where)) for ip, *where in claims)
+
+    def _uses(self, guest: ObservedGuest) -> set[_Use]:
+        """Return the addresses of a guest in PVE, in its manifest, and in its last report."""
+        fixed = set(self._connections(guest))
+        known = self._inputs.history.last_known.get(guest.vmid)
+        if fixed and known is not None and known.replica is not None:
+            want = self._inputs.desired.guests.get(GuestName(known.name))
+            stated = set(known_addresses(want, guest)) - set(observed_addresses(guest))
+            fixed.update((ip, self._network(guest, *where)) for ip, *where in stated)
+        return {*(frozenset({address}) for address in fixed), *self._reported(guest)}
+
+    @cached_property
+    def _by_use(self) -> dict[_Use, list[ObservedGuest]]:
+        index: dict[_Use, list[ObservedGuest]] = {}
+        for guest in self._inputs.observed.guests.values():
+            for use in self._uses(guest):
+                index.setdefault(use, []).append(guest)
+        return index
 
     def _still_alike(self, suspected: Iterable[Sequence[VmId]]) -> Iterator[Copies]:
         everyone = self._inputs.observed.guests
@@ -249,11 +301,10 @@ class Twins:
         addresses = sorted(address for address, _ in ours & theirs)
         if first.vmid == second.vmid or any(map(_MAC.fullmatch, addresses)):
             return
-        networks = {network for _, network in ours} & {network for _, network in theirs}
         names = self._names(first) & self._names(second)
         if addresses:
             likeness, shared = Likeness.ADDRESS, addresses[0]
-        elif networks and names and first.kind is second.kind:
+        elif names and first.kind is second.kind and self.share_network(first, second):
             likeness, shared = Likeness.NAME, min(names)
         else:
             return
@@ -404,9 +455,30 @@ def choice_text(twin: ObservedGuest, managed_as: str = "") -> str:
     )
 
 
+def way_to_stop(guest: ObservedGuest, managed_as: str) -> Remedy:
+    """Return the sentence with the commands that keep a guest of an online node off."""
+    tool, prefix = ("qm", "vm") if guest.kind is GuestKind.VM else ("pct", "ct")
+    steps = [command(tool, "set", guest.vmid, "--onboot", 0)]
+    if is_started_by_ha(guest):
+        resource = f"{prefix}:{guest.vmid}"
+        steps.append(command("ha-manager", "set", resource, "--state", "stopped"))
+    elif guest.power is not Power.STOPPED:
+        steps.append(command(tool, "shutdown", guest.vmid))
+    release = Remedy()
+    if managed_as:  # Otherwise its manifest would start it again.
+        release = Remedy(command("qlop", "release", managed_as), ", and then ")
+    start = f" To keep guest {guest.vmid} off, run "
+    return Remedy(start, release, f"on {guest.node}: ", chained(steps), ".")
+
+
 def is_started_by_ha(guest: ObservedGuest) -> bool:
     """Return whether PVE HA keeps a guest running."""
     return guest.ha_state not in {"", "ignored", *_LEFT_OFF_BY_HA}
+
+
+def _likeness_of(use: _Use) -> Likeness:
+    address, _ = min(use)
+    return Likeness.MAC if _MAC.fullmatch(address) else Likeness.ADDRESS
 
 
 def _by_vmid(guests: Iterable[ObservedGuest]) -> tuple[ObservedGuest, ...]:

@@ -2,6 +2,7 @@
 
 from qlop.model.messages.text import first_names
 from qlop.model.status.fleet_report import COMMIT_WAITING
+from qlop.model.status.guest_outage import failing_since
 from qlop.model.status.guest_record import GuestRecord, GuestRecords, State
 from qlop.model.status.node_outage import node_outages
 from qlop.model.status.outage import CLUSTER, HIDES_OTHERS, Cause, Outage
@@ -54,7 +55,9 @@ def network_outages(status: Status) -> list[Outage]:
             detail=f"PVE shows them as running: {first_names([one.label for one in silent], 5)}."
             " Their users may be cut off, or only qlop.",
             remedy="Check the switch, the router and the firewall of this network.",
-            since=min(guest.health.first_failed_at for guest in silent if guest.health),
+            since=min(
+                failing_since(status, guest.vmid, guest.health) for guest in silent if guest.health
+            ),
             failed_for=max(one.health.failed_for for one in silent if one.health),
         )
         for network, silent in sorted(guests.items())

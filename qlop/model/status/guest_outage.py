@@ -1,6 +1,7 @@
 """Decide whether a guest is down, from what qlop has seen and what its manifest wishes."""
 
 from dataclasses import replace
+from datetime import datetime
 
 from qlop.model.action.action_id import does
 from qlop.model.action.verb import Verb
@@ -84,7 +85,7 @@ def with_failed_checks(
     if entry := status.listed_checks.get(guest.vmid):
         remedy += f" {_IF_GONE} {entry.origin.file}:{entry.origin.line}."
     if troubled is not None and silent_guest.seems_hung(status, guest.vmid, health, troubled):
-        remedy = trouble_text.remedy(troubled)
+        remedy = _remedy_in_pve(status, troubled)
     outage = Outage(
         subject=name,
         cause=Cause.UNHEALTHY,
@@ -92,7 +93,9 @@ def with_failed_checks(
         remedy=remedy,
         node=guest.node,
     )
-    return _with_silence(status, _with_health(outage, health), guest.vmid, health, troubled)
+    return _with_silence(
+        status, _with_health(status, outage, guest.vmid, health), guest.vmid, health, troubled
+    )
 
 
 def _has_last_run(guest: ObservedGuest, troubled: TroubledGuest | None) -> bool:
@@ -102,13 +105,18 @@ def _has_last_run(guest: ObservedGuest, troubled: TroubledGuest | None) -> bool:
     return guest.power is Power.RUNNING
 
 
-def _with_health(outage: Outage, health: Health) -> Outage:
+def failing_since(status: Status, vmid: VmId | None, health: Health) -> datetime:
+    """Return when the checks of a guest began to fail, also before the start of this daemon."""
+    remembered = status.seen.failing_since.get(vmid) if vmid else None
+    return remembered or health.first_failed_at
+
+
+def _with_health(status: Status, outage: Outage, vmid: VmId | None, health: Health) -> Outage:
     detail = health.message
     if health.condition is Condition.UNKNOWN:
         detail = f"It has failed a check, and its health is now unknown: {detail}"
-    return replace(
-        outage, detail=detail, since=health.first_failed_at, failed_for=health.failed_for
-    )
+    since = failing_since(status, vmid, health)
+    return replace(outage, detail=detail, since=since, failed_for=health.failed_for)
 
 
 def _with_silence(
@@ -201,11 +209,14 @@ def is_missing(guest: SubjectStatus) -> bool:
 
 
 def _with_trouble(outage: Outage, guest: TroubledGuest, status: Status) -> Outage:
+    # A new daemon may find only a hang, where the last one has seen checks fail.
+    since = min(guest.since, status.seen.failing_since.get(guest.vmid, guest.since))
+    outage = replace(outage, since=since)
     if outage.cause is Cause.ON_OFFLINE_NODE:
         if guest.vmid in status.seen.ha_recovers:
-            return replace(outage, remedy=HA_RECOVERS, since=guest.since)
+            return replace(outage, remedy=HA_RECOVERS)
         remedy = trouble_text.offline_remedy(guest.node)
-        return replace(outage, remedy=remedy, since=guest.since)
+        return replace(outage, remedy=remedy)
     if guest.disks_on is not None:
         remedy = trouble_text.way_to_disks(
             guest.disks_on,
@@ -213,13 +224,17 @@ def _with_trouble(outage: Outage, guest: TroubledGuest, status: Status) -> Outag
             awaits_restore=guest.awaits_restore,
         )
         detail = trouble_text.without_disks(guest.node, guest.disks_on)
-        return replace(outage, detail=detail, remedy=remedy, since=guest.since)
+        return replace(outage, detail=detail, remedy=remedy)
     return replace(
         outage,
         detail=trouble_text.detail(guest),
-        remedy=trouble_text.remedy(guest),
-        since=guest.since,
+        remedy=_remedy_in_pve(status, guest),
     )
+
+
+def _remedy_in_pve(status: Status, guest: TroubledGuest) -> str:
+    steps = trouble_text.remedy(guest)
+    return steps if guest.task else status.start_remedy(guest.vmid, steps)
 
 
 def _with_manifest(
@@ -239,6 +254,9 @@ def _with_manifest(
     held = held_in(guest.verdict)
     if held is not None and held.reason is Hold.BUG:
         return _without_plan(status, outage, guest)
+    awaits_qlop = _plans_start(guest) or (held is None and isinstance(guest.verdict, Act))
+    if outage.cause is Cause.NOT_RUNNING and awaits_qlop and not status.can_act:
+        return _started_by_hand(status, outage, guest, "qlop can't make changes now.")
     outage = replace(outage, follows_plan=True)
     if held is None:
         outage = replace(outage, remedy=_remedy_without_hold(guest, outage.cause))
@@ -250,10 +268,12 @@ def _with_manifest(
         reset = trouble_text.reset_remedy(guest.name)
         outage = replace(outage, remedy=reset, advice=reset)
     if outage.cause is Cause.MISSING and isinstance(guest.verdict, Act) and not outage.detail:
-        detail = "It no longer exists in PVE. qlop plans to restore it, or to create it again."
-        return replace(outage, detail=detail)
+        plan = "qlop plans to restore it, or to create it again."
+        if not status.can_act:
+            plan = "qlop can't make changes now, so it does not bring the guest back."
+        return replace(outage, detail=f"It no longer exists in PVE. {plan}")
     if outage.cause is Cause.UNHEALTHY and guest.health is not None:
-        return _with_health(outage, guest.health)
+        return _with_health(status, outage, guest.vmid, guest.health)
     return outage
 
 
@@ -262,14 +282,24 @@ def _without_plan(status: Status, outage: Outage, guest: SubjectStatus) -> Outag
     if outage.cause is Cause.ON_OFFLINE_NODE:
         return _on_dead_node(outage)
     if outage.cause is Cause.UNHEALTHY and guest.health is not None:
-        return _with_health(replace(outage, remedy=_LOOK_INSIDE), guest.health)
+        return _with_health(status, replace(outage, remedy=_LOOK_INSIDE), guest.vmid, guest.health)
     why = "Because of a bug, qlop does not start the guest."
     for order in status.orders:
         nodes = (guest.node or "",)
         if isinstance(order, Suspend) and order.scope.covers(guest.name, guest.service, nodes):
             why = f"{order.by} has suspended the guest, so ask before you start it."
-    detail = f"{outage.detail} {why}".strip()
-    return replace(outage, detail=detail, remedy=outage.remedy or "Start the guest in PVE.")
+    return _started_by_hand(status, outage, guest, why)
+
+
+def _started_by_hand(status: Status, outage: Outage, guest: SubjectStatus, why: str) -> Outage:
+    """Return the outage of a managed guest that only a person can start."""
+    remedy = outage.remedy or status.start_remedy(guest.vmid, "Start the guest in PVE.")
+    return replace(outage, detail=f"{outage.detail} {why}".strip(), remedy=remedy)
+
+
+def _plans_start(guest: SubjectStatus) -> bool:
+    actions = guest.verdict.actions if isinstance(guest.verdict, Act) else ()
+    return any(does(action, Verb.START, guest.name) for action in actions)
 
 
 def _on_dead_node(outage: Outage) -> Outage:
@@ -297,8 +327,7 @@ def _is_left_to_people(outage: Outage, guest: SubjectStatus, troubled: TroubledG
 
 def _remedy_without_hold(guest: SubjectStatus, cause: Cause) -> str:
     details = f"For details: `qlop explain {guest.name}`."
-    actions = guest.verdict.actions if isinstance(guest.verdict, Act) else ()
-    if any(does(one, Verb.START, guest.name) for one in actions):
+    if _plans_start(guest):
         return f"qlop plans to start it. {details}"
     if cause is Cause.UNHEALTHY:
         failed = guest.health.failed if guest.health else []

@@ -38,6 +38,7 @@ from qlop.model.orders.orders import Order, Silence
 from qlop.model.orders.timed_snapshot import TimedSnapshot
 from qlop.model.plan.keeping import Keeping
 from qlop.model.plan.plan import Planned, TrippedFuse
+from qlop.model.plan.start_advice import StartAdvice
 from qlop.model.status.event import Event, EventKind
 from qlop.model.status.problem import Problem
 from qlop.model.times.windows import Opening
@@ -317,6 +318,8 @@ class Status:
     """What a daemon has seen of all guests and of ZFS pools. None in a command."""
     guests: Mapping[VmId, ObservedGuest] = field(default_factory=dict, compare=False, repr=False)
     """All guests as PVE lists them. Views read ``GuestRecords`` instead."""
+    starts: StartAdvice | None = field(default=None, compare=False, repr=False)
+    """None if no guest was read. Views call ``start_remedy`` instead."""
     desired: Desired | None = field(default=None, compare=False, repr=False)
     unchecked_databases: Mapping[VmId, tuple[int, ...]] = field(
         default_factory=dict, compare=False, repr=False
@@ -378,6 +381,19 @@ class Status:
     def stops_orders(self) -> bool:
         """Return whether no order is carried out. A typo in a new commit stops none."""
         return self.stalled not in {"", OLD_REVISION}
+
+    @property
+    def can_act(self) -> bool:
+        """Return whether qlop carries out what it plans."""
+        return self.acting and not self.stops_orders
+
+    def start_remedy(self, vmid: VmId | None, steps: str) -> str:
+        """Return the steps that start a guest, after any risk of that start."""
+        if self.starts is None or vmid is None:
+            return steps
+        down = {guest.vmid for guest in self.seen.guests if not guest.is_accepted}
+        down.update(guest.vmid for guest in self.subjects if guest.vmid and guest.is_in_service)
+        return self.starts.start_remedy(vmid, steps, down)
 
     def guest_named(self, name: str) -> SubjectStatus | None:
         """Return the status of a guest, None if there is no such guest."""

@@ -40,7 +40,7 @@ def detail(guest: TroubledGuest) -> str:
 
 
 def remedy(guest: TroubledGuest) -> Remedy:
-    """Return the steps that make the guest work again."""
+    """Return the steps that make the guest work again, for ``Status.start_remedy``."""
     if guest.task:
         return Remedy(
             f"The task may be the cause. Read its log in the task list of {guest.node}, and press"

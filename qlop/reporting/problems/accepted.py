@@ -4,8 +4,10 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from qlop.model.features.backups import FORMER_SHARED_STORAGE
 from qlop.model.features.risks import RiskKind
 from qlop.model.messages.remedy import Remedy, command
+from qlop.model.messages.shared_cause import EACH_GUEST, TARGETS_MAX
 from qlop.model.orders.orders import Accept, Head, Order
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import CLUSTER
@@ -17,6 +19,7 @@ from qlop.reporting.problems import space, warnings
 WHY = "WHY"
 _INCLUDED = {
     RiskKind.NO_RECENT_BACKUP.value: tuple(kind.value for kind in RiskKind),
+    FORMER_SHARED_STORAGE: (RiskKind.BESIDE_BACKUP.value,),
     **{risk: space.RISKS[:level] for level, risk in enumerate(space.RISKS)},
 }
 """Who accepts a risk also accepts the smaller ones of its kind."""
@@ -70,6 +73,8 @@ def _subjects(problem: Problem) -> Iterator[str]:
     """Yield each subject under which an order may have accepted a problem."""
     yield problem.subject or CLUSTER
     yield problem.accepted_as
+    if problem.code == RiskKind.BESIDE_BACKUP.value:
+        yield from problem.other_names  # Up to release 1.6, it was accepted for a service.
     if problem.code in warnings.WITH_SUBJECT:
         yield CLUSTER  # An order of an earlier release, until the daemon has replaced it.
 
@@ -77,7 +82,7 @@ def _subjects(problem: Problem) -> Iterator[str]:
 def _covers(order: Accept, problem: Problem) -> bool:
     if problem.outage and problem.since and order.at < problem.since:
         return False
-    if not order.cause:
+    if not order.cause or order.risk == FORMER_SHARED_STORAGE:
         return True
     if problem.parts:
         return problem.parts <= accepted_parts(order)
@@ -96,9 +101,11 @@ def order_for(problem: Problem, head: Head) -> Accept:
 
 
 def advice(risk: str, subjects: Sequence[str]) -> Remedy:
-    """Return how to accept a risk. Of several subjects, a person must choose."""
-    name = "NAME" if len(subjects) > 1 else subjects[0] if subjects else CLUSTER
-    return Remedy("If intended: ", command("qlop", "accept", name, risk, "-r", WHY))
+    """Return how to accept a risk of all subjects, unless they are too many for one command."""
+    names = subjects or [CLUSTER]
+    if len(names) > TARGETS_MAX:
+        names = [EACH_GUEST]
+    return Remedy("If intended: ", command("qlop", "accept", *names, risk, "-r", WHY))
 
 
 def problem_document(problem: Problem) -> Document:

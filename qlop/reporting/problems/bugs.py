@@ -74,8 +74,8 @@ def _failing_cycles(status: Status) -> Problem:
     )
     remedy = (
         "If the bug began after an order, end that order with `qlop revoke ID`: `qlop status` shows"
-        " the ids. If it began after a commit, revert that commit. Until then, start a crashed guest"
-        " in PVE."
+        " the ids. If it began after a commit, revert that commit. Until then, the alarm of a crashed"
+        " guest says what to do in PVE."
     )
     if status.only_watches:
         title = "A bug keeps qlop from watching the cluster."

@@ -58,7 +58,7 @@ def problems_of(status: Status, now: datetime | None = None) -> tuple[Problem, .
 
     problems = _with_acceptances(found, status)
     with contained(judgement("the causes of problems")):
-        problems = twins.explained(nodes.explained(problems, status), status)
+        problems = twins.explained(nodes.explained(problems, status))
     with contained(judgement("the silences", Hides.NOTHING)):
         problems = silenced.marked(problems, status)
     with contained(judgement("which problems belong together")):

@@ -93,7 +93,7 @@ def _guest_down(status: Status, guest: GuestRecord, outage: Outage) -> Problem:
     elif guest.declared is None or not guest.declared.is_in_service:
         problem = replace(problem, risk=problem.risk or STAYS_OFF)
     if guest.declared is None:
-        return replace(problem, proof=Proof.WATCHED, fails_probe=status.only_watches)
+        return replace(problem, proof=Proof.WATCHED)
     if troubled is not None:
         problem = replace(problem, accepted_as=f"{troubled.name} ({guest.vmid})")
     if troubled is not None or outage.cause is Cause.UNHEALTHY:
@@ -160,7 +160,8 @@ def doubts(status: Status, records: GuestRecords, now: datetime) -> Problems:
             need, message = need_of(health.condition), f"{state}: {health.message}"
             yield replace(found, need=need, message=message, since=health.since)
         elif doubt is Doubt.LEFT_OFF and guest and is_held_by_bug(held_in(guest.verdict)):
-            message = "was shut down in PVE. If it is needed, start it there."
+            start = status.start_remedy(guest.vmid, "If it is needed, start it there.")
+            message = f"was shut down in PVE. {start}"
             yield replace(found, need=Need.INTENDED, message=message)
         else:  # Its hold or its request has the row.
             yield replace(found, message=doubt.value)

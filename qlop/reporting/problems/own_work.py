@@ -4,6 +4,7 @@ from dataclasses import replace
 from typing import Final
 
 from qlop.features.gateways.show.gateways import FAILING, UNWANTED_PEER
+from qlop.model.features.backups import SHARED_STORAGE
 from qlop.model.guest.checks_file import CHECKS_INVALID
 from qlop.model.messages.finding import (
     Finding,
@@ -32,7 +33,7 @@ _FAILURES: Final = {
     "secret-file-unusable": "The file of a secret can't be used.",
 }
 """The titles of the warnings that are failures of qlop. Nobody can accept them."""
-_OF_GATEWAYS: Final = frozenset({FAILING, UNWANTED_PEER})
+_OF_FEATURES: Final = frozenset({FAILING, UNWANTED_PEER, SHARED_STORAGE})
 """Their feature makes these problems, because it has the proof of their end."""
 _HIDING: Final = (Cause.CLUSTER_UNREADABLE.value, Cause.NO_QUORUM.value, Cause.NODE_OFFLINE.value)
 
@@ -41,7 +42,7 @@ def findings(status: Status, severity: Severity) -> Problems:
     """Yield the errors or the warnings. All errors together are sent once."""
     records = GuestRecords(status)
     for finding in status.findings:
-        if finding.severity is not severity or finding.code in _OF_GATEWAYS:
+        if finding.severity is not severity or finding.code in _OF_FEATURES:
             continue
         if severity is Severity.ERROR:
             error = _failure(finding, "The newest manifests, or their plan, have errors.")

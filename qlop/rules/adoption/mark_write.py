@@ -51,10 +51,13 @@ def why_not_writable(builder: PlanBuilder, guest: ObservedGuest, change: str = "
             " this guest.",
         )
     if guest.lock or guest.power is Power.SUSPENDED:
+        remedy = "Wait for the task that locked the guest."
+        if guest.power is Power.SUSPENDED or guest.lock == "suspended":
+            remedy = builder.start_remedy(guest, "It is hibernated, so start it in PVE.")
         return Held(
             reason=Hold.LOCKED,
             message=f"{change} when the guest is no longer locked ({guest.lock or 'suspended'}).",
-            remedy="Wait for the task that locked the guest. If it is hibernated, start it.",
+            remedy=remedy,
             has_task=guest.vmid in builder.tasks or guest.lock == "backup",
         )
     task = builder.tasks.get(guest.vmid)

@@ -21,8 +21,7 @@ GUEST_HOLD: Final = Held(
     reason=Hold.BUG,
     message="A bug in qlop keeps it from planning this guest, so qlop does not start, heal, change"
     " or back up the guest.",
-    remedy="Revert the newest edit of its manifest, or revoke its newest order. Start the guest in"
-    f" PVE if it is needed. {REPORT}",
+    remedy=f"Revert the newest edit of its manifest, or revoke its newest order. {REPORT}",
 )
 
 

@@ -26,6 +26,7 @@ from qlop.model.plan.plan import (
     PlanInput,
 )
 from qlop.model.plan.relocation import valid_orders
+from qlop.model.plan.start_advice import StartAdvice
 from qlop.rules.ownership import built_templates, ownership
 from qlop.rules.ownership.catalogue import Catalogue
 from qlop.rules.ownership.lookalike import Lookalikes
@@ -80,6 +81,14 @@ class PlanFacts:
         predecessors = self.ownership.predecessors.get((intended.service, intended.index), ())
         is_predecessor = any(guest.vmid == intended.vmid for guest in predecessors)
         return is_predecessor and intended.subject.endswith(f"@{intended.vmid}")
+
+    def start_remedy(self, guest: ObservedGuest, steps: str) -> str:
+        """Return the steps with which a person starts a guest, after any risk of that start."""
+        return self._starts.start_remedy(guest.vmid, steps)
+
+    @cached_property
+    def _starts(self) -> StartAdvice:
+        return StartAdvice(self.inputs)
 
     @cached_property
     def templates(self) -> tuple[ObservedGuest, ...]:

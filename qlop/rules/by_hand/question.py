@@ -131,7 +131,7 @@ def ask(builder: PlanBuilder) -> None:
         held = Held(
             reason=Hold.OBSERVATION_INCOMPLETE,
             message=sentence(message),
-            remedy="qlop reads the task lists of the nodes again. You can also start it in PVE.",
+            remedy="qlop reads the task lists of the nodes again.",
         )
         builder.reword_hold(name, held_in(builder.verdicts[name].verdict) or held)
     for vmid, found in builder.watched.items():

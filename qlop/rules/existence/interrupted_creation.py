@@ -107,13 +107,15 @@ def incomplete_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
         return None
     if guest.power is Power.RUNNING:
         return None  # Somebody has started it, so it is complete enough.
+    steps = (
+        f"Check the guest on {guest.node}. If it is complete: `pct start {guest.vmid}`."
+        f" If not: `pct destroy {guest.vmid} --purge`, and qlop creates it again."
+    )
     return Held(
         reason=Hold.HALF_MADE,
         message="The creation of this guest was interrupted at"
         f" {utc_seconds_text(creation.at)}. It may be incomplete.",
-        remedy=f"Check the guest on {guest.node}. If it is complete: `pct start"
-        f" {guest.vmid}`. If not: `pct destroy {guest.vmid} --purge`, and qlop"
-        " creates it again.",
+        remedy=builder.start_remedy(guest, steps),
     )
 
 

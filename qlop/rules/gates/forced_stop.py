@@ -60,7 +60,8 @@ def offer(builder: PlanBuilder) -> None:
     for name in [name for name, one in builder.verdicts.items() if one.verdict == power.PAUSED]:
         if guest := _guest_of(builder, name):
             with builder.planning(name):
-                found = _ask(builder, name, guest, power.PAUSED.message, "Or resume it in PVE.")
+                resume = builder.start_remedy(guest, "Or resume it in PVE.")
+                found = _ask(builder, name, guest, power.PAUSED.message, resume)
                 _put(builder, name, guest, found)
 
 

@@ -60,7 +60,7 @@ def hold_later(builder: PlanBuilder) -> None:
     held = Held(
         reason=Hold.DEPENDENCY,
         message=f"The guest starts after {first}, which comes earlier in the start order.",
-        remedy="No action needed. To skip the wait, start the guest in PVE.",
+        remedy="No action needed.",
         waits_for=(first,),
     )
     for name, start in starts.items():

@@ -79,7 +79,7 @@ def begin_hold(
             reason=Hold.POWER_UNKNOWN,
             message=f"The guest has to be replaced, but it is {guest.power.value}. Reason:"
             f" {reason}.",
-            remedy="Start it or shut it down.",
+            remedy=builder.start_remedy(guest, "Start it or shut it down."),
         )
     slots = replacement_reason.moved_disks(want, guest, have)
     return disks_hold(builder, guest, have, slots, reason) or _template_hold(
@@ -199,7 +199,7 @@ def continue_hold(
         return Held(
             reason=Hold.LOCKED,
             message=f"{who} is hibernated.",
-            remedy="Start it in PVE, then shut it down.",
+            remedy=builder.start_remedy(successor, "Start it in PVE, then shut it down."),
             is_stuck=True,
         )
     slots = disks_to_move(guest)

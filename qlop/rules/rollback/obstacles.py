@@ -30,7 +30,7 @@ def find(builder: PlanBuilder, guest: ObservedGuest, trial: Trial, *, is_due: bo
     if power.is_in_unmanaged_ha(builder, guest):  # qlop pauses its own resources.
         state = f"ha-manager set {power.ha_id(guest)} --state"
         # In the state error, PVE accepts no other state than disabled.
-        return undo.ha_error_hold(guest) or _hold(
+        return undo.ha_error_hold(builder, guest) or _hold(
             Hold.HA_MANAGED,
             "PVE HA could start the guest in the middle of the rollback",
             f"Run `{state} ignored` on a node, and `{state} started` after the rollback.",

@@ -47,7 +47,9 @@ def undo_actions(
     if power.is_in_unmanaged_ha(builder, guest):
         # qlop may reboot such a guest, as it did for the change. Only PVE HA stops and starts it.
         if guest.power is Power.STOPPED:
-            return Proposal(steps=tuple(writes), held=None if writes else ha_error_hold(guest))
+            return Proposal(
+                steps=tuple(writes), held=None if writes else ha_error_hold(builder, guest)
+            )
         want = replace(want, may_stop=False)
     if want.may_stop and guest.power is Power.RUNNING:
         start = start_gate.Start(want=want, guest=guest, before=writes, is_undo=True)
@@ -71,15 +73,16 @@ def why_not_now(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) 
     return None
 
 
-def ha_error_hold(guest: ObservedGuest) -> Held | None:
+def ha_error_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     """Return the hold of a guest whose start PVE HA has given up, None for other guests."""
     if guest.ha_state != "error":
         return None
     state = f"ha-manager set {power.ha_id(guest)} --state"
+    steps = f"To let it try again, run `{state} disabled` on a node, and then `{state} started`."
     return Held(
         reason=Hold.HA_MANAGED,
         message="PVE HA could not start the guest after its change, and has given up (state: error).",
-        remedy=f"To let it try again, run `{state} disabled` on a node, and then `{state} started`.",
+        remedy=builder.start_remedy(guest, steps),
     )
 
 

@@ -318,7 +318,7 @@ def _build(site: InheritedSite) -> None:
     site.push("Add three services")
     site.wait(180)
     site.type(re.findall(r"qlop approve \w+", site.told("first guest in PVE HA")[0])[0], "y")
-    site.type("qlop accept pacs backup-beside-disk -r 'The site has one NAS'")
+    site.type("qlop accept pacs disk-beside-backup -r 'The site has one NAS'")
     site.wait(120)
     guests = site.cluster.world.guests.values()
     assert {name_of(guest) for guest in guests if guest.is_running} >= {*GUESTS}, site.messages

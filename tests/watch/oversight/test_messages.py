@@ -128,7 +128,7 @@ def test_watcher_lets_a_person_accept_a_risk_and_end_that(desk: WatchDesk) -> No
 
 
 @pytest.mark.parametrize("acts", [True, False], ids=["managing", "dry-run"])
-def test_unmanaged_guest_does_not_fail_the_probe_of_a_daemon_with_manifests(
+def test_unmanaged_guest_fails_the_probe_of_a_daemon_with_manifests(
     tmp_path: Path, *, acts: bool
 ) -> None:
     spec = spec_of([*GUESTS, managed_vm("web", 10000)])
@@ -140,7 +140,9 @@ def test_unmanaged_guest_does_not_fail_the_probe_of_a_daemon_with_manifests(
             desk.do("guest 101 crash", 300)
 
             assert desk.type("qlop status").startswith("DOWN: 1 guest.")
-            assert health.cluster_problems(desk.view(), at_most=5) == []
+            assert health.cluster_problems(desk.view(), at_most=5) == [
+                "Guest crm (101) is not running."
+            ]
             assert len(desk.told("crm (101) is not running")) == acts
             assert bool(desk.sent) == acts
 

@@ -178,14 +178,14 @@ def test_each_remedy_ends_its_twin(tmp_path):
         assert not probe(site)
 
 
-def test_unmanaged_twins_do_not_fail_the_probe_of_a_managing_daemon(tmp_path):
+def test_unmanaged_twins_fail_the_probe_of_a_managing_daemon(tmp_path):
     with entered(adopted, tmp_path, plan_of()) as site:
         for vmid in (200, 201):
             site.as_root(f"qm create {vmid} --name lab --net0 virtio={MAC},bridge=vmbr0 --start 1")
         site.wait(120)
 
         assert site.told("run with the same MAC address")
-        assert not probe(site)
+        assert probe(site) == ["Guests lab (200) and lab (201) run with the same MAC address."]
 
 
 def test_restores_of_qlop_make_no_twin(tmp_path):

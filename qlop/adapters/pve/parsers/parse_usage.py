@@ -26,6 +26,9 @@ BYTES_MAX = 2**64
 
 _ALWAYS_FULL = frozenset({"squashfs", "erofs", "cramfs", "iso9660", "udf", "cdfs"})
 """Types of read-only images, such as snaps and CDs."""
+_RESERVED = "System Reserved"
+"""Each Windows volume without a drive letter (``build_guest_fsinfo`` in qga/commands-win32.c).
+Windows leaves little room on its recovery partition, and nobody can free any."""
 
 LOAD_FIELDS = ("cpu", "mem", "disk", "maxdisk", "uptime")
 ListedLoad = tuple[GuestRow, Json, Json, Json, Json, Json]
@@ -90,7 +93,7 @@ def parse_file_systems(payload: Json) -> tuple[FileSystem, ...]:
     rows = rows_of(result)
     devices: dict[str, FileSystem] = {}
     for row in sorted(rows, key=lambda row: len(text(row, "mountpoint"))):
-        if text(row, "type").lower() in _ALWAYS_FULL:
+        if text(row, "type").lower() in _ALWAYS_FULL or text(row, "mountpoint") == _RESERVED:
             continue
         path = "".join(filter(str.isprintable, text(row, "mountpoint")[:MOUNTPOINT_LENGTH_MAX]))
         for found in _file_system(path, integer(row, "used-bytes"), integer(row, "total-bytes")):

@@ -495,7 +495,7 @@ def summary_lines(
     if stopped := [manifest.service for manifest in found.manifests if manifest.may_be_down]:
         text = (
             f"{first_names(stopped, 5)} should start at boot, but got `power: stopped`. If a guest"
-            " has crashed, start it, and write `power: running` before you adopt it."
+            " has crashed, write `power: running` before you adopt it."
         )
         lines.append(line(Span("not running: ", Tone.WARN), text))
     differing = [preview for preview in found.previews.values() if not preview.fits]

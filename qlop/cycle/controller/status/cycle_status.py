@@ -13,6 +13,7 @@ from qlop.model.orders.active_orders import in_force
 from qlop.model.orders.orders import Order
 from qlop.model.plan import copy_checks, missing_zone
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.start_advice import StartAdvice
 from qlop.model.reading import Known
 from qlop.model.status import guests_alone, seen_boots
 from qlop.model.status.renamed_guests import with_former_names
@@ -102,6 +103,7 @@ class StatusBuilder:
             nodes=before.nodes if is_same_plan else _nodes(inputs, last),
             subjects=subjects,
             guests=observed.guests,
+            starts=StartAdvice(inputs),
             desired=inputs.desired,
             listed_checks=observed.listed_checks,
             unchecked_databases=observed.unchecked_databases,

@@ -7,7 +7,6 @@ from datetime import datetime
 from qlop.model.archives.archives import enabling
 from qlop.model.bugs import judgement
 from qlop.model.features.backups import (
-    SHARED_STORAGE,
     BackupState,
     BackupStatus,
     GuestBackups,
@@ -120,12 +119,11 @@ def key_problem(key: MissingKey, guests: Sequence[str]) -> str:
 
 
 def dependent_rows(status: Status) -> list[tuple[str, str]]:
-    """Return the guests whose backups pause them, or depend on qlop or on their own storage.
+    """Return the guests whose backups pause them, or depend on qlop.
 
-    What a warning about the manifests says already is left out.
+    A disk on the storage of the backups is left out, because that is a problem of its own.
     """
-    warned = {one.service for one in status.findings if one.code == SHARED_STORAGE}
-    return _risks(status, {one.name for one in status.subjects if one.service in warned})
+    return _risks(status, {found.guest for found in status.backups})
 
 
 def _risks(status: Status, warned: Collection[str]) -> list[tuple[str, str]]:

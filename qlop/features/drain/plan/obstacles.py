@@ -109,7 +109,10 @@ def _state_hold(builder: PlanBuilder, move: Move) -> Held | None:
     if guest.power is Power.UNKNOWN:
         return waiting(f"Node {guest.node} does not report yet whether the guest is running.")
     if guest.power is Power.SUSPENDED:
-        return blocked("The guest is hibernated, so PVE can't move it.", "Start it in PVE.")
+        return blocked(
+            "The guest is hibernated, so PVE can't move it.",
+            builder.start_remedy(guest, "Start it in PVE."),
+        )
     if guest.ha_state in {"error", "freeze"}:
         return availability.stuck_hold(builder, guest) or blocked(
             f"PVE HA does not move a guest in the state {guest.ha_state}.",

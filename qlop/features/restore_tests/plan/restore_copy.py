@@ -101,7 +101,7 @@ def runner_of(builder: PlanBuilder, network: TestNetwork) -> ObservedGuest | Hel
         return Held(
             reason=Hold.NO_NODE,
             message=f"{name} is not running. It runs the health checks of copies.",
-            remedy=f"Start guest {network.runner}.",
+            remedy=builder.start_remedy(runner, f"Start guest {network.runner}."),
         )
     bridges = {nic.properties.get("bridge") for nic in runner.config.value.nics.values()}
     if runner.kind is not GuestKind.VM or bridges != {network.bridge}:

@@ -48,7 +48,11 @@ def of_other(builder: PlanBuilder, want: DesiredGuest) -> PatchedGuest:
         return replace(row, reason=_WINDOWS, remedy=_OWN_TOOLS)
     if guest.power in {Power.UNKNOWN, Power.RUNNING}:
         return replace(row, state=PatchState.UNKNOWN, reason="Its state is unknown.")
-    row = replace(row, reason="It is not running.", remedy="Start it before the window.")
+    row = replace(
+        row,
+        reason="It is not running.",
+        remedy=builder.start_remedy(guest, "Start it before the window."),
+    )
     return replace(row, needs_reboot=False) if guest.power is Power.STOPPED else row
 
 

@@ -95,6 +95,7 @@ def _is_another(guest: ObservedGuest, memory: Memory) -> bool:
 
 def _forget(memory: Memory, vmid: VmId, now: datetime) -> None:
     known = memory.guests.pop(vmid)
+    memory.failing_since.pop(vmid, None)
     if known.replica and known.former_names:
         memory.deleted_names[vmid] = known.name
     down = memory.troubled.pop(vmid, None)

@@ -70,6 +70,8 @@ class Memory:
     at: datetime | None = None
     guests: dict[VmId, Remembered] = field(default_factory=dict)
     troubled: dict[VmId, TroubledGuest] = field(default_factory=dict)
+    failing_since: dict[VmId, datetime] = field(default_factory=dict)
+    """When the checks of each guest began to fail, until they pass again."""
     crashes: list[Crash] = field(default_factory=list)
     restarts: list[Restart] = field(default_factory=list)
     """The starts whose cause was not read yet."""

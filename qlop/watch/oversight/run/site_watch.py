@@ -24,7 +24,14 @@ from qlop.ports import Clock, PveApi
 from qlop.rules.builder import power_tasks
 from qlop.rules.ownership.marks import is_pending
 from qlop.rules.stops import excuses
-from qlop.watch.oversight.run import identities, last_work, limits, moved_guests, wishes
+from qlop.watch.oversight.run import (
+    failure_starts,
+    identities,
+    last_work,
+    limits,
+    moved_guests,
+    wishes,
+)
 from qlop.watch.oversight.run.agents import AgentWatch
 from qlop.watch.oversight.run.blackouts import BlackoutWatch
 from qlop.watch.oversight.run.crashes import CrashLog
@@ -80,6 +87,7 @@ class SiteWatch:
         report = replace(
             report,
             guests=tuple(guest for _, guest in sorted(memory.troubled.items())),
+            failing_since={**memory.failing_since},
             silent=self._agents.awaited(),
             silent_with_checks=_silent_with_checks(memory, status),
             unanswered=frozenset(self._agents.unproven),
@@ -190,6 +198,7 @@ class SiteWatch:
         for vmid, troubled in [*memory.troubled.items()]:
             memory.note(guests[vmid], troubled.trouble, troubled.since, troubled.task)
         wishes.note_failed_checks(memory, status)
+        failure_starts.note(memory, status)
         wishes.note_starts_by_hand(memory, guests, status)
         self._stops.note_guests(guests, inputs)
         self._crashes.forget_deleted()

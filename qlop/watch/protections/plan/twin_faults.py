@@ -6,12 +6,12 @@ from functools import cached_property
 from typing import Final
 
 from qlop.model.features.protections.report import FoundFault
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
-from qlop.model.messages.remedy import Remedy, chained, command
+from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import names_text
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.twins import Copies, Likeness, is_started_by_ha
+from qlop.model.plan.twins import Copies, Likeness, is_started_by_ha, way_to_stop
 from qlop.model.reading import Known
 from qlop.model.status.outage import restore_command
 from qlop.watch.protections.plan.check_context import CheckContext
@@ -101,21 +101,8 @@ class TwinFaults:
         def weight(guest: ObservedGuest) -> tuple[bool, bool, int]:
             return guest.power is Power.RUNNING, guest.vmid in self._managed, -guest.vmid
 
-        return [self._way_to_stop(guest) for guest in sorted(guests, key=weight)[:_COMMANDS_MAX]]
-
-    def _way_to_stop(self, guest: ObservedGuest) -> Remedy:
-        tool, prefix = ("qm", "vm") if guest.kind is GuestKind.VM else ("pct", "ct")
-        steps = [command(tool, "set", guest.vmid, "--onboot", 0)]
-        if is_started_by_ha(guest):
-            resource = f"{prefix}:{guest.vmid}"
-            steps.append(command("ha-manager", "set", resource, "--state", "stopped"))
-        elif guest.power is not Power.STOPPED:
-            steps.append(command(tool, "shutdown", guest.vmid))
-        release = Remedy()
-        if name := self._managed.get(guest.vmid):  # Otherwise its manifest would start it again.
-            release = Remedy(command("qlop", "release", name), ", and then ")
-        start = f" To keep guest {guest.vmid} off, run "
-        return Remedy(start, release, f"on {guest.node}: ", chained(steps), ".")
+        first = sorted(guests, key=weight)[:_COMMANDS_MAX]
+        return [way_to_stop(guest, self._managed.get(guest.vmid, "")) for guest in first]
 
     @cached_property
     def _managed(self) -> dict[VmId, str]:

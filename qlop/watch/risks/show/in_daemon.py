@@ -9,7 +9,7 @@ from typing import Final
 from typing_extensions import override
 
 from qlop.features.backups.show.backups import is_hidden_by_bug
-from qlop.model.features.backups import BackupState
+from qlop.model.features.backups import FORMER_SHARED_STORAGE, BackupState, shared_storage_warning
 from qlop.model.features.protections.backup_causes import backup_causes
 from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
 from qlop.model.ids import VmId
@@ -27,6 +27,13 @@ _IN_BACKUP_STATE: Final = frozenset(
     {RiskKind.NO_RECENT_BACKUP, RiskKind.KEY_MISSING, RiskKind.DAMAGED, RiskKind.BACKUP_UNKNOWN}
 )
 """If a manifest declares the backups, their state is the problem."""
+_SAME_CAUSE: Final = {
+    RiskKind.KEY_MISSING: RiskKind.KEY_MISSING,
+    RiskKind.DAMAGED: RiskKind.DAMAGED,
+    RiskKind.BESIDE_BACKUP: RiskKind.SAME_NODE,
+}
+"""While a guest has the first risk, the second is not resolved, although a commit may have given
+its problem another code."""
 _AFTER_FAILED_RUN: Final = frozenset(
     {
         RiskKind.NO_RECENT_BACKUP,
@@ -67,7 +74,34 @@ def problems(status: Status) -> tuple[Problem, ...]:
     of_guests = _problems(_Same(status.risks), declared, is_blind=is_blind)
     if causes := backup_causes(status.protections):
         of_guests = tuple(_with_causes(problem, causes) for problem in of_guests)
-    return (*_of_servers(status.risks), *of_guests)
+    return (*_of_servers(status.risks), *of_guests, *_beside_declared_backups(status))
+
+
+def _beside_declared_backups(status: Status) -> Problems:
+    """Yield the guests with a disk on ``backup.storage``. Without that key, they have the same risk."""
+    storages = {
+        found.guest: found.shared_storage for found in status.backups if found.shared_storage
+    }
+    code = RiskKind.BESIDE_BACKUP.value
+    for guest in status.subjects:
+        if guest.name not in storages:
+            continue
+        storage = storages[guest.name]
+        message, remedy = shared_storage_warning(storage)
+        yield Problem(
+            key=f"risk/{guest.vmid}/{code}",
+            former_keys=(f"warning/{FORMER_SHARED_STORAGE}/{guest.service}",),
+            code=code,
+            subjects=(guest.name,),
+            title=f"{guest.name}: disks and backups are both on storage {storage}.",
+            message=message,
+            remedy=remedy,
+            topic=Topic.BACKUPS,
+            proof=Proof.RISK,
+            risk=code,
+            accepted_as=f"{guest.name} ({guest.vmid})",
+            other_names=(guest.service, str(guest.vmid)),
+        )
 
 
 def _with_causes(problem: Problem, causes: Mapping[VmId, tuple[str, ...]]) -> Problem:
@@ -182,6 +216,9 @@ class Checked:
         self._in_doubt = {one.vmid for kind in doubts for one in report.guests_with(kind)}
         self._proves_servers = is_complete(status)
         self._expected = {one.key for one in problems(status)}
+        for kind, problem_kind in _SAME_CAUSE.items():
+            for guest in report.guests_with(kind):
+                self._expected.add(f"risk/{guest.vmid}/{problem_kind.value}")
         self._existing = {one.vmid for one in status.subjects if not one.is_kept} | {
             one.vmid for one in (*status.unmanaged, *status.unknown)
         }

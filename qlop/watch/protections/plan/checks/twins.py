@@ -6,8 +6,10 @@
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
+from itertools import combinations
 from typing import Final
 
+from qlop.model.addresses import reports
 from qlop.model.features.protections.report import FoundFault, Protection, ProtectionResult
 from qlop.model.guest.guest import Power
 from qlop.model.guest.means import Means
@@ -25,6 +27,8 @@ _LIST_LAGS: Final = timedelta(seconds=45)
 _WORK_TAKES: Final = timedelta(minutes=5)
 """A person who restores a test copy disconnects it within this time."""
 _REBOOT_TAKES: Final = timedelta(minutes=10)
+_STAYS_OFF_AFTER: Final = timedelta(minutes=2)
+"""qlop, PVE HA or a person starts a guest again within this time."""
 
 
 class TwinCheck:
@@ -35,6 +39,7 @@ class TwinCheck:
 
     def __init__(self) -> None:
         self._busy_at: dict[VmId, datetime] = {}
+        self._off_since: dict[VmId, datetime] = {}
 
     def __call__(self, context: CheckContext) -> Iterator[ProtectionResult]:
         """Yield the result of the cluster, and one for each offline node with unknown guests."""
@@ -44,8 +49,16 @@ class TwinCheck:
             if guest.lock in {"backup", "create", "migrate", "rollback"}:
                 busy_at[guest.vmid] = inputs.now
         self._busy_at = busy_at
+        self._off_since = {
+            vmid: self._off_since.get(vmid, inputs.now)
+            for vmid, guest in inputs.observed.guests.items()
+            if guest.power is Power.STOPPED
+        }
+        left_off = {
+            vmid for vmid, at in self._off_since.items() if inputs.now - at >= _STAYS_OFF_AFTER
+        }
         twins = Twins(inputs)
-        yield _Judge(context, twins, set(busy_at)).result()
+        yield _Judge(context, twins, set(busy_at), left_off).result()
         yield from _unknown_guests(twins)
 
 
@@ -64,11 +77,14 @@ def _unknown_guests(twins: Twins) -> Iterator[ProtectionResult]:
 
 
 class _Judge:
-    def __init__(self, context: CheckContext, twins: Twins, busy: set[VmId]) -> None:
+    def __init__(
+        self, context: CheckContext, twins: Twins, busy: set[VmId], left_off: set[VmId]
+    ) -> None:
         self._inputs = context.inputs
         self._observed = context.inputs.observed
         self._twins = twins
         self._busy = busy
+        self._left_off = left_off
         self._faults = TwinFaults(context)
         self._earlier = context.before.faults_of(Protection.NO_TWINS)
         self._told: set[VmId] = set()
@@ -98,6 +114,8 @@ class _Judge:
             in_use = replace(copies, guests=tuple(filter(self._is_in_use, copies.guests)))
             if in_use.are_several and not in_use.vmids <= undecided:
                 faults.append(self._fault(in_use))
+        for fault in filter(self._may_share_address, self._earlier):
+            undecided.update(self._told.intersection(fault.guests))
         # The deletion of a copy mends the fault too.
         working = (guests.keys() | self._told) - undecided - unproven
         return ProtectionResult(
@@ -106,6 +124,25 @@ class _Judge:
             working=frozenset(map(str, working)),
             undecided=frozenset(map(str, undecided)),
         )
+
+    def _may_share_address(self, fault: FoundFault) -> bool:
+        """Return whether guests with one IP address may be missing only for lack of a report."""
+        if fault.cause != Likeness.ADDRESS.name.lower():
+            return False
+        present = (self._observed.guests.get(vmid) for vmid in fault.guests)
+        in_use = [guest for guest in present if guest and guest.vmid not in self._left_off]
+        return any(
+            self._twins.share_network(*pair) and any(map(self._owes_report, pair))
+            for pair in combinations(in_use, 2)
+        )
+
+    def _owes_report(self, guest: ObservedGuest) -> bool:
+        """Return whether a guest has just stopped, or has not told its address since a start."""
+        if guest.power is Power.STOPPED:
+            return True
+        report = reports.current(guest, self._observed)
+        is_fresh = report is not None and not report.is_outdated
+        return not is_fresh and bool(reports.open_cards(guest, self._observed))
 
     def _fault(self, copies: Copies) -> FoundFault:
         running = [guest for guest in copies.guests if self._runs(guest)]

@@ -1,0 +1,59 @@
+"""No guest runs twice after a person has followed the messages."""
+
+import re
+
+import pytest
+
+from tests.inherited.site import adopted, watched
+from tests.laws.incidents import advice
+from tests.laws.incidents.stage import CONTAINER, VM
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each test runs a daemon.
+
+
+@pytest.mark.parametrize(
+    ("play", "daemon", "name"),
+    [
+        (advice.copy_is_powered_off, adopted, VM),
+        (advice.copy_is_powered_off, watched, CONTAINER),
+        (advice.unique_copy_is_powered_off, adopted, VM),
+        (advice.copy_is_off_over_a_restart, watched, VM),
+        (advice.both_crash, watched, VM),
+        (advice.crashed_guest_is_restored, watched, VM),
+        (advice.paused_guest_is_restored, watched, VM),
+    ],
+)
+def test_no_advised_start_lets_a_guest_run_twice(tmp_path, play: advice.Play, daemon, name):
+    with daemon(tmp_path, name) as site:
+        play(site, site.guest(name))
+
+        followed = advice.follow_starts(site)
+
+        assert not advice.running_twice(site), (followed, site.messages)
+        assert site.told(advice.WARNING), site.messages
+
+
+def test_choice_for_the_copy_leaves_only_the_copy_running(tmp_path):
+    with adopted(tmp_path, VM) as site:
+        original = site.guest(VM)
+        advice.copy_is_powered_off(site, original)
+        (warning,) = (line for line in site.messages[-1].splitlines() if advice.WARNING in line)
+
+        release, stop, start = re.findall("`(.*?)`", warning)
+        site.type(release, "y")
+        for line in (*stop.split(" && "), start):
+            site.as_root(line, original.node, wait_s=60)
+        site.sleep_through(180)
+
+        assert not original.is_running
+        assert site.cluster.world.guests[advice.COPY].is_running
+
+
+def test_start_without_a_risk_is_still_advised(tmp_path):
+    with watched(tmp_path, VM, CONTAINER) as site:
+        for name in (VM, CONTAINER):
+            site.do(f"guest {site.guest(name).vmid} crash")
+        site.sleep_through(240)
+
+        assert len(advice.follow_starts(site)) == 2
+        assert all(site.guest(name).is_running for name in (VM, CONTAINER))
