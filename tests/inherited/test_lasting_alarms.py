@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from qlop.model.orders.orders import Accept
 from qlop.reporting.problems.find import problems_of
 from tests.inherited.answers import probe
 from tests.inherited.full_setup import paired
@@ -121,6 +122,27 @@ def test_risk_stays_one_problem_when_a_commit_declares_its_backups(tmp_path):
         site.sleep_through(900)
 
         assert not site.told("on storage nas")
+
+
+def test_acceptance_under_the_former_code_of_a_risk_still_counts(tmp_path):
+    with adopted(tmp_path, "pacs") as site:
+        site.add("pacs", 'backup: {schedule: "02:30", storage: nas, keep: {daily: 7}}')
+        head = {
+            "id": "0a1b2c3d",
+            "at": site.now(),
+            "by": "ani",
+            "reason": "one NAS",
+            "until": None,
+        }
+        site.give(
+            [Accept(**head, subject="pacs", risk="backup-beside-disk", cause="backup.storage")]
+        )
+        site.sleep_through(900)
+
+        (risk,) = (
+            problem for problem in problems_of(site.view().status) if problem.code == BESIDE
+        )
+        assert risk.accepted.reason == "one NAS"
 
 
 def test_command_of_a_message_accepts_the_risk_of_all_its_guests(tmp_path):

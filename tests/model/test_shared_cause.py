@@ -129,3 +129,11 @@ def test_each_entry_can_be_read_from_its_item(entries):
         for name, text in cause.entries:
             assert name in cause.subjects
             assert cause.texts[0].replace("NAME", name) == text
+
+
+def test_command_for_one_guest_does_not_pass_for_that_of_all():
+    (cause,) = shared_causes(
+        ["db", "web"], subject=str, texts=lambda name: [f"{name} is late: `qlop backup {name}`"]
+    )
+
+    assert cause.texts_of_first == ("db is late: `qlop backup NAME`",)

@@ -97,6 +97,22 @@
   step: >-
     Nothing. To go on, follow the printed remedy.
 
+- gain: >-
+    `/cluster-ok` fails for each guest that the status shows as down, also for unmanaged guests beside manifests.
+  step: >-
+    For an unmanaged guest that may stay off, run `qlop accept NAME -r WHY`.
+
+- gain: >-
+    A disk on the storage of its backups is one risk of its guest, so a commit no longer resolves it falsely. Its code is always
+    `disk-beside-backup`. Acceptances stay.
+  step: >-
+    Replace `backup-beside-disk` in scripts and alerting rules.
+
+- gain: >-
+    The volumes of Windows without a drive letter, such as its recovery partition, are never reported as full.
+  step: >-
+    Remove `System Reserved` from the mount points in your own dashboards.
+
 # Approvals and other orders
 
 - gain: >-

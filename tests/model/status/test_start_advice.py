@@ -1,0 +1,91 @@
+"""The advice to start a guest names each risk that qlop knows, and no other."""
+
+from dataclasses import replace
+
+import pytest
+
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.lineage import Turn
+from qlop.model.history.records import History
+from qlop.model.observed.last_known import KnownGuest
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.plan.start_advice import StartAdvice
+from tests import builders as b
+from tests.watch.protections.cluster_look import cluster
+from tests.watch.protections.test_twin_check import ADDRESS, ORIGINAL, UNIQUE, copy, journal
+
+STEPS = "Run `qm start 200`."
+OFF = copy(power=Power.STOPPED, address=ADDRESS)
+
+
+def advice(observed: Observed, history: History | None = None, down: tuple[int, ...] = ()) -> str:
+    inputs = b.plan_input(b.desired(), observed, history)
+    return StartAdvice(inputs).start_remedy(200, STEPS, down)
+
+
+@pytest.mark.parametrize(
+    ("guest", "risk"),
+    [
+        (OFF, "Guest db (100) has its MAC address, and is running."),
+        (copy(power=Power.STOPPED, mac=UNIQUE, address=ADDRESS), "has its IP address"),
+        (copy(power=Power.STOPPED, mac=UNIQUE), "has its name, so it may be a copy"),
+    ],
+)
+def test_running_copy_is_named_before_the_steps(guest: ObservedGuest, risk: str) -> None:
+    remedy = advice(cluster(ORIGINAL, guest))
+
+    assert remedy.startswith("Do not start it yet.")
+    assert risk in remedy
+    assert remedy.endswith(f"qm shutdown 100`. Only then: {STEPS}")
+
+
+@pytest.mark.parametrize(
+    "guest",
+    [
+        copy(power=Power.STOPPED, mac=UNIQUE, address="192.0.2.6"),
+        copy(power=Power.STOPPED, nic={"link_down": "1"}),
+        copy(power=Power.STOPPED, nic={"tag": "99"}),
+    ],
+    ids=["own-addresses", "disconnected", "other-vlan"],
+)
+def test_copy_that_meets_nobody_gets_only_the_steps(guest: ObservedGuest) -> None:
+    assert advice(cluster(ORIGINAL, guest)) == STEPS
+
+
+def test_stopped_twin_is_a_risk_only_if_people_would_start_it_too() -> None:
+    observed = cluster(replace(ORIGINAL, power=Power.STOPPED), OFF)
+
+    assert advice(observed) == STEPS
+    assert "is down too" in advice(observed, down=(100,))
+
+
+def test_twin_on_an_offline_node_is_kept_off_by_a_plan() -> None:
+    remedy = advice(cluster(ORIGINAL, OFF, offline=b.PVE1), journal())
+
+    assert "may run on pve1, which is offline" in remedy
+    assert "`qlop restore --node pve1`" in remedy
+
+
+@pytest.mark.parametrize(("vmids", "is_replaced"), [((200, 201), True), ((199, 200), False)])
+def test_replaced_guest_names_its_successor(vmids: tuple[int, ...], *, is_replaced: bool) -> None:
+    line = tuple(Turn(generation=number, vmid=vmid) for number, vmid in enumerate(vmids))
+    config = b.config(replace(b.mark(vmid=200), line=line))
+
+    remedy = advice(cluster(b.guest(200, power=Power.STOPPED, config=config)))
+
+    assert ("Guest 201 has replaced it" in remedy) is is_replaced
+
+
+@pytest.mark.parametrize(("storage", "has_risk"), [("tank", True), ("nas", False)])
+def test_guest_that_has_left_a_failed_node_names_its_newer_disks(
+    storage: str, *, has_risk: bool
+) -> None:
+    config = b.config(disks=[b.disk(volume=f"{storage}:vm-200-disk-0")])
+    guest = b.guest(200, node=b.PVE2, power=Power.STOPPED, config=config)
+    known = KnownGuest(
+        vmid=200, kind=GuestKind.VM, name="db", node=b.PVE2, replica=None, taken_from=b.PVE1
+    )
+
+    remedy = advice(cluster(guest, offline=b.PVE1), History(last_known={200: known}))
+
+    assert ("Its newest disks are on pve1" in remedy) is has_risk
