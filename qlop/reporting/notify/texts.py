@@ -86,4 +86,7 @@ def printable(lines: Iterable[str]) -> tuple[str, ...]:
 
 def _one_line(text: str) -> str:
     """Return a text that can't add lines or headers to a message."""
-    return "".join(letter if letter.isprintable() else " " for letter in text[:TEXT_MAX])
+    kept = text[:TEXT_MAX]
+    if kept != text and kept.count("`") % 2 == 1:
+        kept = kept.rpartition("`")[0]  # The beginning of a command may mean another guest.
+    return "".join(letter if letter.isprintable() else " " for letter in kept)

@@ -10,6 +10,7 @@ from qlop.model.history.records import History
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.start_advice import StartAdvice
+from qlop.reporting.notify import texts
 from tests import builders as b
 from tests.watch.protections.cluster_look import cluster
 from tests.watch.protections.test_twin_check import ADDRESS, ORIGINAL, UNIQUE, copy, journal
@@ -59,6 +60,12 @@ def test_stopped_twin_is_a_risk_only_if_people_would_start_it_too() -> None:
     assert "is down too" in advice(observed, down=(100,))
 
 
+def test_long_advice_is_never_cut_inside_a_command() -> None:
+    filler = "x" * (texts.TEXT_MAX - len(" `qm start 20"))
+
+    assert texts.printable([f"{filler} `qm start 200`"]) == (f"{filler} ",)
+
+
 def test_twin_on_an_offline_node_is_kept_off_by_a_plan() -> None:
     remedy = advice(cluster(ORIGINAL, OFF, offline=b.PVE1), journal())
 
@@ -76,7 +83,7 @@ def test_replaced_guest_names_its_successor(vmids: tuple[int, ...], *, is_replac
     assert ("Guest 201 has replaced it" in remedy) is is_replaced
 
 
-@pytest.mark.parametrize(("storage", "has_risk"), [("tank", True), ("nas", False)])
+@pytest.mark.parametrize(("storage", "has_risk"), [("local-lvm", True), ("nas", False)])
 def test_guest_that_has_left_a_failed_node_names_its_newer_disks(
     storage: str, *, has_risk: bool
 ) -> None:
@@ -86,6 +93,6 @@ def test_guest_that_has_left_a_failed_node_names_its_newer_disks(
         vmid=200, kind=GuestKind.VM, name="db", node=b.PVE2, replica=None, taken_from=b.PVE1
     )
 
-    remedy = advice(cluster(guest, offline=b.PVE1), History(last_known={200: known}))
+    remedy = advice(b.observed(guest), History(last_known={200: known}))
 
     assert ("Its newest disks are on pve1" in remedy) is has_risk
