@@ -269,7 +269,7 @@ def deliver(
 
     Raises:
         typer.BadParameter: if one exceeds a limit.
-        CommandError: if approvals for later lack the answer to a fuse.
+        CommandError: if they do not fit the cluster, and no daemon runs.
         PortError: if they were not recorded.
     """
     orders = tuple(orders)
@@ -286,8 +286,8 @@ def deliver(
     if options.path_of("standby.peer", given.config, given.overrides):
         message = "No daemon answers here. Give the order on the machine of the active daemon."
         raise PortError(ErrorKind.DENIED, message)
-    if limits.unconfirmed_for_later(orders):
-        _check_fuse_without_daemon(orders, given)
+    if limits.needs_plan(orders):
+        _check_without_daemon(orders, given)
     file = options.orders_of(given.config, given.overrides)
     if is_first:
         terminal.show_note(
@@ -301,12 +301,12 @@ def deliver(
     return signed
 
 
-def _check_fuse_without_daemon(orders: Sequence[Order], given: OrderOptions) -> None:
+def _check_without_daemon(orders: Sequence[Order], given: OrderOptions) -> None:
     from qlop.cli import read_cluster
-    from qlop.cycle.command_rules import fuse_check
+    from qlop.cycle.command_rules import order_check
 
     result, _ = read_cluster.read(options.settings_of(given.config, given.overrides))
-    fuse_check.check(result.inputs, result.plan, orders)
+    order_check.check(result.inputs, result.plan, orders)
 
 
 def _stored_orders(answer: DaemonReply | Refusal, daemon: Path) -> tuple[Order, ...]:
@@ -359,8 +359,12 @@ class State:
     orders: frozenset[str] = frozenset()
     """The ids of the orders that had work left at the time ``at``."""
     at: datetime | None = None
-    with_restart: Mapping[str, str] = field(default_factory=dict)
-    """The waiting changes that a restart would apply, by guest."""
+    with_restart: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The waiting changes that ``qlop restart --waiting`` would apply, by guest."""
+    pending: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The pending values of PVE, which any start applies, by guest."""
+    nodes_of: Mapping[str, str] = field(default_factory=dict)
+    """The node of each guest."""
     waiting: Mapping[str, tuple[str, int, int]] = field(default_factory=dict)
     """The guests that are off and wait for another one, in the form of ``running``."""
     copying: Mapping[str, str] = field(default_factory=dict)
@@ -502,10 +506,16 @@ def parse_state(document: Plain) -> State:
             if guest.get("orphan") and isinstance(index := guest.get("index"), int)
         },
         with_restart={
-            str(guest.get("name")): "; ".join(map(str, changes))
+            str(guest.get("name")): tuple(map(str, changes))
             for guest in guests
             for hold in documents_in([guest, guest.get("held")])
             if isinstance(changes := hold.get("with_restart"), list)
+        },
+        nodes_of={str(guest.get("name")): str(guest.get("node")) for guest in guests},
+        pending={
+            str(guest.get("name")): tuple(map(str, values))
+            for guest in guests
+            if isinstance(values := guest.get("pending"), list)
         },
         nodes=frozenset(str(node.get("name")) for node in documents_in(status.get("nodes"))),
         awaiting_approval=requests_in(status.get("asks")),

@@ -18,7 +18,7 @@ from qlop.adapters.journal.orderbook import SqliteOrderBook
 from qlop.adapters.secrets.rotation import Rotation
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.state.store import StateStore
-from qlop.cycle.command_rules import fuse_check, guest_forms
+from qlop.cycle.command_rules import guest_forms, order_check
 from qlop.cycle.controller import restore_orders
 from qlop.cycle.controller.background import RESTART_PAUSE_S, Task, Tasks
 from qlop.cycle.controller.cycle import CycleResult
@@ -488,10 +488,10 @@ class Daemon:
             raise PortError(ErrorKind.CONFLICT, message)
         limits.check(orders, self._clock.now())
         async with self._giving:
-            if limits.unconfirmed_for_later(orders):
+            if limits.needs_plan(orders):
                 view = self.view()
                 inputs = await asyncio.to_thread(view.with_stored_orders)
-                fuse_check.check(inputs, view.plan, orders)
+                order_check.check(inputs, view.plan, orders)
             await asyncio.to_thread(self._book.extend, orders)
         self._trail.write_orders(orders)
         if self._parts is not None:

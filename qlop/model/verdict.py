@@ -145,7 +145,7 @@ class Held:
     waits_for: tuple[str, ...] = field(default=(), compare=False)
     """The subjects that are the cause of the hold, as far as they are known."""
     with_restart: tuple[str, ...] = field(default=(), repr=False)
-    """The waiting changes that ``qlop restart`` would apply."""
+    """The waiting changes that ``qlop restart --waiting`` would apply."""
     is_new_change: bool = False
     """These changes are from a revision that no daemon and no ``qlop apply`` has seen yet."""
     is_old_name: bool = field(default=False, compare=False, repr=False)

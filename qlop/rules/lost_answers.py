@@ -5,13 +5,15 @@ time has passed that neither can appear any more. Only then qlop assumes that th
 not arrive.
 """
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.action import expect
-from qlop.model.action.traits import TRAITS, Effect
+from qlop.model.action.traits import TRAITS, Boot, Effect
 from qlop.model.action.verb import Verb
 from qlop.model.cluster.cluster_object import ENABLE, HA_MODE, ObservedObject
 from qlop.model.guest import source_file
+from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.guest_run import RunState
 from qlop.model.guest.source_file import planned_id
 from qlop.model.history.folds import software
@@ -96,6 +98,13 @@ def _settle_call(
         return FollowTask(upid=tasks[0].upid)  # After its task, the target is read.
     if has_taken_effect(intended, observed):
         return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
+    if TRAITS[intended.verb].boot is Boot.IN_NEW_PROCESS and intended.kind is GuestKind.CONTAINER:
+        # The reboot has two calls. If the start is lost, following the shutdown sends it again.
+        starts = _tasks_of(replace(intended, verb=Verb.START), observed)
+        if in_flight.dispatched and starts:
+            return FollowTask(upid=max(starts, key=lambda task: task.started_at).upid)
+        if in_flight.dispatched and _waited(in_flight, observed.taken_at, now) < SETTLE:
+            return None
     if len(tasks) == 1:
         return FollowTask(upid=tasks[0].upid)
     if _waited(in_flight, observed.taken_at, now) < SETTLE:

@@ -18,7 +18,7 @@ from qlop.adapters.pve.parsers.parse import parse_dispatched
 from qlop.adapters.pve.reads import live_guest
 from qlop.adapters.pve.reads.guest_agent import CommandRunner, GuestAgent
 from qlop.adapters.secrets.store import SecretStore
-from qlop.cycle.executor import config_writes, confirm_effect, guard, move_room
+from qlop.cycle.executor import config_writes, confirm_effect, guard, move_room, second_call
 from qlop.cycle.executor.action_records import ActionRecords
 from qlop.cycle.executor.quorum import QuorumCheck
 from qlop.cycle.executor.running_action import RunningAction
@@ -43,13 +43,14 @@ from qlop.model.action.action import (
     RestartUnit,
     RunAction,
     SetServers,
+    StartGuest,
     WriteFile,
 )
 from qlop.model.action.traits import TRAITS, Channel, Effect, traits_of
 from qlop.model.cluster.cluster_object import HA_MODE
 from qlop.model.features.firewall import AccessChange
 from qlop.model.guest import source_file, variables
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.history.records import (
     AnyIntended,
     Finished,
@@ -255,6 +256,13 @@ class Sender:
             end = await self.watch.end_of(upid, intended.subject)
         if end.error is not None:
             return self.records.failed(intended, end.error, end.message)
+        if isinstance(intended, Intended) and second_call.is_due(intended, upid):
+            status = await live_guest.status_of(
+                self.api, intended.kind, intended.node, intended.vmid
+            )
+            # It may run already, if qlop has ended just after it had sent the start.
+            if status.power is Power.STOPPED:
+                return await self._start_again(intended)
         # For a guest, a successful task is not enough: that of a reboot ends while the guest is
         # down.
         if isinstance(intended, Intended):
@@ -266,6 +274,26 @@ class Sender:
         if target and (doubt := await target.doubt()):
             return replace(finished, message=f"{doubt}, so data may be damaged", doubt=doubt)
         return finished
+
+    async def _start_again(self, intended: Intended) -> Finished:
+        """Start a container that was shut down for its reboot, and return the result of both."""
+        objection = await self.confirm_lease() if self.confirm_lease is not None else ""
+        if not objection:
+            objection = await second_call.reason_not_to_start(self.api, intended, self.clock.now())
+        if not objection and not self.may_dispatch():
+            objection = "this qlop no longer holds the lease"
+        if objection:
+            message = f"the container was shut down, but not started: {objection}"
+            return self.records.failed(intended, ErrorKind.TRANSIENT, message)
+
+        start = StartGuest(
+            subject=intended.subject, vmid=intended.vmid, kind=intended.kind, node=intended.node
+        )
+        upid = await self._send(action_calls.call_for(start))
+        await self.write(self.records.dispatched(intended, upid))
+        if upid is None:
+            return self.records.finished(intended, Outcome.SUCCEEDED)
+        return await self.follow(intended, upid)
 
     def _target_watch(self, intended: AnyIntended) -> move_room.TargetWatch | None:
         """Return the watch for the move of a container's volume. The move of a VM fails if full."""

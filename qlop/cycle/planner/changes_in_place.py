@@ -10,7 +10,6 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan import change_text
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Held, Hold, merged
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -340,7 +339,7 @@ def _reboot(
 ) -> Proposal:
     """Return the reboot that a guest needs, with the writes that it applies, or why it waits.
 
-    While it waits, the writes are kept in the builder for load tests and for ``qlop restart``.
+    While it waits, the writes are kept in the builder for load tests and ``qlop restart --waiting``.
     """
     proposal = reboot.plan_reboot(builder, want, guest, have, parts)
     held = proposal.held
@@ -363,13 +362,10 @@ def _reboot(
     if held is None:
         return proposal
 
-    # The hold tells people which changes `qlop restart` would apply.
-    change_texts = []
-    for write in reboot.with_restart(parts.with_reboot):
-        for change in write.changes:
-            change_texts.append(change_text.changes_text(want.kind, [change]))
+    # The hold tells people which changes `qlop restart --waiting` would apply.
+    change_texts = reboot.restart_texts(want, parts.with_reboot)
     is_new_change = bool(change_texts) and not builder.has_seen_revision(want, guest)
-    held = replace(held, with_restart=tuple(change_texts), is_new_change=is_new_change)
+    held = replace(held, with_restart=change_texts, is_new_change=is_new_change)
     return replace(proposal, held=held)
 
 

@@ -81,6 +81,7 @@ from qlop.rules.gates import (
     address_conflicts,
     broken_checks,
     budgets,
+    container_reboot,
     dependency,
     forced_stop,
     fuse,
@@ -226,6 +227,8 @@ def _gate(builder: PlanBuilder, proposed: _Proposed) -> None:
     turn.hold_behind_begun(builder)
     # What is too much at once.
     budgets.hold_over_budget(builder)
+    # After the budgets: a restart has one approval, so their question must be the first.
+    container_reboot.hold_unapproved(builder)
     os_updates.hold_further_updates(builder)
     fuse.trip(builder, proposed.shorter_retentions)
     # What depends on the actions that are left.
@@ -277,6 +280,7 @@ def _gated(builder: PlanBuilder, proposed: _Proposed) -> Iterator[None]:
 def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     """Add what goes with the remaining actions, and the verdicts that follow from them."""
     builder.phase = Phase.DESCRIBE
+    container_reboot.allow_force(builder)
     balancers.plan_servers(builder)  # A guest leaves its balancer only for an action that is sent.
     broken_checks.note_passing(builder)
     restore_proof.warn_of_unrestorable(builder)
@@ -314,6 +318,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     after_return = old_disks.findings(builder)
     # Ask people whether to keep or to undo what they have changed in PVE.
     question.ask(builder)
+    interruption.add_doubts(builder)
 
     # One record tells the journal what is new: guests, signs of a gap, and values of options.
     seen = last_seen.changes(builder)

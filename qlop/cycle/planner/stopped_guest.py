@@ -32,6 +32,7 @@ from qlop.rules.rollback import bad_revision
 
 _JUST_COMMITTED = timedelta(minutes=2)
 """The time after a commit in which qlop configures and starts a guest that it had shut down."""
+_MOVES = (Verb.MOVE_DISK, Verb.MIGRATE)
 
 
 def plan_writes(
@@ -169,6 +170,9 @@ def _is_switched_on(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGue
     revised_at = builder.revised_at(want, guest)
     if revised_at is None or not builder.was_stopped(want.name):
         return False
+    has_moved = any(builder.since_last_start(want.name, verb) for verb in _MOVES)
+    if has_moved or guest.node in builder.capacity.drained:
+        return False  # The shutdown was for a move, and the users wait for the guest.
 
     stopped_at = builder.shut_down[want.name]
     for task in inputs.observed.tasks:

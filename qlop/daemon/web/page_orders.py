@@ -74,7 +74,7 @@ def orders_of(
         case "restore":
             return [_restore(target, form.get("volume"), control, head(now + RESTORE_WITHIN))]
         case "restart":
-            return [_restart(target, form.get("vmid"), status, head(now + RESTART_WITHIN))]
+            return [_restart(target, form, status, head(now + RESTART_WITHIN))]
         case "suspend":
             until = now + parse_span(form.get("duration", ""))
             order = suspension(target, status, head(until))
@@ -194,14 +194,19 @@ def _decision(form: Form, status: Status, head: Head) -> Approve:
     return replace(approval, since=since, until=None if is_standing else until)
 
 
-def _restart(name: str, vmid: str | None, status: Status, head: Head) -> Restart:
-    guest = status.guest_named(name)
+def _restart(name: str, form: Form, status: Status, head: Head) -> Restart:
+    guest, vmid = status.guest_named(name), form.get("vmid")
     if guest is None or guest.vmid is None or guest.index is None or str(guest.vmid) != vmid:
         raise ValueError("This guest was removed or replaced. Check it, then try again.")
     if guest.power is not Power.RUNNING:
         raise ValueError(f"Guest {name} is not running.")
     return Restart(
-        **head, service=guest.service, index=guest.index, vmid=guest.vmid, name=guest.name
+        **head,
+        service=guest.service,
+        index=guest.index,
+        vmid=guest.vmid,
+        name=guest.name,
+        pending=tuple(form.get("pending", "").splitlines()) or None,
     )
 
 

@@ -199,6 +199,8 @@ class RebootGuest(_OnGuest):
 
     grace_s: int
     applies: tuple[str, ...] = ()
+    force_stop: bool = False
+    """Stop a container by force after ``grace_s``. PVE never does that in the reboot of a VM."""
 
 
 @value_class
@@ -286,6 +288,8 @@ class RestartGuest(_OnGuest):
 
     grace_s: int
     order: OrderId | None = None
+    force_stop: bool = False
+    """As in ``RebootGuest``."""
 
 
 @value_class

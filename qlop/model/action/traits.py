@@ -6,7 +6,16 @@ A new action needs a row here. Without it, this module can't be imported.
 from collections.abc import Mapping
 from enum import Enum
 
-from qlop.model.action.action import Action, CloneGuest, DeleteSnapshot, GuestAction, MigrateGuest
+from qlop.model.action.action import (
+    Action,
+    CloneGuest,
+    DeleteSnapshot,
+    GuestAction,
+    MigrateGuest,
+    RebootGuest,
+    RestartGuest,
+    ShutdownGuest,
+)
 from qlop.model.action.verb import Verb, verb_of
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.guest.guest import GuestKind, MigrationMode
@@ -262,7 +271,7 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         effect=Effect.TASK,
         boot=Boot.IN_NEW_PROCESS,
         aim=Aim.MANIFEST,
-        tasks=("qmreboot", "vzreboot"),
+        tasks=("qmreboot", "vzreboot", "vzshutdown"),
         downtime=Downtime.ALWAYS,
         fuse=Disruption.REBOOT,
         is_change=True,
@@ -309,7 +318,7 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         effect=Effect.TASK,
         boot=Boot.IN_NEW_PROCESS,
         aim=Aim.HEALTH,
-        tasks=("qmreboot", "vzreboot"),
+        tasks=("qmreboot", "vzreboot", "vzshutdown"),
         downtime=Downtime.ALWAYS,
         fuse=Disruption.REBOOT,
         brings_up=True,
@@ -456,6 +465,17 @@ def applies_pending(action: GuestAction) -> bool:
     if isinstance(action, MigrateGuest):
         return action.mode is MigrationMode.RESTART
     return traits_of(action).boot is Boot.IN_NEW_PROCESS or verb_of(action) is Verb.SHUTDOWN
+
+
+def shuts_down_without_force(action: GuestAction) -> bool:
+    """Return whether an action sends a shutdown that must fail after its timeout.
+
+    The reboot of a container begins with one, because PVE's own reboot kills the container after
+    the timeout (``vm_reboot`` in PVE/LXC.pm).
+    """
+    if isinstance(action, RebootGuest | RestartGuest):
+        return action.kind is GuestKind.CONTAINER and not action.force_stop
+    return isinstance(action, ShutdownGuest) and not action.force_stop
 
 
 def disruption_of(action: GuestAction, impact: Impact) -> Disruption | None:

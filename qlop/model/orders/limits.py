@@ -1,12 +1,12 @@
 """Refuse a new order that exceeds a limit, wherever it comes from. Stored orders stay valid."""
 
 import unicodedata
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.model.messages.command_error import CommandError
-from qlop.model.orders.orders import Accept, Approve, BreakGlass, Order, Revoke, Silence
+from qlop.model.orders.orders import Accept, Approve, BreakGlass, Order, Restart, Revoke, Silence
 from qlop.model.orders.timed_snapshot import KeepSnapshot
 
 REASON_LENGTH_MAX: Final = 200
@@ -57,6 +57,16 @@ def _check_duration(order: Order, start: datetime) -> None:
             f"The end must be between a minute and {KEPT_FOR_MAX.days} days from now.",
             "A snapshot grows with each write. For a longer time, make a backup.",
         )
+
+
+def needs_plan(orders: Sequence[Order]) -> bool:
+    """Return whether the orders also need a check against the cluster."""
+    return bool(unconfirmed_for_later(orders) or plain_restarts(orders))
+
+
+def plain_restarts(orders: Iterable[Order]) -> list[Restart]:
+    """Return the restarts except urgent resets, which the daemon has made and checked itself."""
+    return [order for order in orders if isinstance(order, Restart) and not order.is_urgent]
 
 
 def unconfirmed_for_later(orders: Iterable[Order]) -> list[Approve]:

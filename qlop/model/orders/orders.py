@@ -313,6 +313,10 @@ class Restart(ReplicaOrder):
     """It was down because its agent did not answer."""
     awaits_all_checks: bool | None = None
     """With False, a check that only reports gets its time to pass, but its failure stops nothing."""
+    pending: tuple[str, ...] | None = None
+    """The values that are pending in PVE, as the person has seen them. Any start applies them."""
+    changes: tuple[str, ...] | None = None
+    """The waiting changes of the manifest that the person wants with this restart."""
 
     @property
     def is_urgent(self) -> bool:

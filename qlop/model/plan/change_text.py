@@ -101,6 +101,11 @@ def changes_text(kind: GuestKind, changes: Iterable[Change]) -> str:
     return _sentence(of_guest(kind, changes), hides=False)
 
 
+def public_text(kind: GuestKind, changes: Iterable[Change]) -> str:
+    """Return ``changes_text`` without the values that may be secret."""
+    return _sentence(of_guest(kind, changes), hides=True)
+
+
 def mismatches(kind: GuestKind, changes: Iterable[Change]) -> list[str]:
     """Return ``memory is 2GiB, should be 4GiB`` for each change that qlop does not make."""
     return [

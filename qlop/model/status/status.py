@@ -77,8 +77,8 @@ class SubjectStatus:
     """The name in PVE that its manifest states, empty if it states none."""
     stray_changes: str = field(default="", repr=False)
     """The warning about pending values that no manifest names, with the command to discard them."""
-    has_pending: bool = False
-    """PVE has new values for the guest that take effect with its next boot."""
+    pending: tuple[str, ...] = field(default=(), repr=False)
+    """The new values in PVE that take effect with the next boot, for people."""
     inflight: Inflight | None = None
     health: Health | None = None
     """None if the guest has no health checks, or was not checked yet."""

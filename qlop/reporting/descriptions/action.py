@@ -95,7 +95,7 @@ def action_text(action: Action, *, with_keys: bool = True) -> str:  # noqa: C901
             return _run_text(action, guest)
         case act.RestartUnit():
             return f"restart {action.unit} in {guest}"
-        case act.RebootGuest() | act.RestartGuest() if action.kind is GuestKind.CONTAINER:
+        case act.RebootGuest() | act.RestartGuest() if action.force_stop:
             return f"{verb_of(action).value} {guest} on {action.node}, by force if necessary"
         case (
             act.StartGuest()

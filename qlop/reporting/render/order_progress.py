@@ -13,7 +13,7 @@ from qlop.model.archives import backup_failure
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest import agent_limits
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.purpose import Purpose, name_of_copy, service_of_copy
 from qlop.model.guest.works import BACK, CheckResult, Works, time_to_pass
 from qlop.model.history.records import Finished, Intended, Outcome
@@ -253,6 +253,12 @@ def _restart(
             if kept_running(attempt[1].message)
             else f"See `qlop explain {want.name}`."
         )
+        if want.kind is GuestKind.CONTAINER and kept_running(attempt[1].message):
+            remedy = (
+                "The container has not shut down yet. qlop starts it as soon as it is off. To stop"
+                " it by force, use Stop in PVE, or write shutdown.thenStop: true and repeat the"
+                " command. Data that it has not written yet is then lost."
+            )
         if order.reset:
             remedy = "Use Stop and then Start in PVE. Stop also ends a QEMU process that does not answer."
         return OrderProgress(Stage.FAILED, message, remedy)

@@ -24,7 +24,9 @@ from qlop.model.guest.option import (
 )
 from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.orders.orders import Restart
 from qlop.model.outcomes import detach
+from qlop.model.plan import change_text
 from qlop.model.plan.plan import Change
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -117,6 +119,28 @@ def values(kind: GuestKind, have: GuestConfig, known: Collection[str]) -> tuple[
 def pending_names(have: GuestConfig, known: Collection[str] = ()) -> tuple[str, ...]:
     """Return the pending options except ``known``, and the variables that were changed by hand."""
     return (*sorted(have.pending - {*known}), *(f"variable {one}" for one in _by_hand(have)))
+
+
+def value_texts(guest: ObservedGuest, known: Collection[str] = ()) -> tuple[str, ...]:
+    """Return each pending option except ``known`` for people, with its values unless they are secret."""
+    if not isinstance(guest.config, Known) or not guest.config.value.pending:
+        return ()
+    kind, have = guest.kind, guest.config.value
+    changes = values(kind, have, known)
+    texts = [change_text.public_text(kind, [change]) for change in changes]
+    others = pending_names(have, {*known, *(change.field for change in changes)})
+    return (*texts, *wording.option_names(kind, others))
+
+
+def unseen(want: DesiredGuest, guest: ObservedGuest, order: Restart) -> list[str]:
+    """Return the pending values that a restart would apply, and that its order does not name."""
+    if order.reset or not isinstance(guest.config, Known):
+        return []
+    have, written = guest.config.value, set[str]()
+    if order.changes:  # qlop writes them first, so they are pending at the restart.
+        written = {*config_diff.managed_pending(want, have), *_detaching(want, have)}
+        written |= added_by_pve(have, written)
+    return [text for text in value_texts(guest, written) if text not in (order.pending or ())]
 
 
 def pending_text(kind: GuestKind, have: GuestConfig, known: Collection[str] = ()) -> str:

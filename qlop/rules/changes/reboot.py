@@ -23,7 +23,7 @@ from qlop.model.guest import wording
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.change_text import WITH_REBOOT
+from qlop.model.plan.change_text import WITH_REBOOT, public_text
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.reason import Reason
 from qlop.model.verdict import Hold
@@ -116,8 +116,16 @@ def _request(
 
 
 def with_restart(writes: Iterable[ProposedAction]) -> tuple[ProposedAction, ...]:
-    """Return the waiting writes that ``qlop restart`` applies. Another address needs its approval."""
+    """Return the waiting writes that ``qlop restart --waiting`` offers. Another address needs its approval."""
     return tuple(write for write in writes if write.impact is not Impact.DISCONNECT)
+
+
+def restart_texts(want: DesiredGuest, writes: Iterable[ProposedAction]) -> tuple[str, ...]:
+    """Return the changes of these writes, as people see them and as their order names them."""
+    texts = []
+    for write in with_restart(writes):
+        texts += [public_text(want.kind, [change]) for change in write.changes]
+    return tuple(texts)
 
 
 def _without_reboot(writes: allowed_changes.AllowedWrites) -> Proposal:

@@ -273,13 +273,11 @@ def _of_devices(
             weight = Weight.LASTING if isinstance(found, Known) else weight
             is_absent = node == needs.home and isinstance(found, Absent)
             is_gone = is_absent and _may("Mapping.Use", device.path, capacity)
+            remedy = device_check.REMEDY
+            if is_absent and not is_gone:
+                remedy = f"To see the mapping, the token needs Mapping.Use on {device.path}."
             yield Obstacle(
-                Hold.NO_DEVICE,
-                text,
-                device_check.REMEDY,
-                weight,
-                is_gone or None,
-                needed=device.path,
+                Hold.NO_DEVICE, text, remedy, weight, is_gone or None, needed=device.path
             )
         elif (fault := device_check.fault(device, node, capacity)) is None:
             yield Obstacle(Hold.NO_DEVICE, f"has not checked the {device}", _READ, Weight.UNKNOWN)

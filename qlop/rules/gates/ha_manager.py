@@ -3,7 +3,8 @@
 Starts and moves go through the manager of PVE HA. For three changes, its resource is set to
 ``ignored`` first, and qlop waits until the manager has released the guest:
 
-- A shutdown without force. The manager always stops a guest by force after the timeout.
+- A shutdown without force, also in the reboot of a container. The manager always stops a guest by
+  force after the timeout.
 - A rollback of the disks. The manager would start the guest meanwhile, and then move it.
 - The end of a guest that is being replaced. It must never start by itself again.
 
@@ -12,7 +13,7 @@ Afterwards, the resource of the guest in use gets the state that the guest has (
 
 from qlop.model.action.action import EditObject, MigrateGuest, RollbackSnapshot, ShutdownGuest
 from qlop.model.action.action_id import action_id
-from qlop.model.action.traits import TRAITS
+from qlop.model.action.traits import TRAITS, shuts_down_without_force
 from qlop.model.action.verb import Verb, verb_of
 from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, mark_text, without_mark
 from qlop.model.guest.guest import Power
@@ -74,7 +75,7 @@ def _reason_to_release(planned: ProposedAction) -> str:
         return "a new guest takes its place, and PVE HA must not start the old one again"
     if isinstance(action, RollbackSnapshot):
         return "PVE HA must not start the guest while its disks are rolled back"
-    if isinstance(action, ShutdownGuest) and not action.force_stop:
+    if shuts_down_without_force(action):
         return "PVE HA would otherwise end the shutdown of the guest by force"
     return ""
 

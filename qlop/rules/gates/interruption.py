@@ -24,6 +24,7 @@ from qlop.model.ids import ReplicaId, ServiceName
 from qlop.model.observed.config_versions import as_written
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import UndoRestore
+from qlop.model.plan import reach
 from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.reading import Known
 from qlop.model.units import MIB
@@ -67,6 +68,40 @@ def why_not(
     """Return why the gate would hold one of these steps, None if they all pass."""
     holds = (_of_step(builder, replica, steps, position) for position in range(len(steps)))
     return next(filter(None, holds), None)
+
+
+def add_doubts(builder: PlanBuilder) -> None:
+    """Name in each request what qlop could not check for the start after the interruption."""
+    for request in [*builder.awaiting_approval.values()]:
+        if not isinstance(request, PlannedAction) or not reach.interrupts(request):
+            continue
+        guest = builder.inputs.observed.guests.get(request.action.vmid)
+        if guest is None or not isinstance(guest.config, Known):
+            continue
+        with builder.planning(request.action.subject):
+            if _starts_here(builder, request, guest) and (doubts := _doubts(builder, guest)):
+                builder.request(replace(request, hints=(*request.hints, *doubts)))
+
+
+def _starts_here(builder: PlanBuilder, request: PlannedAction, guest: ObservedGuest) -> bool:
+    """Return whether a request stops a guest, and starts it again on the same node."""
+    if isinstance(request.action, act.MoveDisk):
+        return request.action.with_stop
+    start = _next_start(builder, (request.service, request.index), [request], 0)
+    return start is not None and start.guest.vmid == guest.vmid and not start.is_elsewhere
+
+
+def _doubts(builder: PlanBuilder, guest: ObservedGuest) -> list[str]:
+    doubts = []
+    for found in obstacles(guest, builder.capacity, lists_disks=False):
+        # A node that has not answered yet says nothing about this guest.
+        is_about_node = can_start.is_unread(found) and not found.needed
+        if not can_start.is_fatal(found) and not is_about_node:
+            doubts.append(
+                f"qlop could not check the next start: node {guest.node} {found.text}."
+                f" The guest may stay down. {found.remedy}"
+            )
+    return [*dict.fromkeys(doubts)]
 
 
 def _of_step(

@@ -89,7 +89,7 @@ _FROM_DHCP = Reach(
     TakesEffect.NO_EFFECT,
     "The DHCP client of the container overwrites the resolv.conf that PVE writes.",
     "Change them on the DHCP server. If the container keeps PVE's file,"
-    f" run `qlop restart {EACH_GUEST}`.",
+    f" run `qlop approve {EACH_GUEST}`.",
 )
 _WINDOWS_WITHOUT_FIXED_ADDRESS = Reach(
     TakesEffect.NO_EFFECT,

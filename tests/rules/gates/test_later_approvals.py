@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.cycle.command_rules import fuse_check
+from qlop.cycle.command_rules import order_check
 from qlop.cycle.controller.prediction import foresight
 from qlop.cycle.planner import planner
 from qlop.model.action.action_id import approval_key
@@ -106,9 +106,9 @@ def test_shorter_retention_is_counted_with_all_its_guests():
 def test_orders_are_taken_only_with_the_answer_or_within_a_known_limit():
     plan = planner.plan(site())
 
-    fuse_check.check(site(), plan, tonight(passes_fuse=True))
-    fuse_check.check(site(), plan, tonight()[:3])
+    order_check.check(site(), plan, tonight(passes_fuse=True))
+    order_check.check(site(), plan, tonight()[:3])
     with pytest.raises(CommandError, match="up to 5 guests"):
-        fuse_check.check(site(), plan, tonight())
+        order_check.check(site(), plan, tonight())
     with pytest.raises(CommandError, match="no plan"):
-        fuse_check.check(None, None, tonight()[:1])
+        order_check.check(None, None, tonight()[:1])

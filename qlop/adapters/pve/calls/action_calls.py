@@ -7,6 +7,7 @@ from typing import assert_never
 from qlop.adapters.pve.calls import balancer, files, objects, software, templates
 from qlop.model.action import action as act
 from qlop.model.action.action import Action, GuestAction
+from qlop.model.action.traits import shuts_down_without_force
 from qlop.model.action.verb import verb_of
 from qlop.model.archives import backup_job
 from qlop.model.guest import guest
@@ -82,6 +83,9 @@ def call_for(action: Action) -> PveCall:  # noqa: C901, PLR0912 - one case for e
             return _on_guest(action, Method.POST, f"/status/{verb_of(action).value}", {})
         case act.ShutdownGuest():
             shutdown = {"timeout": action.grace_s, "forceStop": int(action.force_stop)}
+            return _on_guest(action, Method.POST, "/status/shutdown", shutdown)
+        case act.RebootGuest() | act.RestartGuest() if shuts_down_without_force(action):
+            shutdown = {"timeout": action.grace_s, "forceStop": 0}
             return _on_guest(action, Method.POST, "/status/shutdown", shutdown)
         case act.RebootGuest() | act.RestartGuest():
             return _on_guest(action, Method.POST, "/status/reboot", {"timeout": action.grace_s})

@@ -48,6 +48,7 @@ from qlop.model.times.windows import Opening, next_opening
 from qlop.model.verdict import KEEPING, Act, Held, SubjectVerdict
 from qlop.rules.adoption import claim
 from qlop.rules.builder.approvals import is_used
+from qlop.rules.changes import pending_changes
 from qlop.rules.ownership.marks import is_pending
 
 
@@ -331,9 +332,7 @@ def _subject(
         else "",
         last_vmid=gone.guest.vmid if gone else None,
         stray_changes=plan.stray_changes.get(name, ""),
-        has_pending=guest is not None
-        and isinstance(guest.config, Known)
-        and bool(guest.config.value.pending),
+        pending=pending_changes.value_texts(guest) if guest is not None else (),
         inflight=in_flight if in_flight is not None and in_flight.ended_at is None else None,
         health=_health(want, guest, observed) if guest is not None and not is_off else None,
         is_in_service=is_in_service,

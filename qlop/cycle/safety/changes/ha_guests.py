@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from qlop.cycle.safety.finding import refused
 from qlop.model.action import action as act
 from qlop.model.action import expect
+from qlop.model.action.traits import shuts_down_without_force
 from qlop.model.cluster.cluster_object import is_ours
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import parse_mark
@@ -72,6 +73,8 @@ def _needs_ownership(planned: PlannedAction) -> bool:
     if isinstance(planned.action, act.StartGuest):
         completes_replacement = expect.COMPLETION.is_in(planned)
         return not completes_replacement
+    if shuts_down_without_force(planned.action):
+        return True
     return isinstance(planned.action, act.ShutdownGuest | _NEEDS_STOPPED_GUEST)
 
 
@@ -89,7 +92,7 @@ def _objection(inputs: PlanInput, planned: PlannedAction, guest: ObservedGuest) 
     is_about_to_start = state == "started" and guest.power is Power.STOPPED
     if state not in _RESTING or is_about_to_start:
         return f"changes a guest on which PVE HA is working, or has failed (state: {state})"
-    if isinstance(action, act.ShutdownGuest) and not action.force_stop:
+    if shuts_down_without_force(action):
         return "lets PVE HA stop a guest by force, which its manifest does not allow"
     if isinstance(action, act.MigrateGuest) and _lacks_copy(inputs, guest, action):
         return f"moves a guest of PVE HA to {action.target}, which has no copy of its disks"

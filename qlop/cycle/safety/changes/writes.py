@@ -12,6 +12,7 @@ from qlop.model.guest.owner_mark import parse_mark, strip_mark
 from qlop.model.messages.finding import Finding
 from qlop.model.observed.config_versions import as_running, as_written
 from qlop.model.observed.state import GuestConfig
+from qlop.model.orders.active_orders import Orders
 from qlop.model.plan.plan import NOTES, Plan, PlanInput, PlannedAction
 
 _PLAIN = ""
@@ -44,13 +45,18 @@ def check_upgrades(inputs: PlanInput, plan: Plan) -> Iterator[Finding]:
             yield refused(planned, "upgrade", "would overrule cloudInit.upgrade of the manifest")
 
 
-def last_reboots(plan: Plan) -> dict[int, PlannedAction]:
-    """Return the reboot or restart of each guest whose actions end with one, by VMID."""
+def last_reboots(orders: Orders, plan: Plan) -> dict[int, PlannedAction]:
+    """Return the reboot of each guest whose actions end with one, by VMID.
+
+    A restart is such a reboot only if its order asks for waiting changes.
+    """
     last_actions = {planned.action.vmid: planned for planned in plan.on_guests}
+    with_changes = {order.id for order in orders.restarts.values() if order.changes}
     return {
         vmid: planned
         for vmid, planned in last_actions.items()
-        if isinstance(planned.action, RebootGuest | RestartGuest)
+        if isinstance(planned.action, RebootGuest)
+        or (isinstance(planned.action, RestartGuest) and planned.action.order in with_changes)
     }
 
 

@@ -21,6 +21,7 @@ from qlop.model.action.action import (
     MoveDisk,
     ProvisionGuest,
     RebootGuest,
+    RestartGuest,
     RunAction,
     ShutdownGuest,
 )
@@ -53,18 +54,18 @@ def check_orders(inputs: PlanInput, plan: Plan) -> Iterator[Finding]:
         for planned in plan.on_guests
         if isinstance(planned.action, MarkForReplacement)
     }
-    reboots = writes.last_reboots(plan)
+    reboots = writes.last_reboots(orders, plan)
     watched = _watched_guests(inputs, plan)
     for planned in plan.on_guests:
         yield from _check_suspensions(orders, planned)
         if is_on_template(planned):
             continue  # Such a VM has no users.
         vmid = planned.action.vmid
-        if isinstance(planned.action, RunAction) or _completes_update(inputs, planned):
-            is_allowed = _is_run_allowed(inputs, orders, planned)
-        elif _prunes_a_schedule(planned) or _forces_a_stop(inputs, planned):
+        if _prunes_a_schedule(planned) or _forces_a_stop(inputs, planned):
             # Both can lose data, so no change policy, window or emergency allows them.
             is_allowed = is_approved(inputs, orders, planned)
+        elif isinstance(planned.action, RunAction) or _completes_update(inputs, planned):
+            is_allowed = _is_run_allowed(inputs, orders, planned)
         elif isinstance(planned.action, MoveDisk | DeleteOldDisk):
             is_allowed = is_approved(inputs, orders, planned)  # Whatever the policy says.
         elif _is_approved_stop(inputs, orders, plan, planned):
@@ -183,7 +184,7 @@ def _prunes_a_schedule(planned: PlannedAction) -> bool:
 def _forces_a_stop(inputs: PlanInput, planned: PlannedAction) -> bool:
     """Return whether a guest is stopped by force, although its manifest does not allow that."""
     action = planned.action
-    if not isinstance(action, ShutdownGuest) or not action.force_stop:
+    if not isinstance(action, ShutdownGuest | RebootGuest | RestartGuest) or not action.force_stop:
         return False
     want = inputs.desired.guests.get(action.subject)
     return want is not None and not want.may_stop

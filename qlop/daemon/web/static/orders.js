@@ -138,6 +138,22 @@ function fuseQuestion({ fuses, fingerprints }) {
   </div>`;
 }
 
+function restartEffects({ pending, waiting }) {
+  const values = (texts) => texts.map((text) => html`<p class="values" lang="en"><b>${text}</b></p>`);
+  return html`
+    ${pending.length > 0 && html`<div role="status">
+      <p class="text warn">${t("PVE has pending values, and any start applies them:")}</p>
+      ${values(pending)}
+      <label class="check"><input name="pending" type="checkbox" value=${pending.join("\n")} required />${t("Apply these values")}</label>
+    </div>`}
+    ${waiting?.changes.length > 0 && html`<div>
+      <p>${t("The restart does not apply this waiting change:")}</p>
+      ${values(waiting.changes)}
+      <p class="minor"><${Message} text=${waiting.remedy} /></p>
+    </div>`}
+  `;
+}
+
 export function Orders({ list, title = t("Orders in force") }) {
   const row = (order) => html`
     <div>
@@ -202,6 +218,7 @@ export class OrderDialog extends Component {
         ${approval && (approval.undo && kind === "refuse" ? changeByHand(approval) : change(approval))}
         ${kind === "restore" && offeredBackup(offer)}
         <p>${effect}</p>
+        ${kind === "restart" && restartEffects(order)}
         ${kind === "silence" && !state.site.only_watches && html`<p>${t("qlop still starts and heals the guests that it manages. To stop that too, suspend the guest.")}</p>`}
         ${foreseen?.fuses.length > 0 && fuseQuestion(foreseen)}
         ${kind === "refuse" && !approval.undo && approval.is_pending && html`<p class="text warn">${t("PVE has the new values already. Any restart applies them. So qlop alerts you instead of healing this guest by a restart.")}</p>`}

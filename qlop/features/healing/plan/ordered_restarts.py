@@ -55,6 +55,8 @@ def plan_restarts(builder: PlanBuilder) -> None:
                 builder.warn(
                     want.name, "The restart waits until that pending change is discarded."
                 )
+            elif unseen := pending_changes.unseen(want, guest, order):
+                builder.hold_care(want.name, _not_as_shown(want, unseen))
             elif held := _turn_hold(builder, want, order):
                 builder.hold_care(want.name, held)
             else:
@@ -93,7 +95,7 @@ def _turn_hold(builder: PlanBuilder, want: DesiredGuest, order: Restart) -> Held
 def _steps(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, order: Restart
 ) -> tuple[ProposedAction, ...]:
-    """Return the restart, after the writes that wait only for a reboot unless they would prevent it."""
+    """Return the restart, after the waiting writes that its order names unless they would prevent it."""
     reason = f"ordered by {order.by}" + (f": {order.reason}" if order.reason else "")
     pending = "" if order.reset else pending_changes.pending_text(guest.kind, config_of(guest))
     restart = restart_action(
@@ -104,7 +106,9 @@ def _steps(
         expects=expect.ORDER.of(order.id) | (expect.SILENT.of("1") if order.was_silent else {}),
         order=order.id,
     )
-    waiting = () if order.reset else reboot.with_restart(builder.waiting_writes.get(want.name, ()))
+    waiting = reboot.with_restart(builder.waiting_writes.get(want.name, ()))
+    if order.reset or not {*reboot.restart_texts(want, waiting)} <= {*(order.changes or ())}:
+        return (restart,)
     writes = tuple(one for one in waiting if not _is_failing(builder, one, order))
     if not writes or interruption.why_not(builder, want.replica, (*writes, restart)):
         return (restart,)
@@ -129,7 +133,8 @@ def _is_forgotten(builder: PlanBuilder, want: DesiredGuest, order: Restart) -> b
     inputs = builder.inputs
     since = (order.at + inputs.cluster_ahead).replace(microsecond=0)
     tried = map(action_name, inputs.history.tried)
-    is_known = any(one.subject == want.name and one.verb in _RESTARTS for one in tried)
+    verbs = {*_RESTARTS, Verb.SHUTDOWN}  # A container has the same task for both.
+    is_known = any(one.subject == want.name and one.verb in verbs for one in tried)
     starts = [
         task.started_at
         for task in inputs.observed.tasks
@@ -143,6 +148,15 @@ def _is_forgotten(builder: PlanBuilder, want: DesiredGuest, order: Restart) -> b
     # A new journal may know a later reboot, but none from before its beginning.
     begun = (run.first.at + inputs.cluster_ahead for run in inputs.history.runs[:1])
     return any(min(starts) < at.replace(microsecond=0) for at in begun)
+
+
+def _not_as_shown(want: DesiredGuest, unseen: list[str]) -> Held:
+    return Held(
+        reason=Hold.INTERRUPTION_NEEDED,
+        message="Not restarted, because the order does not name these pending values of PVE:"
+        f" {'; '.join(unseen)}.",
+        remedy=f"Revert them in PVE. Or apply them with a new order: `qlop restart {want.name}`.",
+    )
 
 
 def _no_reset(order: Restart) -> Held:

@@ -132,11 +132,14 @@ def guest_view(view: View, situation: Situation, guest: GuestRecord) -> Fields:
         }
     )
     make = situation.parts.make
+    held = held_in(declared.verdict) if declared else None
     return {
         "guest": {
             **guest_cells(situation, guest),
             "service": declared.service if declared else None,
             "may_restart": declared is not None and guest.power is Power.RUNNING,
+            "pending": declared.pending if declared else (),
+            "waiting": held and {"changes": held.with_restart, "remedy": held.remedy},
             "answers": make("answers", lambda: answers.of_guest(situation, guest), []),
             "addresses": guest.addresses,
             "pve_url": _pve_url(view, guest),

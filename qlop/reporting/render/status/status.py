@@ -337,6 +337,7 @@ def _subject_document(status: Status, subject: SubjectStatus, record: GuestRecor
         "works": json_value(subject.works),
         "addresses": json_value(record.addresses),
         "inflight": _inflight_document(subject),
+        **({"pending": [*subject.pending]} if subject.pending else {}),
         **{key: value for key, value in verdict_document(verdict).items() if key != "subject"},
     }
 

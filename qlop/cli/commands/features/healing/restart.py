@@ -38,7 +38,9 @@ Waiting = Annotated[
     bool,
     typer.Option("--waiting", help="Restart all running guests with keys that wait for a boot."),
 ]
-Yes = Annotated[bool, typer.Option("--yes", "-y", help="With several guests: do not ask.")]
+Yes = Annotated[
+    bool, typer.Option("--yes", "-y", help="Do not ask about several guests or pending values.")
+]
 AllChecks = Annotated[
     bool,
     typer.Option(
@@ -84,10 +86,11 @@ def restart(
     To go on past a check with `reportOnly` that you know to be broken, use `--no-all-checks`.
 
     `--waiting` also takes the guests whose change waits for the approval of a reboot. The command
-    shows these changes before its question. With `--yes`, it only names these guests.
+    shows these changes before its question. With `--yes`, it applies none of them.
 
-    If a change of the manifest only waits for a reboot, the restart applies that change, unless
-    you have refused it. The restart also applies all changes that are pending in PVE.
+    Without `--waiting`, the guest starts as it is, and a change of its manifest goes on waiting.
+    But any start applies the values that are pending in PVE, so the command asks about them first.
+    It refuses a suspended guest.
 
     The daemon carries out `--reset` within two minutes or never, also for a suspended VM.
 
@@ -116,8 +119,12 @@ def restart(
         stored = order_options.request("reset", {"name": name}, given)
         if stored is not None:
             return follow_order.follow(stored, given, wait=wait, as_json=as_json)
-    chosen = _chosen(name, state, reset=reset)
-    orders = _orders(chosen, given, reset=reset, all_checks=all_checks)
+    chosen = _chosen(name, state)
+    if not reset:
+        _show_effects(chosen, state, given)
+        if chosen.keys() & state.pending:
+            _confirm(f"Restart {', '.join(chosen)} with these pending values?", yes=yes)
+    orders = _orders(chosen, state, given, reset=reset, all_checks=all_checks)
     tally = Tally(chosen, Result.NOT_RESTARTED)
     with summary.at_end(tally):
         return follow_order.give(orders, given, wait=wait, as_json=as_json, tally=tally)
@@ -151,7 +158,6 @@ def _restart_waiting(
 ) -> int:
     if not state.known or state.awaiting_boot is None:
         raise CommandError("qlop does not know which guests wait for a boot.", "see `qlop status`")
-    # A script has seen no change, so its --yes approves none.
     names = [*state.awaiting_boot, *(() if yes else _asking_for_reboot(state))]
     code = options.CONVERGED
     if names:
@@ -200,7 +206,11 @@ def _restart_in_turn(
     """Order each restart only after the guest before it is back, so that no order stays behind."""
     chosen: Chosen = {}
     for name in names:
-        chosen |= _chosen(state.name_of(name), state, reset=False)
+        chosen |= _chosen(state.name_of(name), state)
+    _refuse_suspended(chosen, state, given)
+    # A script has seen no change, so its --yes approves none.
+    changes = state.with_restart if only_as_shown and not yes else {}
+    _show_effects(chosen, state, given, changes)
     left, poll = [*chosen], DaemonPoll.of(given.config, given.overrides)
     proofs = [one.value for one in BootProof if one is BootProof.CHECKS or poll.has_daemon()]
     unseen = [guest for guest in left if state.boot_proofs.get(guest) not in proofs]
@@ -213,19 +223,20 @@ def _restart_in_turn(
     question = _question(left, doubts or {}, staying_down)
     if yes and (doubts or staying_down):
         terminal.show_note(f"{question} Yes, by --yes.")
-    if not Dialog(says_yes=yes).confirm(question, default=False):
-        raise CommandError("Nothing was restarted.")
+    _confirm(question, yes=yes)
     tally = Tally(left, Result.NOT_RESTARTED)
     code = options.CONVERGED
     try:
         while left and code == options.CONVERGED:
             guest = left[0]
-            if only_as_shown and _has_other_changes(guest, state, order_options.read_state(given)):
+            if changes and _has_other_changes(guest, state, order_options.read_state(given)):
                 terminal.show_note(f"The waiting changes of {guest} are no longer the ones shown.")
                 return options.HELD
-            [order] = _orders({guest: chosen[guest]}, given, reset=False, all_checks=all_checks)
+            [order] = _orders(
+                {guest: chosen[guest]}, state, given, reset=False, all_checks=all_checks
+            )
             assert order.until is not None, "a restart has an end"
-            order = replace(order, until=order.until + AGENT_PATIENCE)
+            order = replace(order, until=order.until + AGENT_PATIENCE, changes=changes.get(guest))
             code = follow_order.give([order], given, wait=True, as_json=False, tally=tally)
             left.pop(0)
             if left and code == options.CONVERGED and guest in unseen:
@@ -233,6 +244,24 @@ def _restart_in_turn(
     finally:
         _sum_up(tally, given, all_checks=all_checks, only_as_shown=only_as_shown)
     return code
+
+
+def _confirm(question: str, *, yes: bool) -> None:
+    if not Dialog(says_yes=yes).confirm(question, default=False):
+        raise CommandError("Nothing was restarted.")
+
+
+def _refuse_suspended(chosen: Chosen, state: State, given: OrderOptions) -> None:
+    """Stop before the first guest, if the daemon would refuse the order of a later one."""
+    orders = order_options.active_orders(given)
+    for guest, (service, _, _) in chosen.items():
+        nodes = [state.nodes_of[guest]]
+        for order in orders.suspensions:
+            if order.scope.covers(guest, service, nodes):
+                raise CommandError(
+                    f"Nothing was restarted, because {order.by} has suspended {guest}.",
+                    f"Leave this guest out, or end the suspension: `qlop revoke {order.id}`.",
+                )
 
 
 def _question(guests: list[str], doubts: Mapping[str, str], staying_down: Collection[str]) -> str:
@@ -280,8 +309,8 @@ def _pause(guest: str, poll: DaemonPoll) -> int:
     return options.CONVERGED
 
 
-def _chosen(name: str, state: State, *, reset: bool) -> Chosen:
-    """Return the guests that a name means, and say what their restart also applies."""
+def _chosen(name: str, state: State) -> Chosen:
+    """Return the guests that a name means."""
     named = [name] if name in state.guests else state.guests_of(name)
     running_copy.warn(state, named)
     running = {one: state.running[one] for one in named if one in state.running}
@@ -295,15 +324,31 @@ def _chosen(name: str, state: State, *, reset: bool) -> Chosen:
         )
     if stopped := [one for one in named if one not in chosen]:
         terminal.show_note(f"Not running, so not restarted: {', '.join(stopped)}.")
-    if not reset:
-        for guest in sorted(running.keys() & state.with_restart):
-            change = state.with_restart[guest]
-            terminal.show_note(f"The restart of {guest} also applies a waiting change: {change}.")
     return chosen
 
 
+def _show_effects(
+    chosen: Chosen, state: State, given: OrderOptions, with_changes: Collection[str] = ()
+) -> None:
+    """Say what each restart applies, and give the command for a change that goes on waiting."""
+    for guest in chosen:
+        if pending := "; ".join(state.pending.get(guest, ())):
+            terminal.show_note(f"Any start of {guest} applies pending values of PVE: {pending}.")
+        change = "; ".join(state.with_restart.get(guest, ()))
+        if guest in with_changes:
+            terminal.show_note(f"The restart of {guest} also applies a waiting change: {change}.")
+        elif change or _requests(guest, state):
+            words = f"approve {guest}"
+            if not _requests(guest, state):  # The change waits for a window.
+                words += " --emergency --for 1h -r REASON"
+            terminal.show_note(
+                f"The restart of {guest} does not apply its waiting change"
+                f"{change and f' ({change})'}. To apply it: {options.command_text(words, given.config)}"
+            )
+
+
 def _orders(
-    chosen: Chosen, given: OrderOptions, *, reset: bool, all_checks: bool
+    chosen: Chosen, state: State, given: OrderOptions, *, reset: bool, all_checks: bool
 ) -> list[Restart]:
     return [
         Restart(
@@ -314,6 +359,7 @@ def _orders(
             vmid=VmId(vmid),
             reset=reset,
             awaits_all_checks=None if all_checks else False,
+            pending=None if reset else state.pending.get(guest),
         )
         for guest, (service, index, vmid) in chosen.items()
     ]
