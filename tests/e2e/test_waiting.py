@@ -102,5 +102,6 @@ def test_long_work_on_a_service_says_how_it_has_ended(tmp_path: Path) -> None:
         assert "done: web-1 is guest" in site.qlop("recreate", "web-1", "--yes", "--wait").stdout
 
     tasks = site.cluster.world.tasks.values()
-    first, second = (task for task in tasks if task.upid.split(":")[5] == "vzreboot")
-    assert first.end_at <= second.start_at
+    first, second = (task for task in tasks if task.type == "vzshutdown")
+    starts = (task for task in tasks if task.type == "vzstart" and task.id == first.id)
+    assert any(first.end_at <= start.end_at <= second.start_at for start in starts)

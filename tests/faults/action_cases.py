@@ -267,8 +267,17 @@ def all_cases() -> tuple[ActionCase, ...]:
             verb=Verb.REBOOT,
             before=_DEFAULT,
             after=ServiceSpec(nesting=False),
-            route="POST /nodes/{node}/lxc/{vmid}/status/reboot",
-            task="vzreboot",
+            route="POST /nodes/{node}/lxc/{vmid}/status/shutdown",
+            task="vzshutdown",
+        ),
+        ActionCase(
+            name="start-of-reboot",
+            kind=CT,
+            verb=Verb.REBOOT,
+            before=_DEFAULT,
+            after=ServiceSpec(nesting=False),
+            route="POST /nodes/{node}/lxc/{vmid}/status/start",
+            task="vzstart",
         ),
         *_for_both_kinds(
             Verb.MIGRATE,
@@ -308,9 +317,10 @@ def all_cases() -> tuple[ActionCase, ...]:
 
 def ordered_cases() -> tuple[ActionCase, ...]:
     """Return the cases of actions that a person orders."""
-    restarts = _for_both_kinds(
-        Verb.RESTART, _DEFAULT, _DEFAULT, f"POST {_ON}/status/reboot", ("qmreboot", "vzreboot")
+    of_vm, of_container = _for_both_kinds(
+        Verb.RESTART, _DEFAULT, _DEFAULT, f"POST {_ON}/status/reboot", ("qmreboot", "vzshutdown")
     )
+    restarts = of_vm, replace(of_container, route=of_container.route.replace("reboot", "shutdown"))
     reset = ActionCase(
         name="reset",
         kind=VM,

@@ -9,11 +9,11 @@ from tests.inherited.test_start_after_stop import said
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
 
 CT, VMID = "wiki", 121
-CHANGE = "dns: {servers: [10.10.20.53]}"
 
 
 def test_restart_does_not_kill_a_container_that_ignores_it(tmp_path):
     with adopted(tmp_path, CT) as site:
+        site.may_fail.add("restart")
         site.do(f"guest {VMID} acpi deaf")
         before = site.guest(CT).run
 
@@ -28,6 +28,7 @@ def test_restart_does_not_kill_a_container_that_ignores_it(tmp_path):
 
 def test_slow_container_is_started_when_it_is_off(tmp_path):
     with adopted(tmp_path, CT) as site:
+        site.may_fail.add("restart")
         site.do(f"guest {VMID} slow-shutdown 400")
         before = site.guest(CT).run
         site.type(f"qlop restart {CT} --no-wait")
@@ -38,10 +39,11 @@ def test_slow_container_is_started_when_it_is_off(tmp_path):
         assert site.guest(CT).run not in (before, None)
 
 
-def test_approved_reboot_asks_again_before_it_uses_force(tmp_path):
+def test_allowed_reboot_asks_before_it_uses_force(tmp_path):
     with adopted(tmp_path, CT) as site:
-        site.add(CT, f"{{{CHANGE}, changes: {{reboot: do}}}}")
+        site.may_fail.add("reboot")
         site.do(f"guest {VMID} acpi deaf")
+        site.add(CT, "{dns: {servers: [10.10.20.53]}, changes: {impact: {reboot: do}}}")
         before = site.guest(CT).run
         site.sleep_through(700)
 
@@ -56,6 +58,8 @@ def test_approved_reboot_asks_again_before_it_uses_force(tmp_path):
 @pytest.mark.parametrize("absent_s", [120, 7200])
 def test_container_is_started_after_qlop_has_ended_between_the_calls(tmp_path, absent_s):
     with adopted(tmp_path, CT) as site:
+        if absent_s > 3600:
+            site.may_fail.add("restart")  # The start is then an action of its own.
         site.do(f"guest {VMID} slow-shutdown 60")
         site.type(f"qlop restart {CT} --no-wait")
         site.wait(20)

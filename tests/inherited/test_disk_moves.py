@@ -125,7 +125,7 @@ def test_script_that_passes_a_fuse_moves_only_the_disk_of_a_guest_without_other_
         site.sleep_through(600)
 
         assert "trips a fuse" in shown
-        assert [kinds(site, name)[-1] for name in changed] == ["qmreboot", "vzreboot"]
+        assert [kinds(site, name)[-1] for name in changed] == ["qmreboot", "vzstart"]
         assert not any("move" in kind for name in changed for kind in kinds(site, name))
         assert kinds(site, "print") == WITH_STOP
         moves = re.findall(r"To approve it: `qlop approve (\w{8})`", " ".join(shown.split()))

@@ -36,7 +36,7 @@ def test_added_mount_point_is_backed_up_and_a_resize_changes_no_flag(tmp_path):
 
         assert "size=2G" in site.guest("dns").config["mp0"]
         assert flags(site, "dns") == {"mp0": False, "mp1": True}
-        assert "vzreboot" not in [task.type for task in site.tasks("dns")]
+        assert "vzshutdown" not in [task.type for task in site.tasks("dns")]
 
 
 def test_mount_point_of_a_clone_is_backed_up_and_its_template_stays(tmp_path):

@@ -112,7 +112,10 @@ def test_boot_is_seen_after_a_migration_and_is_remembered(tmp_path):
         for name, by_qlop in (("intranet", 1), ("booking", 0)):
             truth = inside.look(site.cluster.world, site.guest(name))
             assert truth.setup.name_servers == ("10.10.20.53",)
-            assert sum("reboot" in task.upid for task in site.tasks(name)) == by_qlop
+            assert (
+                sum(task.type in {"qmreboot", "vzshutdown"} for task in site.tasks(name))
+                == by_qlop
+            )
 
 
 def test_commit_from_a_time_without_the_daemon_has_its_outcomes(tmp_path):

@@ -213,7 +213,7 @@ def test_container_is_patched_over_ssh_and_may_boot_slowly(tmp_path, monkeypatch
 
     @contextlib.asynccontextmanager
     async def log_in(place):
-        if boots_slowly and "vzreboot" in tasks(bench, place.name):
+        if boots_slowly and "vzstart" in tasks(bench, place.name):
             raise PortError(ErrorKind.TRANSIENT, "connection refused")
         yield ContainerShell(bench, place.name)
 
@@ -226,7 +226,7 @@ def test_container_is_patched_over_ssh_and_may_boot_slowly(tmp_path, monkeypatch
         bench.site.wait(60)
         bench.skip_to("tue", 22, 7)
         bench.site.wait(30)
-        assert tasks(bench, "wiki") == ["vzsnapshot", "vzreboot"], bench.run("qlop patching")
+        assert tasks(bench, "wiki") == ["vzsnapshot", "vzshutdown", "vzstart"]
 
         boots_slowly = False
         bench.site.sleep_through(420)
@@ -254,6 +254,9 @@ def test_guest_whose_new_memory_waits_for_a_reboot_is_patched_without_one(tmp_pa
         assert site.guest("erp-app").config["memory"] == "4096"
         assert "Waiting for a reboot: erp-app." in message_after_window(bench)
         bench.run("qlop restart erp-app")
+        assert site.guest("erp-app").config["memory"] == "4096"
+        bench.run("qlop approve erp-app")
+        site.sleep_through(120)
         assert site.guest("erp-app").config["memory"] == "8192"
 
 

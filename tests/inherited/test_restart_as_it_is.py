@@ -56,15 +56,11 @@ def test_restart_leaves_a_waiting_change_and_prints_its_command(tmp_path):
 
 def test_only_a_person_who_has_seen_a_change_applies_it_with_waiting(tmp_path):
     with adopted(tmp_path, "intranet") as site:
-        site.add("intranet", "cloudInit: {user: budi}")
-        site.wait(60)
         site.add("intranet", "cpu: {cores: 7}")
         site.wait(60)
         guest = site.guest("intranet")
-        before = guest.run
 
         site.type("qlop restart --waiting --yes")
-        assert guest.run is not before
         assert guest.config.get("cores") != "7"
 
         assert "cores" in site.type("qlop restart --waiting", "y")

@@ -13,7 +13,7 @@ REPORTING = "health: [{http: {port: 80}, reportOnly: true}]"
 
 
 def is_restarted(site: InheritedSite, name: str) -> bool:
-    return any(task.type.endswith("reboot") for task in site.tasks(name))
+    return any(task.type in {"qmreboot", "vzshutdown"} for task in site.tasks(name))
 
 
 @pytest.mark.parametrize(

@@ -66,7 +66,7 @@ def test_copy_runs_in_another_network_without_the_care_for_production(guide: Gui
 
 def test_several_guests_restart_in_turn_until_one_fails(tmp_path):
     def reboots(name: str) -> int:
-        return sum("reboot" in task.upid for task in site.tasks(name))
+        return sum(task.type in {"qmreboot", "vzshutdown"} for task in site.tasks(name))
 
     with adopted(tmp_path, "erp-app", "wiki", "dns") as site:
         said(site, "qlop restart wiki typo", "y", fails=True)

@@ -43,15 +43,15 @@ def test_move_waits_while_a_twin_would_hold_the_start(tmp_path, name, twin):
         assert kinds(site, name) == []
         assert f"{MAC} is also the address of {twin}" in said(site, f"qlop explain {name}")
 
-        site.type(f"qlop restart {name}")  # PVE does that in one task.
-        assert kinds(site, name) == ["vzreboot"]
+        site.type(f"qlop restart {name}")  # Its start belongs to the same action.
+        assert kinds(site, name) == ["vzshutdown", "vzstart"]
 
         site.add(twin, "power: stopped")
         site.type(f"qlop approve {twin}")
         site.sleep_through(60)
         site.type(f"qlop approve {name}")
         site.sleep_through(180)
-        assert kinds(site, name) == ["vzreboot", *WITH_STOP]
+        assert kinds(site, name) == ["vzshutdown", "vzstart", *WITH_STOP]
         assert site.guest(name).is_running
 
 

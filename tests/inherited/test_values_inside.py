@@ -32,7 +32,7 @@ def commit_key(site, key, *more):
 
 
 def reboots(site, name):
-    return sum("reboot" in task.upid for task in site.tasks(name))
+    return sum(task.type in {"qmreboot", "vzshutdown"} for task in site.tasks(name))
 
 
 def test_name_servers_of_guests_with_dhcp_point_to_the_dhcp_server(tmp_path):
@@ -48,8 +48,9 @@ def test_name_servers_of_guests_with_dhcp_point_to_the_dhcp_server(tmp_path):
         site.type("qlop restart --waiting", "y")
         assert [reboots(site, one) for one in ("intranet", "unifi", "web")] == [1, 0, 0]
 
-        for name in ("unifi", "web"):
-            site.type(f"qlop restart {name} --wait")
+        for name, command in (("unifi", "approve"), ("web", "restart")):
+            site.type(f"qlop {command} {name}")
+            site.sleep_through(60)
             assert reboots(site, name) == 1
             assert setup_of(site, name).name_servers == ()
         assert site.guest("unifi").config["nameserver"] == "10.10.20.53"

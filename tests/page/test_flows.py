@@ -111,6 +111,23 @@ def test_guest_is_found_and_restarted_by_keyboard(ani: Visit, hospital: Hospital
     wait_until(lambda: guest.run is not None and guest.run is not before)
 
 
+def test_restart_names_the_pending_values_first(ani: Visit, hospital: Hospital) -> None:
+    page, guest = ani.page, hospital.site.cluster.world.guests[VMIDS["intranet"]]
+    hospital.site.do(f"root {guest.node} qm set {guest.vmid} --vga none")
+    wait_until(lambda: '"pending"' in hospital.site.qlop("status", "--all", "--json").stdout)
+    page.locator("table").get_by_role("link", name="intranet", exact=True).click()
+
+    page.get_by_role("button", name="Restart: intranet").click()
+    dialog = page.get_by_role("dialog")
+    expect(dialog).to_contain_text("display")
+    ani.check_accessibility()
+    dialog.get_by_label("Apply these values").check()
+    dialog.get_by_label("Reason").fill("slow")
+    page.keyboard.press("Enter")
+
+    wait_until(lambda: guest.config.get("vga") == "none")
+
+
 def test_reboot_is_refused_then_approved_for_tonight_then_made_now(
     ani: Visit, hospital: Hospital
 ) -> None:

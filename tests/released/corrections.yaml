@@ -122,6 +122,25 @@
   step: >-
     Shorten longer reasons, and send a valid end to `POST /orders`.
 
+# Restarts
+
+- gain: >-
+    A restart starts the guest as it is, and applies no change that waits for an approval or a window.
+  step: >-
+    To apply a commit, run `qlop approve NAME`.
+
+- gain: >-
+    A restart names the values that are pending in PVE, and asks first. During a suspension or a freeze, it is refused at once.
+  step: >-
+    Add `--yes` where a script should apply pending values, or set `pending` in an order for `POST /orders`. End a suspension before the
+    restart.
+
+- gain: >-
+    The reboot of a container no longer stops it by force after the timeout, also in healing. PVE lists a shutdown and a start instead of
+    `vzreboot`. In an HA resource of somebody else, the reboot needs an approval.
+  step: >-
+    Write `shutdown: {thenStop: true}` where force is wanted.
+
 # Defaults of manifests
 
 - gain: >-

@@ -16,7 +16,7 @@ from qlop.model.subject import SubjectKind, parse_subject
 _TASKS = {
     "started": ("start", "resume"),
     "shut down": ("shutdown", "stop"),
-    "rebooted": ("reboot",),
+    "rebooted": ("reboot", "start"),
     "restarted": ("reboot", "start"),
     "reset": ("reset",),
 }

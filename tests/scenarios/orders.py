@@ -79,7 +79,13 @@ def _undelete(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
 
 def _restart(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     return [
-        Restart(**sign(), service=found.service, index=found.index, vmid=found.vmid)
+        Restart(
+            **sign(),
+            service=found.service,
+            index=found.index,
+            vmid=found.vmid,
+            pending=found.pending or None,  # The person answers the question with yes.
+        )
         for found in seen.status.subjects
         if found.name == what and found.index is not None and found.vmid is not None
     ]

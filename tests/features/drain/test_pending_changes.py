@@ -103,6 +103,6 @@ def test_approval_of_a_move_covers_only_the_changes_that_it_named(site, value):
 
 
 def test_history_of_an_ordered_restart_names_the_changes_that_it_applied(site):
-    site.qlop("restart db --wait")
+    site.qlop("restart db --yes --wait")
 
     assert "also applies pending changes of container.tty" in site.qlop("history db --json")

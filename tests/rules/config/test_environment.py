@@ -54,14 +54,14 @@ def test_values_stay_as_they_are_typed():
 
     assert values(site) == IMAGE | {f"V{n}": text for n, text in enumerate(TYPED.values())}
     assert site.is_ready
-    assert site.tasks("vzreboot") == []
+    assert site.tasks("vzshutdown") == []
 
 
 def test_arguments_are_quoted_for_lxc():
     site = after("""{entrypoint: [app, 1.10, "a b", "it's", ""]}""")
 
     assert site.cluster.world.guests[10_000].config["entrypoint"] == "app 1.10 'a b' \"it's\" ''"
-    assert site.tasks("vzreboot") == []
+    assert site.tasks("vzshutdown") == []
 
 
 @pytest.mark.parametrize(("source", "left"), [(OCI, IMAGE), (APPLIANCE, {})])
@@ -117,7 +117,7 @@ def test_rollback_restores_values_and_secrets(key):
         commands.do(site.cluster, "guest 10000 app needs tty=", site.cluster.now)
         await site.run(900)
         assert values(site) == good
-        assert len(site.tasks("vzreboot")) == 2
+        assert len(site.tasks("vzshutdown")) == 2
 
     virtual_time.run(run())
 

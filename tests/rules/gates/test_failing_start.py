@@ -129,7 +129,7 @@ def test_backup_job_that_would_leave_a_guest_down_gives_a_warning(tmp_path):
 def test_pending_memory_beyond_the_node_holds_a_restart(tmp_path):
     site = Clinic(tmp_path, vm(more="changes: {fields: {memory: report}},"))
     site.configure(10000, memory="900000")
-    site.qlop("restart db", None)
+    site.qlop("restart db --yes", None)
 
     assert "has less memory than is pending" in site.qlop("apply", None)
 

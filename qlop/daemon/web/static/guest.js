@@ -32,7 +32,7 @@ export function Guest({ guest, outage, verdict, health, checks, backup, snapshot
       <div class="buttons">
         ${guest.pve_url && html`<a class="button" href=${guest.pve_url} target="_blank" rel="noreferrer">${t("Open in PVE")}</a>`}
         <${Answers} of=${guest.answers} />
-        ${guest.may_restart && html`<${OrderButton} kind="restart" target=${name} vmid=${vmid} pending=${guest.pending} waiting=${guest.waiting} />`}
+        ${guest.may_restart && html`<${OrderButton} kind="restart" target=${name} vmid=${vmid} />`}
         ${verdict && html`<${OrderButton} kind="suspend" target=${name} />`}
         <${SilenceButton} guest=${name} service=${service} node=${node} />
         <${DiscoverButton} guest=${guest} />

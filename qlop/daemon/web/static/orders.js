@@ -144,7 +144,7 @@ function restartEffects({ pending, waiting }) {
     ${pending.length > 0 && html`<div role="status">
       <p class="text warn">${t("PVE has pending values, and any start applies them:")}</p>
       ${values(pending)}
-      <label class="check"><input name="pending" type="checkbox" value=${pending.join("\n")} required />${t("Apply these values")}</label>
+      <label class="check"><input key=${pending.join()} name="pending" type="checkbox" value=${pending.join("\n")} required />${t("Apply these values")}</label>
     </div>`}
     ${waiting?.changes.length > 0 && html`<div>
       <p>${t("The restart does not apply this waiting change:")}</p>
@@ -182,9 +182,10 @@ export class OrderDialog extends Component {
     }
   }
 
-  // Without an answer, the approval covers no fuse. The daemon then refuses it, or the fuse asks by itself.
+  // Without an answer, the order covers no fuse and no pending value. The daemon then refuses it, or the fuse asks by itself.
   async foresee() {
     const { kind, target } = this.props.order;
+    if (kind === "restart") this.setState({ seen: await ask(`guest?${new URLSearchParams({ name: target })}`).catch(() => null) });
     if (kind !== "approve" && kind !== "tonight") return;
     this.setState({ foreseen: await ask("fuses", { body: { kind, target }, waitMs: PLANNING_MS }).catch(() => null) });
   }
@@ -208,7 +209,7 @@ export class OrderDialog extends Component {
     announce(t("The order is stored."));
   };
 
-  render({ order }, { isSent, error, offer, foreseen }) {
+  render({ order }, { isSent, error, offer, foreseen, seen }) {
     const { kind, approval, name = order.target } = order;
     const [label, effect] = wordsFor(order);
     const hours = (count) => html`<option value="${count}h">${t("{count} hour|{count} hours", { count })}</option>`;
@@ -218,7 +219,7 @@ export class OrderDialog extends Component {
         ${approval && (approval.undo && kind === "refuse" ? changeByHand(approval) : change(approval))}
         ${kind === "restore" && offeredBackup(offer)}
         <p>${effect}</p>
-        ${kind === "restart" && restartEffects(order)}
+        ${seen?.guest && restartEffects(seen.guest)}
         ${kind === "silence" && !state.site.only_watches && html`<p>${t("qlop still starts and heals the guests that it manages. To stop that too, suspend the guest.")}</p>`}
         ${foreseen?.fuses.length > 0 && fuseQuestion(foreseen)}
         ${kind === "refuse" && !approval.undo && approval.is_pending && html`<p class="text warn">${t("PVE has the new values already. Any restart applies them. So qlop alerts you instead of healing this guest by a restart.")}</p>`}

@@ -74,8 +74,7 @@ class Shutdown(ManifestModel):
     then_stop: bool | None = Field(
         None,
         description="After the timeout, stop the guest by force. Without this key, the guest"
-        " keeps running, and qlop asks you. During the reboot of a container, PVE always stops"
-        " it by force after the timeout.",
+        " keeps running, and qlop asks you.",
     )
 
 

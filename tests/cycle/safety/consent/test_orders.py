@@ -375,6 +375,15 @@ def test_write_that_stays_pending_needs_the_consent_for_its_reboot():
             steps=[write, step(RestartGuest, id="reboot", order="r")],
             orders=[*both.orders, order(Restart, id="r", vmid=A)],
         ),
+        restart_asks_for_no_change=alone.but(
+            "consent",
+            steps=[write, step(RestartGuest, id="reboot", order="r")],
+            orders=[order(Restart, id="r", vmid=A)],
+        ),
+        restart_asks_for_the_change=alone.but(
+            steps=[write, step(RestartGuest, id="reboot", order="r")],
+            orders=[order(Restart, id="r", vmid=A, changes=("cpu.cores 2 -> 4",))],
+        ),
         field_only_warns=both.but("consent", wants=policy(DO, cores=WARN)),
     )
 
