@@ -98,12 +98,10 @@ def _settle_call(
         return FollowTask(upid=tasks[0].upid)  # After its task, the target is read.
     if has_taken_effect(intended, observed):
         return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
-    if TRAITS[intended.verb].boot is Boot.IN_NEW_PROCESS and intended.kind is GuestKind.CONTAINER:
-        # The reboot has two calls. If the start is lost, following the shutdown sends it again.
+    if in_flight.dispatched and _is_container_reboot(intended):
+        # Following its shutdown sends the start again, unless that has a task.
         starts = _tasks_of(replace(intended, verb=Verb.START), observed)
-        if in_flight.dispatched and starts:
-            return FollowTask(upid=max(starts, key=lambda task: task.started_at).upid)
-        if in_flight.dispatched and _waited(in_flight, observed.taken_at, now) < SETTLE:
+        if not starts and _waited(in_flight, observed.taken_at, now) < SETTLE:
             return None
     if len(tasks) == 1:
         return FollowTask(upid=tasks[0].upid)
@@ -122,6 +120,11 @@ def _settle_call(
     if _may_have_unlisted_task(intended, observed):
         return None
     return Settled(outcome=Outcome.FAILED, message=_message_without_trace(intended.verb))
+
+
+def _is_container_reboot(intended: Intended) -> bool:
+    is_reboot = TRAITS[intended.verb].boot is Boot.IN_NEW_PROCESS
+    return is_reboot and intended.kind is GuestKind.CONTAINER
 
 
 def _waited(in_flight: Inflight[AnyIntended], read_at: datetime, now: datetime) -> timedelta:

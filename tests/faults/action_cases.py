@@ -39,7 +39,7 @@ spec:
   onBoot: {on_boot}
   placement: {{preferred: [pve1]{allowed}}}
   changes: {{impact: {{reboot: do, downtime: do}}, fields: {{replace: do}}}}
-  shutdown: {{timeout: 30s, thenStop: true}}
+  shutdown: {{timeout: 30s, thenStop: {then_stop}}}
   snapshots: {{keep: [{snapshots}], prune: true}}
   networks: [{{bridge: vmbr0, address: dhcp}}]
 """
@@ -78,6 +78,7 @@ class ServiceSpec:
     allowed: str = ""
     snapshots: str = ""
     nesting: bool = True
+    then_stop: bool = True
     second_disk: bool = False
     clone: bool = False
     persistent: bool = False
@@ -97,6 +98,7 @@ class ServiceSpec:
             on_boot=str(self.on_boot).lower(),
             allowed=f", nodes: [{self.allowed}]" if self.allowed else "",
             snapshots=self.snapshots,
+            then_stop=str(self.then_stop).lower(),
         )
         if self.pool:
             text += f"  pool: {self.pool}\n"
@@ -267,17 +269,20 @@ def all_cases() -> tuple[ActionCase, ...]:
             verb=Verb.REBOOT,
             before=_DEFAULT,
             after=ServiceSpec(nesting=False),
-            route="POST /nodes/{node}/lxc/{vmid}/status/shutdown",
-            task="vzshutdown",
+            route="POST /nodes/{node}/lxc/{vmid}/status/reboot",
+            task="vzreboot",
         ),
-        ActionCase(
-            name="start-of-reboot",
-            kind=CT,
-            verb=Verb.REBOOT,
-            before=_DEFAULT,
-            after=ServiceSpec(nesting=False),
-            route="POST /nodes/{node}/lxc/{vmid}/status/start",
-            task="vzstart",
+        *(
+            ActionCase(
+                name=f"{call}-of-reboot",
+                kind=CT,
+                verb=Verb.REBOOT,
+                before=ServiceSpec(then_stop=False),
+                after=ServiceSpec(then_stop=False, nesting=False),
+                route=f"POST /nodes/{{node}}/lxc/{{vmid}}/status/{call}",
+                task=f"vz{call}",
+            )
+            for call in ("shutdown", "start")
         ),
         *_for_both_kinds(
             Verb.MIGRATE,
@@ -317,10 +322,9 @@ def all_cases() -> tuple[ActionCase, ...]:
 
 def ordered_cases() -> tuple[ActionCase, ...]:
     """Return the cases of actions that a person orders."""
-    of_vm, of_container = _for_both_kinds(
-        Verb.RESTART, _DEFAULT, _DEFAULT, f"POST {_ON}/status/reboot", ("qmreboot", "vzshutdown")
+    restarts = _for_both_kinds(
+        Verb.RESTART, _DEFAULT, _DEFAULT, f"POST {_ON}/status/reboot", ("qmreboot", "vzreboot")
     )
-    restarts = of_vm, replace(of_container, route=of_container.route.replace("reboot", "shutdown"))
     reset = ActionCase(
         name="reset",
         kind=VM,

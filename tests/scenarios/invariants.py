@@ -11,10 +11,12 @@ from pvesim.core.engine import World
 from pvesim.core.state import Guest
 from pvesim.guests import drives
 from qlop.cycle.controller.cycle import CycleResult
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import ReplacementOrder
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired
 from qlop.model.features.drain import DrainState
+from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import Intended, JournalRecord, ObjectIntended
 from qlop.model.ids import ServiceName
 from qlop.ports import Method, PveCall
@@ -289,6 +291,12 @@ def _hardware_id(guest: Guest) -> str:
 
 
 def _calls_of(intended: Intended | ObjectIntended) -> int:
-    """Return how many changes an entry of the journal announces: one for each file."""
+    """Return how many changes an entry of the journal announces.
+
+    That is one for each file. The reboot of a container without force is a shutdown and a start.
+    """
+    if isinstance(intended, Intended) and intended.kind is GuestKind.CONTAINER:
+        if intended.verb in {Verb.REBOOT, Verb.RESTART} and "by force" not in intended.summary:
+            return 2
     files = re.match(r"write (\d+) files in ", intended.summary)
     return int(files[1]) if files else 1

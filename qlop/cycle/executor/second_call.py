@@ -5,6 +5,8 @@ If it may not, the reboot fails. The planner then finds a stopped guest, and dec
 
 from datetime import datetime, timedelta
 
+from qlop.adapters.pve.calls import read_calls
+from qlop.adapters.pve.parsers.parse import parse_tasks
 from qlop.adapters.pve.parsers.upid import parse_upid
 from qlop.adapters.pve.reads import live_guest
 from qlop.model.action.traits import TRAITS, Boot
@@ -21,6 +23,21 @@ def is_due(intended: Intended, ended: Upid) -> bool:
     task = parse_upid(ended)
     is_reboot = TRAITS[intended.verb].boot is Boot.IN_NEW_PROCESS
     return is_reboot and task is not None and task.verb == "vzshutdown"
+
+
+async def sent_start(api: PveApi, intended: Intended, shutdown: Upid) -> Upid | None:
+    """Return the start that has followed the shutdown, as after a lost answer or a kill of qlop.
+
+    Raises:
+        PortError: if the tasks could not be read.
+    """
+    answer = await api.call(read_calls.node_tasks(intended.node, intended.vmid))
+    for task in live_guest.value_of(parse_tasks(answer)):  # The newest is first.
+        if task.upid == shutdown:
+            break
+        if task.verb == "vzstart":
+            return task.upid
+    return None
 
 
 async def reason_not_to_start(api: PveApi, intended: Intended, now: datetime) -> str:

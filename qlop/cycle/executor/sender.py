@@ -50,7 +50,7 @@ from qlop.model.action.traits import TRAITS, Channel, Effect, traits_of
 from qlop.model.cluster.cluster_object import HA_MODE
 from qlop.model.features.firewall import AccessChange
 from qlop.model.guest import source_file, variables
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import (
     AnyIntended,
     Finished,
@@ -257,12 +257,7 @@ class Sender:
         if end.error is not None:
             return self.records.failed(intended, end.error, end.message)
         if isinstance(intended, Intended) and second_call.is_due(intended, upid):
-            status = await live_guest.status_of(
-                self.api, intended.kind, intended.node, intended.vmid
-            )
-            # It may run already, if qlop has ended just after it had sent the start.
-            if status.power is Power.STOPPED:
-                return await self._start_again(intended)
+            return await self._start_again(intended, upid)
         # For a guest, a successful task is not enough: that of a reboot ends while the guest is
         # down.
         if isinstance(intended, Intended):
@@ -275,11 +270,17 @@ class Sender:
             return replace(finished, message=f"{doubt}, so data may be damaged", doubt=doubt)
         return finished
 
-    async def _start_again(self, intended: Intended) -> Finished:
+    async def _start_again(self, intended: Intended, shutdown: Upid) -> Finished:
         """Start a container that was shut down for its reboot, and return the result of both."""
+        if sent := await second_call.sent_start(self.api, intended, shutdown):
+            await self.write(self.records.dispatched(intended, sent))
+            return await self.follow(intended, sent)
+
         objection = await self.confirm_lease() if self.confirm_lease is not None else ""
         if not objection:
             objection = await second_call.reason_not_to_start(self.api, intended, self.clock.now())
+        if not objection:
+            objection = await self.quorum.objection(intended.node)
         if not objection and not self.may_dispatch():
             objection = "this qlop no longer holds the lease"
         if objection:

@@ -278,6 +278,11 @@ def specialized(action: GuestAction, kind: GuestKind, digest: str) -> GuestActio
             return action
 
 
+def calls_of(kind: GuestKind, verb: Verb) -> int:
+    """Return how many changes an action sends. A container reboots by a shutdown and a start."""
+    return 2 if kind is GuestKind.CONTAINER and verb in {Verb.REBOOT, Verb.RESTART} else 1
+
+
 def mutations(simulation: Simulated) -> int:
     """Return the number of changes. Programs that only read in a guest do not count."""
     calls_sent = simulation.api.calls.items()
@@ -297,7 +302,7 @@ async def test_every_action_succeeds(kind: GuestKind, verb: Verb) -> None:
     end = await Harness(simulation).carry_out(simulation.planned)
 
     assert result_of(end) == SUCCEEDED
-    assert mutations(simulation) == 1
+    assert mutations(simulation) == calls_of(kind, verb)
 
 
 async def run_again(simulation: Simulated, journal: MemoryJournal) -> Harness:
@@ -342,7 +347,7 @@ async def test_action_is_sent_only_once_despite_a_crash(
     if verb in RUNS and crash == "sending":  # The guest shows that the run did not arrive.
         assert (mutations(simulation), second.steps()[-1]) == (0, "failed")
         return
-    assert mutations(simulation) == 1
+    assert mutations(simulation) == calls_of(kind, verb)
     assert second.ledger.history().inflight == {}
     assert second.ledger.history().failures == {}
     assert second.steps()[-1] == "succeeded"
