@@ -38,7 +38,8 @@ def _check_fuse(inputs: PlanInput | None, plan: Plan | None, new: Sequence[Order
 def _check_restart(inputs: PlanInput, order: Restart) -> None:
     """Refuse a restart that a suspension prevents, or that applies values which it does not name."""
     wanted = (want for want in inputs.desired.guests.values() if want.replica == order.replica)
-    want, guest = next(wanted, None), inputs.observed.guests.get(order.vmid)
+    want = next(wanted, None)
+    guest = inputs.observed.guests.get(order.vmid)
     if want is None or guest is None:
         return
     if held := suspend.hold_of_guest(in_force(inputs.orders, inputs.now), want, (guest.node,)):

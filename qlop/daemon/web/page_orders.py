@@ -195,7 +195,8 @@ def _decision(form: Form, status: Status, head: Head) -> Approve:
 
 
 def _restart(name: str, form: Form, status: Status, head: Head) -> Restart:
-    guest, vmid = status.guest_named(name), form.get("vmid")
+    guest = status.guest_named(name)
+    vmid = form.get("vmid")
     if guest is None or guest.vmid is None or guest.index is None or str(guest.vmid) != vmid:
         raise ValueError("This guest was removed or replaced. Check it, then try again.")
     if guest.power is not Power.RUNNING:

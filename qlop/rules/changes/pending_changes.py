@@ -125,7 +125,8 @@ def value_texts(guest: ObservedGuest, known: Collection[str] = ()) -> tuple[str,
     """Return each pending option except ``known`` for people, with its values unless they are secret."""
     if not isinstance(guest.config, Known) or not guest.config.value.pending:
         return ()
-    kind, have = guest.kind, guest.config.value
+    kind = guest.kind
+    have = guest.config.value
     changes = values(kind, have, known)
     texts = [change_text.public_text(kind, [change]) for change in changes]
     others = pending_names(have, {*known, *(change.field for change in changes)})
@@ -136,7 +137,8 @@ def unseen(want: DesiredGuest, guest: ObservedGuest, order: Restart) -> list[str
     """Return the pending values that a restart would apply, and that its order does not name."""
     if order.reset or not isinstance(guest.config, Known):
         return []
-    have, written = guest.config.value, set[str]()
+    have = guest.config.value
+    written: set[str] = set()
     if order.changes:  # qlop writes them first, so they are pending at the restart.
         written = {*config_diff.managed_pending(want, have), *_detaching(want, have)}
         written |= added_by_pve(have, written)

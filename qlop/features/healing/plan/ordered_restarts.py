@@ -134,7 +134,7 @@ def _is_forgotten(builder: PlanBuilder, want: DesiredGuest, order: Restart) -> b
     since = (order.at + inputs.cluster_ahead).replace(microsecond=0)
     tried = map(action_name, inputs.history.tried)
     verbs = {*_RESTARTS, Verb.SHUTDOWN}  # A container has the same task for both.
-    is_known = any(one.subject == want.name and one.verb in verbs for one in tried)
+    is_known = any(action.subject == want.name and action.verb in verbs for action in tried)
     starts = [
         task.started_at
         for task in inputs.observed.tasks

@@ -93,7 +93,7 @@ def _deed_rows(status: Status, since: datetime) -> tuple[Row, ...]:
 
 def _newest_first(status: Status) -> Iterator[Deed]:
     """Yield the deeds. A write whose values are still pending has not changed its guest yet."""
-    pending: set[str] = {one.name for one in status.subjects if one.pending}
+    pending: set[str] = {guest.name for guest in status.subjects if guest.pending}
     off: set[str] = {one.name for one in status.subjects if one.power is not Power.RUNNING}
     for deed in reversed(status.deeds or ()):
         if deed.awaits_start and deed.subject in off:
