@@ -257,7 +257,7 @@ def _refuse_suspended(chosen: Chosen, state: State, given: OrderOptions) -> None
     for guest, (service, _, _) in chosen.items():
         nodes = [state.nodes_of[guest]]
         for order in orders.suspensions:
-            if order.scope.covers(guest, service, nodes):
+            if order.scope.covers(GuestName(guest), ServiceName(service), nodes):
                 raise CommandError(
                     f"Nothing was restarted, because {order.by} has suspended {guest}.",
                     f"Leave this guest out, or end the suspension: `qlop revoke {order.id}`.",
