@@ -253,10 +253,7 @@ def test_guest_whose_new_memory_waits_for_a_reboot_is_patched_without_one(tmp_pa
         assert tasks(bench, "erp-app") == ["qmsnapshot"], bench.run("qlop status")
         assert site.guest("erp-app").config["memory"] == "4096"
         assert "Waiting for a reboot: erp-app." in message_after_window(bench)
-        bench.run("qlop restart erp-app")
-        assert site.guest("erp-app").config["memory"] == "4096"
-        bench.run("qlop approve erp-app")
-        site.sleep_through(120)
+        bench.run("qlop restart erp-app --yes")  # The memory is pending in PVE.
         assert site.guest("erp-app").config["memory"] == "8192"
 
 
