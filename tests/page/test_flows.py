@@ -114,7 +114,12 @@ def test_guest_is_found_and_restarted_by_keyboard(ani: Visit, hospital: Hospital
 def test_restart_names_the_pending_values_first(ani: Visit, hospital: Hospital) -> None:
     page, guest = ani.page, hospital.site.cluster.world.guests[VMIDS["intranet"]]
     hospital.site.do(f"root {guest.node} qm set {guest.vmid} --vga none")
-    wait_until(lambda: '"pending"' in hospital.site.qlop("status", "--all", "--json").stdout)
+
+    def is_noticed() -> bool:
+        status = json.loads(hospital.site.qlop("status", "--all", "--json").stdout)
+        return any("pending" in entry for entry in status["guests"])
+
+    wait_until(is_noticed)
     page.locator("table").get_by_role("link", name="intranet", exact=True).click()
 
     page.get_by_role("button", name="Restart: intranet").click()
