@@ -189,6 +189,7 @@ def test_drain_does_not_shut_down_a_vm_whose_twin_would_hold_its_start():
     async def course(site):
         card = site.guest(10000).config["net0"]
         await site.do(sim="root pve1 qm set 10000 --hostpci0 mapping=gpu")
+        await site.after(60)  # The order must name the pending device.
         await _restart(site)
         await site.do(sim=f"root pve3 qm create 500 --net0 {card} --start 1")
         await site.after(60)
