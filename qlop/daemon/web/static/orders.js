@@ -219,7 +219,7 @@ export class OrderDialog extends Component {
         ${approval && (approval.undo && kind === "refuse" ? changeByHand(approval) : change(approval))}
         ${kind === "restore" && offeredBackup(offer)}
         <p>${effect}</p>
-        ${seen?.guest && restartEffects(seen.guest)}
+        ${seen?.content.guest && restartEffects(seen.content.guest)}
         ${kind === "silence" && !state.site.only_watches && html`<p>${t("qlop still starts and heals the guests that it manages. To stop that too, suspend the guest.")}</p>`}
         ${foreseen?.fuses.length > 0 && fuseQuestion(foreseen)}
         ${kind === "refuse" && !approval.undo && approval.is_pending && html`<p class="text warn">${t("PVE has the new values already. Any restart applies them. So qlop alerts you instead of healing this guest by a restart.")}</p>`}
