@@ -5,13 +5,15 @@ time has passed that neither can appear any more. Only then qlop assumes that th
 not arrive.
 """
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.action import expect
-from qlop.model.action.traits import TRAITS, Effect
+from qlop.model.action.traits import TRAITS, Boot, Effect
 from qlop.model.action.verb import Verb
 from qlop.model.cluster.cluster_object import ENABLE, HA_MODE, ObservedObject
 from qlop.model.guest import source_file
+from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.guest_run import RunState
 from qlop.model.guest.source_file import planned_id
 from qlop.model.history.folds import software
@@ -96,6 +98,11 @@ def _settle_call(
         return FollowTask(upid=tasks[0].upid)  # After its task, the target is read.
     if has_taken_effect(intended, observed):
         return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
+    if in_flight.dispatched and _is_container_reboot(intended):
+        # Following its shutdown sends the start again, unless that has a task.
+        starts = _tasks_of(replace(intended, verb=Verb.START), observed)
+        if not starts and _waited(in_flight, observed.taken_at, now) < SETTLE:
+            return None
     if len(tasks) == 1:
         return FollowTask(upid=tasks[0].upid)
     if _waited(in_flight, observed.taken_at, now) < SETTLE:
@@ -113,6 +120,11 @@ def _settle_call(
     if _may_have_unlisted_task(intended, observed):
         return None
     return Settled(outcome=Outcome.FAILED, message=_message_without_trace(intended.verb))
+
+
+def _is_container_reboot(intended: Intended) -> bool:
+    is_reboot = TRAITS[intended.verb].boot is Boot.IN_NEW_PROCESS
+    return is_reboot and intended.kind is GuestKind.CONTAINER
 
 
 def _waited(in_flight: Inflight[AnyIntended], read_at: datetime, now: datetime) -> timedelta:

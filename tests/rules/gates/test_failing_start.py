@@ -129,7 +129,7 @@ def test_backup_job_that_would_leave_a_guest_down_gives_a_warning(tmp_path):
 def test_pending_memory_beyond_the_node_holds_a_restart(tmp_path):
     site = Clinic(tmp_path, vm(more="changes: {fields: {memory: report}},"))
     site.configure(10000, memory="900000")
-    site.qlop("restart db --no-wait", None)
+    site.qlop("restart db --yes --no-wait", None)
 
     assert "has less memory than is pending" in site.qlop("apply", None)
 
@@ -189,6 +189,7 @@ def test_drain_does_not_shut_down_a_vm_whose_twin_would_hold_its_start():
     async def course(site):
         card = site.guest(10000).config["net0"]
         await site.do(sim="root pve1 qm set 10000 --hostpci0 mapping=gpu")
+        await site.after(60)  # The order must name the pending device.
         await _restart(site)
         await site.do(sim=f"root pve3 qm create 500 --net0 {card} --start 1")
         await site.after(60)
