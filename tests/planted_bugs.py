@@ -7,11 +7,12 @@
 The code of the function is exchanged, so the bug also strikes where its name was imported.
 """
 
+import asyncio
 import contextlib
 import inspect
 import traceback
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from types import CodeType, FunctionType
 
 import pytest
@@ -32,36 +33,61 @@ class PlantedBugError(Exception):
     """The only error that qlop may contain in a test."""
 
 
+class EndlessLoop(BaseException):
+    """Stands for a loop without an end. No code of the process runs on, until systemd kills it."""
+
+
+def raises(_plant, _args, _kwargs):
+    raise PlantedBugError("planted-secret")
+
+
+def loops(_plant, _args, _kwargs):
+    raise EndlessLoop
+
+
+def returns_none(_plant, _args, _kwargs):
+    return None
+
+
+async def waits(plant, args, kwargs):
+    """Hang until the bug ends. Only a coroutine can have this bug."""
+    await plant.has_ended.wait()
+    return await plant.correct(*args, **kwargs)
+
+
 @dataclass(eq=False)
 class Plant:
     """A bug in one function. ``strikes`` counts its errors."""
 
     correct: Callable
     when: Callable[..., object]
+    effect: Callable
     strikes: int = 0
+    has_ended: asyncio.Event = field(default_factory=asyncio.Event)
 
     def call(self, args, kwargs):
         if self.when(*args, **kwargs):
             self.strikes += 1
-            raise PlantedBugError("planted-secret")
+            return self.effect(self, args, kwargs)
         return self.correct(*args, **kwargs)
 
 
 @contextlib.contextmanager
-def planted(function, when: Callable[..., object] = lambda *_, **__: True) -> Iterator[Plant]:
-    """Let a function raise an error in each call for whose arguments ``when`` is true."""
+def planted(function, when: Callable[..., object] = lambda *_, **__: True, effect: Callable = raises) -> Iterator[Plant]:
+    """Let a function have a bug in each call for whose arguments ``when`` is true."""
     function = inspect.unwrap(getattr(function, "__func__", function))
     code = function.__code__
     correct = FunctionType(
         code, function.__globals__, code.co_name, function.__defaults__, function.__closure__
     )
     correct.__kwdefaults__ = function.__kwdefaults__
-    plant = Plant(correct, when)
+    plant = Plant(correct, when, effect)
     function.__code__ = _stand_in(code, plant)
     try:
         yield plant
     finally:
         function.__code__ = code
+        plant.has_ended.set()
 
 
 @contextlib.contextmanager
@@ -93,7 +119,9 @@ def is_planted(error: BaseException) -> bool:
     """Return whether a test has caused an error, or each error of a group."""
     if isinstance(error, BaseExceptionGroup):
         return all(map(is_planted, error.exceptions))
-    return isinstance(error, PlantedBugError)
+    frames = traceback.walk_tb(getattr(error, "__traceback__", None))
+    is_hang = any(frame.f_code is waits.__code__ for frame, _ in frames)
+    return is_hang or isinstance(error, PlantedBugError)
 
 
 @pytest.fixture(autouse=True)

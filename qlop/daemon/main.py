@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 import structlog
 
+from qlop.adapters import hangs
 from qlop.adapters.journal import orderbook
 from qlop.adapters.journal.orderbook import SqliteOrderBook
 from qlop.adapters.secrets.rotation import Rotation
@@ -25,7 +26,7 @@ from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.cycle_without_plan import unwatched
 from qlop.cycle.controller.git.git_watch import GitWatch
 from qlop.cycle.controller.git.pull_requests import PullRequestComments
-from qlop.cycle.controller.lease.cluster_lease import ClusterLease
+from qlop.cycle.controller.lease.cluster_lease import KEEPING, ClusterLease
 from qlop.cycle.controller.lease.file_lease import FileLease
 from qlop.cycle.controller.lease.standby_setup import StandbySetup
 from qlop.cycle.controller.loop import DEFAULT_INTERVAL
@@ -140,6 +141,7 @@ class Daemon:
         self._order_ends = after_cycle.OrderEnds(self._book, self._trail)
         self._clock = SystemClock()
         self._bugs = BugLog(self._clock.now, self._metrics.bug_contained)
+        self._hangs = hangs.Hangs()
         self._problems = OpenProblems(self._bugs.bugs)
         self._manifests = ManifestProcess(settings.desired_state, self._clock)
         self._git: GitWatch | None = None
@@ -177,6 +179,7 @@ class Daemon:
         """Run until SIGTERM or SIGINT. Raises ``PortError`` if the journal is newer, or in use."""
         self._set_up_log()
         self._handle_signals()
+        hangs.OF_DAEMON.set(self._hangs)
         with bugs.handled_by(self._bugs):
             await self._serve_and_run()
         self._trail.write("daemon-stopped", {})
@@ -186,6 +189,7 @@ class Daemon:
         page = self._secure_page
         kuma = self._uptime_kuma
         async with (
+            self._tasks.running(Task("hangs of qlop", partial(self._hangs.run, self._on_round))),
             self._tasks.running(Task("HTTPS", page.run, page.findings)),
             self._listening() as self._listeners,
             self._tasks.running(Task("the secrets", self._secrets.run, self._secrets.findings)),
@@ -264,12 +268,26 @@ class Daemon:
         else:
             return
         self._parts = None
+        self._tell_without_cycle()
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(self._stopping.wait(), RESTART_PAUSE_S)
+
+    def _tell_without_cycle(self) -> None:
         last = self._last.status if self._last is not None else None
         status = replace(unwatched(self._clock.now(), last), only_watches=self._watch)
         self._tell(CycleResult(status=status, plan=None, inputs=None))
         self._notify_systemd(status.stalled)
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._stopping.wait(), RESTART_PAUSE_S)
+
+    def _on_round(self) -> None:
+        """Tell people of a cycle that hangs, and systemd of one that is only slow."""
+        if bugs.CYCLE in self._hangs.overdue:
+            self._cycle_error = hangs.HangError.__name__
+            self._tell_without_cycle()
+        elif self._hangs.is_working(bugs.CYCLE) and not self._needs_restart():
+            systemd.notify(systemd.WATCHDOG, systemd.MORE_TIME)
+
+    def _needs_restart(self) -> bool:
+        return not self._hangs.overdue.isdisjoint({bugs.CYCLE, KEEPING})
 
     async def _run_with_cluster_lease(self) -> None:
         """Run cycles, except while a qlop on another machine holds the lease."""
@@ -318,7 +336,7 @@ class Daemon:
         ) as parts:
             parts.watch_crashes()
             parts.tasks.append(
-                Task("changes in PVE to keep", self.keeper.run, hides=Hides.NOTHING)
+                Task("changes in PVE to keep", self.keeper.run, hides=Hides.NOTHING, changes=True)
             )
             parts.cycle_runner.input_builder.background.writing = self.keeper.writing
             lease.on_loss = parts.stop
@@ -646,7 +664,8 @@ class Daemon:
 
     def _notify_systemd(self, text: str) -> None:
         """Report that the daemon is ready and makes progress, with ``text`` as its status."""
-        systemd.notify(systemd.READY, systemd.WATCHDOG, systemd.status_assignment(text))
+        pings = () if self._needs_restart() else (systemd.WATCHDOG,)
+        systemd.notify(systemd.READY, *pings, systemd.status_assignment(text))
 
 
 def _shown(status: Status, now: datetime) -> Status:

@@ -9,6 +9,8 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
+from qlop.adapters.system import progress
+
 STOP_S: Final = 2.0
 """How long to wait for a killed process. It can take longer only if its disk does not answer."""
 WATCH_S: Final = 0.5
@@ -99,7 +101,7 @@ async def run(
         raise GitError(f"Git can't be started: {error.strerror}") from error
     reading = asyncio.ensure_future(process.communicate(sent))
     try:
-        async with asyncio.timeout(deadline_s):
+        async with progress.within(deadline_s):
             while not reading.done():
                 await asyncio.wait([reading], timeout=WATCH_S)
                 if is_too_large():

@@ -1,6 +1,5 @@
 """Keep a bare copy of a git repository: lock it, fetch into it, push from it, repair it."""
 
-import asyncio
 import contextlib
 import fcntl
 import os
@@ -13,7 +12,7 @@ from typing import Final
 from urllib.parse import quote, urlsplit
 
 from qlop.adapters.settings.git import GitSettings
-from qlop.adapters.system import atomic_file
+from qlop.adapters.system import atomic_file, progress
 from qlop.sources import git_command
 from qlop.sources.git_command import GitError
 
@@ -56,7 +55,7 @@ class GitCopy:
         self.repository = self.directory / "repository.git"
         self._in_use = directory / "in-use"
         """The file that names the copy with the commit in force, and ``git.path``."""
-        self.lock = asyncio.Lock()
+        self.lock = progress.Turns()
         self._descriptor = -1
         """The open lock file, while this process holds the lock."""
 

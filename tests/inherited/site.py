@@ -31,6 +31,7 @@ from qlop.cli import options
 from qlop.cycle.controller.own_files import OwnFiles
 from qlop.daemon.main import Daemon
 from qlop.daemon.wiring import reading
+from qlop.daemon.wiring.restarts import Restarts
 from qlop.manifest.load import load
 from qlop.model.cluster.privileges import READ_ONLY
 from qlop.model.orders.orders import Order
@@ -233,6 +234,7 @@ def set_up(
     with site.opened(), pytest.MonkeyPatch.context() as patch:
         patch.setattr(Notifier.__init__, "__defaults__", (site.receive,))
         patch.setattr(OwnFiles.__init__, "__defaults__", (site.receive,))
+        patch.setattr(Restarts.__init__, "__defaults__", (site.receive,))
         patch.setattr(GitWriter, "check", _without_time(GitWriter.check))
         patch.setattr(reading, "GetOnlyApi", reading.ProxmoxerApi)
         patch.setenv("QLOP_NOTIFY_URLS", "json://127.0.0.1:1/")

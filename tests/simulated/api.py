@@ -17,6 +17,7 @@ from pvesim.cluster import Cluster
 from pvesim.cluster_spec import DEFAULT_TOKEN
 from pvesim.lab import LOCK_POLL_S
 from pvesim.messages import SimRequest, SimResponse
+from qlop.adapters.system import progress
 from qlop.ports import Clock, ErrorKind, Json, PortError, PveCall, port_error
 
 _TIMEOUT_S = 60.0
@@ -66,9 +67,11 @@ class InProcessApi:
             node=self._node,
             upload=b"".join(call.upload.parts()) if call.upload else b"",
         )
-        response = await self._answer(request)
+        with progress.waiting():  # As in the real client.
+            response = await self._answer(request)
+            if response.lost or response.half:
+                await self._sleep(_TIMEOUT_S if response.lost else 0.0)
         if response.lost or response.half:
-            await self._sleep(_TIMEOUT_S if response.lost else 0.0)
             kind = ErrorKind.AMBIGUOUS if call.is_mutation else ErrorKind.TRANSIENT
             raise PortError(kind, f"{name}: the answer was lost")
         if response.status == 0:

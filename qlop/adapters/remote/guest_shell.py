@@ -11,6 +11,7 @@ from typing_extensions import override
 
 from qlop.adapters.remote import login
 from qlop.adapters.remote.login import Login
+from qlop.adapters.system import progress
 from qlop.ports import CommandResult, ErrorKind, GuestProcess, GuestShell, PortError
 
 OUTPUT_BYTES_MAX = 1024 * 1024
@@ -46,7 +47,7 @@ class SshGuestShell(GuestShell):
         is_started = False
         try:
             async with (
-                asyncio.timeout(timeout_s),
+                progress.within(timeout_s),
                 self.start(command, timeout_s=timeout_s) as process,
             ):
                 is_started = True

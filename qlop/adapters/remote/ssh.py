@@ -11,6 +11,7 @@ from typing_extensions import override
 
 from qlop.adapters.remote import login
 from qlop.adapters.settings.connections import SshSettings
+from qlop.adapters.system import progress
 from qlop.ports import ErrorKind, PortError, RemoteShell
 
 OUTPUT_CHARS_MAX = 16 * 1024 * 1024
@@ -35,7 +36,7 @@ class SshShell(RemoteShell):
     async def run(self, command: str, *, timeout_s: float) -> str:
         async with self._lock:
             try:
-                async with asyncio.timeout(timeout_s):
+                async with progress.within(timeout_s):
                     return await self._run_on_any(command)
             except TimeoutError:
                 await self.close()

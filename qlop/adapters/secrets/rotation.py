@@ -13,6 +13,7 @@ from pydantic import BaseModel, SecretStr
 from qlop.adapters.secrets import secret_file, store
 from qlop.adapters.secrets.secret_file import FoundSecret, RotatingSecret
 from qlop.adapters.settings.settings import Settings
+from qlop.adapters.system import progress
 from qlop.model.messages.finding import Finding
 
 READ_EVERY_S: Final = 2.0
@@ -55,12 +56,12 @@ class Rotation:
     async def run(self) -> None:
         """Read the files regularly. Never returns."""
         while True:
-            await asyncio.sleep(READ_EVERY_S)
+            await progress.rest(asyncio.sleep(READ_EVERY_S))
             await self.read()
 
     async def read(self) -> None:
         """Read the files once. This happens in a thread, because a network mount may hang."""
-        settings, files = await asyncio.to_thread(self._read_files)
+        settings, files = await progress.rest(asyncio.to_thread(self._read_files))
         self._refused = {name: found for name, found in settings.items() if found.refusal}
         for name, found in settings.items():
             if not found.refusal:

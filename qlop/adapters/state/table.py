@@ -58,6 +58,8 @@ HARDWARE = Kind("watcher-hardware.json", "the disks of watched guests", Copy.NON
 MAINTENANCE = Kind(
     "maintenance.json", "the progress of `qlop maintain` on this machine", Copy.NONE
 )
+RUN = Kind("run.json", "that the daemon runs; a normal stop removes it", Copy.NONE)
+WATCHER_RUN = Kind("watcher-run.json", "the same for a watcher", Copy.NONE)
 
 ALL = (
     GUESTS,
@@ -74,6 +76,8 @@ ALL = (
     CHECKS,
     HARDWARE,
     MAINTENANCE,
+    RUN,
+    WATCHER_RUN,
 )
 COPIED = tuple(kind for kind in ALL if kind.copy in {Copy.REPLACES, Copy.JOINS})
 EDITED = tuple(kind for kind in ALL if kind.copy is Copy.KEEPS_EDITS)

@@ -12,6 +12,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mappin
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 
+from qlop.adapters.system import progress
+
 SILENCE_S = 60.0
 """How long a server may send nothing of a stream."""
 _REDIRECTS_MAX = 10
@@ -68,7 +70,7 @@ class Client:
         data, value = (io.BytesIO(body), None) if isinstance(body, bytes) else (None, body)
         with _own_errors(self.timeout_s):
             async with (
-                asyncio.timeout(self.timeout_s),
+                progress.within(self.timeout_s),
                 aiohttp.ClientSession(headers=headers, trust_env=self.uses_proxy) as session,
                 session.request(
                     method,

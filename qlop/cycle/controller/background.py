@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Final
 
+from qlop.adapters import hangs
 from qlop.model import bugs
 from qlop.model.bugs import Hides, Part, PartKind, contained, judgement
 from qlop.model.messages.finding import Finding
@@ -13,8 +14,8 @@ from qlop.model.messages.finding import Finding
 Work = Callable[[], Coroutine[None, None, None]]
 
 RESTART_PAUSE_S: Final = 15.0
-RECOVERED_AFTER_S: Final = 90.0
-"""A task that a bug has ended works again if it runs for so long."""
+RECOVERED_AFTER_S: Final = hangs.PATIENCE_S + 60.0
+"""A task that a bug has ended works again if it runs for so long. A hang shows itself sooner."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,16 +27,19 @@ class Task:
     findings: Callable[[], tuple[Finding, ...]] = tuple
     """Returns the warnings for the status."""
     hides: Hides = Hides.PROBLEMS
+    changes: bool = False
+    """The task writes somewhere, so it is not cancelled if it hangs."""
 
     async def keep_running(self) -> None:
-        """Run the task, and start it again after each bug."""
+        """Run the task, and start it again after each bug. It must say when it rests."""
         part = Part(PartKind.TASK, self.name, self.hides)
         loop = asyncio.get_running_loop()
         while True:
             recovery = loop.call_later(RECOVERED_AFTER_S, bugs.passed, part)
             try:
                 with contained(part):
-                    await self.run()
+                    async with hangs.watched(part, changes=self.changes):
+                        await self.run()
                     return
             finally:
                 recovery.cancel()

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
+from qlop.adapters import hangs
 from qlop.cycle.controller.cycle import CycleResult, CycleRunner
 from qlop.cycle.controller.cycle_reads import ONLY_GUESTS
 from qlop.cycle.controller.features import site_without_manifests
@@ -14,7 +15,7 @@ from qlop.cycle.controller.manifests.active import ActiveManifests
 from qlop.cycle.controller.status import status
 from qlop.cycle.controller.status.watch_status import NO_MANIFESTS, all_unmanaged
 from qlop.cycle.planner.unplanned import all_unplanned
-from qlop.model.bugs import Hides, attempt, contained, judgement
+from qlop.model.bugs import CYCLE, Hides, attempt, contained, judgement
 from qlop.model.history.records import History
 from qlop.model.ids import CycleId, NodeName
 from qlop.model.observed.state import Observed
@@ -58,6 +59,7 @@ class CyclesWithoutPlan:
         runner.last = result
         return result
 
+    @hangs.watched(CYCLE)
     async def _watched(self, now: datetime, cycle: CycleId) -> CycleResult:
         runner = self.runner
         active = attempt(_MANIFESTS, runner.manifests.in_force, NO_MANIFESTS)
@@ -111,7 +113,8 @@ class CyclesWithoutPlan:
         report = replace(unwatched(now, last), cycle=cycle)
         report = replace(report, only_watches=self.runner.watching is not None)
         with contained(judgement("which nodes are online", Hides.OUTAGES)):
-            online = await self.runner.observer.online_nodes()
+            async with hangs.watched(CYCLE):
+                online = await self.runner.observer.online_nodes()
             nodes = tuple(_bare_node(name, is_online=online[name]) for name in sorted(online))
             return replace(report, nodes=nodes or report.nodes)
         return report

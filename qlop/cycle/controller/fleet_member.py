@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.adapters.settings.settings import Settings
+from qlop.adapters.system import progress
 from qlop.cycle.controller.git.commit_progress import is_settled
 from qlop.cycle.controller.git.git_watch import GitWatch
 from qlop.model.messages.finding import Finding
@@ -130,7 +131,7 @@ class FleetMember:
         while True:
             await self.exchange()
             pause = min(self._watch.mirror.settings.interval, PAUSE_MAX)
-            await asyncio.sleep(pause.total_seconds())
+            await progress.rest(asyncio.sleep(pause.total_seconds()))
 
     async def exchange(self) -> None:
         """Read all reports, and publish this cluster's report if it has changed or is due."""

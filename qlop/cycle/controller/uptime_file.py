@@ -7,6 +7,7 @@ from zoneinfo import ZoneInfo
 
 from qlop.adapters.state import table
 from qlop.adapters.state.store import StateFile, StateStore
+from qlop.adapters.system import progress
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.model.action.verb import verb_of
 from qlop.model.ids import ServiceName
@@ -81,7 +82,7 @@ class UptimeFile:
         """Save regularly, and when the daemon stops."""
         try:
             while True:
-                await asyncio.sleep(SAVED_EVERY.total_seconds())
+                await progress.rest(asyncio.sleep(SAVED_EVERY.total_seconds()))
                 self.save()
         finally:
             self.save()

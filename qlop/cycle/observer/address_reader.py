@@ -6,7 +6,9 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
+from qlop.adapters import hangs
 from qlop.adapters.pve.reads.reported_addresses import AT_ONCE_MAX, read_report
+from qlop.adapters.system import progress
 from qlop.model.action.traits import RESTARTING_TASKS
 from qlop.model.addresses.reports import can_report, covers, signatures
 from qlop.model.guest import agent_limits
@@ -134,11 +136,12 @@ class AddressReader:
 
         await asyncio.gather(*(work() for _ in range(AT_ONCE_MAX)))
 
+    @hangs.watched()
     async def run(self) -> NoReturn:
         """Read the addresses that are due after each observation. Never returns."""
         self._is_running = True
         while True:
-            await self._has_news.wait()
+            await progress.rest(self._has_news.wait())
             self._has_news.clear()
             while (turn := self._next_turn()) is not None:
                 await self._read(turn)

@@ -9,6 +9,7 @@ from typing import NoReturn, TypeVar
 
 from typing_extensions import override
 
+from qlop.adapters import hangs
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers import parse_usage
 from qlop.adapters.pve.parsers.parse_usage import ListedLoad, parse_listed_load, parse_load
@@ -133,6 +134,7 @@ class UsageReader:
             group.create_task(self.addresses.run())
             await self._read_managed()
 
+    @hangs.watched()
     async def _read_others(self) -> NoReturn:
         while True:
             await self._clock.sleep(GUEST_EVERY)

@@ -14,6 +14,7 @@ from cryptography import x509
 
 from qlop.adapters.pve.http.certificate import ServerCertificate, described
 from qlop.adapters.settings.reporting import WebSettings
+from qlop.adapters.system import progress
 from qlop.model.messages.finding import Finding, titled_warning
 from qlop.model.times.local_time import utc_text
 from qlop.model.value_class import value_class
@@ -163,8 +164,8 @@ class PageCertificate:
     async def run(self) -> None:
         """Check the files regularly. Events of the kernel would miss a swapped symbolic link."""
         while True:
-            await asyncio.to_thread(self.check)
-            await asyncio.sleep(CHECK_S)
+            await progress.rest(asyncio.to_thread(self.check))
+            await progress.rest(asyncio.sleep(CHECK_S))
 
     def check(self) -> None:
         """Read the files, and use them if they are new and work."""

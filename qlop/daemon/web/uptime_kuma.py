@@ -11,7 +11,7 @@ import structlog
 from pydantic import SecretStr
 
 from qlop.adapters.settings.reporting import UptimeKumaSettings
-from qlop.adapters.system import http_client
+from qlop.adapters.system import http_client, progress
 from qlop.adapters.system.tls import client_context
 from qlop.daemon.web import health
 from qlop.model.messages.finding import Finding
@@ -44,7 +44,7 @@ class UptimeKuma:
     async def run(self) -> None:
         """Push at each interval. Returns at once if no URL is set."""
         while self._settings.url is not None:
-            await asyncio.sleep(self._settings.interval.total_seconds())
+            await progress.rest(asyncio.sleep(self._settings.interval.total_seconds()))
             await self.push()
 
     async def push(self) -> None:

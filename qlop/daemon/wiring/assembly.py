@@ -17,6 +17,7 @@ from qlop.adapters.journal.sqlite import SqliteJournal
 from qlop.adapters.pve.reads.failed_reads import watched
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.state.store import StateStore
+from qlop.adapters.system import progress
 from qlop.cycle.controller.background import Task
 from qlop.cycle.controller.lease.cluster_lease import ClusterLease, LeaseState
 from qlop.cycle.controller.manifests.active import ManifestSource
@@ -93,7 +94,9 @@ def components(
             )
             parts.records = with_new_names(journal.records, parts.cycle_runner.order_watch)
             tidying = partial(tidy, journal, clock, settings.orders_file)
-            parts.tasks.append(Task("old records of the journal", tidying, hides=Hides.NOTHING))
+            parts.tasks.append(
+                Task("old records of the journal", tidying, hides=Hides.NOTHING, changes=True)
+            )
             trail = trail or Trail(settings.log.audit_socket)
             parts.cycle_runner.trail = DecisionTrail(trail, ledger.history)
             parts.recorded = RecordedApi(api=acting, trail=trail, token_id=settings.api.token_id)
@@ -165,10 +168,12 @@ async def tidy(journal: SqliteJournal, clock: Clock, orders: Path) -> None:
     await clock.sleep(FIRST_TIDYING)
     while True:
         try:
-            journal.delete(await asyncio.to_thread(journal.outdated, clock.now() - JOURNAL_KEPT))
+            outdated = asyncio.to_thread(journal.outdated, clock.now() - JOURNAL_KEPT)
+            journal.delete(await progress.rest(outdated))
             journal.add_index()
             # A deletion has outdated the cached fold, which the next start needs.
-            await asyncio.to_thread(journal.folded, stored_renames(orders), clock.now())
+            folding = asyncio.to_thread(journal.folded, stored_renames(orders), clock.now())
+            await progress.rest(folding)
         except PortError as error:
             structlog.get_logger(__name__).warning("journal not tidied", error=str(error))
         await clock.sleep(timedelta(days=1))

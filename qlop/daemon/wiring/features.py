@@ -79,7 +79,7 @@ def _load_tests(parts: Components) -> Iterator[Task]:
         clock=parts.clock,
         request_cycle=partial(parts.triggers.request_cycle, "load test"),
     )
-    yield Task("the load tests", runner.run, hides=Hides.NOTHING)
+    yield Task("the load tests", runner.run, hides=Hides.NOTHING, changes=True)
 
 
 def _dumps(parts: Components) -> Iterator[Task]:
@@ -106,7 +106,7 @@ def _dumps(parts: Components) -> Iterator[Task]:
     background.dumps = runner.stored
     background.verified_dumps = runner.verified
     parts.additions["the dumps"] = lambda status, _: replace(status, dumps=runner.statuses())
-    yield Task("the dumps", runner.run)
+    yield Task("the dumps", runner.run, changes=True)
 
 
 def _firewall(parts: Components) -> Iterator[Task]:

@@ -101,7 +101,7 @@ def add_git(
     parts.git = watch
     parts.sources.append(Task("new commits", watch.run, watch.findings))
     if comments is not None:
-        parts.sources.append(Task("pull requests", comments.run, comments.findings))
+        parts.sources.append(Task("pull requests", comments.run, comments.findings, changes=True))
     parts.cycle_runner.statuses.git_findings = parts.sources.findings
     parts.cycle_runner.records.manifests_of = partial(manifests_of, watch.mirror.source)
     watch.on_commit = partial(parts.triggers.request_read, "new commit")
@@ -112,5 +112,5 @@ def add_git(
 
     member = FleetMember(parts.settings, watch)
     # Its reports must not wait for the first fetch.
-    parts.sources.insert(0, Task("the fleet", member.run, member.findings))
+    parts.sources.insert(0, Task("the fleet", member.run, member.findings, changes=True))
     return member

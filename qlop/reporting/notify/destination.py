@@ -12,7 +12,7 @@ from hashlib import sha256
 from typing import Final
 
 from qlop.adapters.settings.reporting import NotifySettings
-from qlop.adapters.system import workers
+from qlop.adapters.system import progress, workers
 from qlop.model import bugs
 from qlop.model.bugs import Hides, Origin, Part, PartKind, WorkerError
 from qlop.model.value_class import value_class
@@ -24,6 +24,7 @@ SEND_S: Final = 90.0
 SENDING: Final = Part(PartKind.MESSAGE, "the sending of messages", Hides.OUTAGES)
 
 _SCHEME: Final = re.compile(r"([a-z0-9]{1,20})://")
+_HERE: Final = ((__file__, 0, "the sending process"),)
 
 
 @value_class
@@ -71,9 +72,10 @@ async def _run_worker(request: dict[str, object]) -> str:
             env=workers.environment(),
         )
     except OSError as error:
+        bugs.failed(SENDING, error)
         return f"the sending process can't be started: {error.strerror}"
     try:
-        async with asyncio.timeout(SEND_S):
+        async with progress.within(SEND_S):
             output, _ = await process.communicate(json.dumps(request).encode())
     except TimeoutError:
         return f"no answer within {SEND_S:.0f} s"
@@ -82,13 +84,15 @@ async def _run_worker(request: dict[str, object]) -> str:
             process.kill()
         await process.wait()
     if process.returncode:
+        bugs.failed(SENDING, WorkerError(Origin(f"exit status {process.returncode}", _HERE)))
         return Refused(f"the sending process ended with status {process.returncode}")
     try:
         answer = json.loads(output)
         if isinstance(answer, dict):
             return _report_bug(Origin(**answer))
         failure, is_refused = answer
-    except ValueError:
+    except ValueError as error:
+        bugs.failed(SENDING, WorkerError(Origin(type(error).__name__, _HERE)))
         return "the answer of the sending process is invalid"
     return Refused(failure) if is_refused else str(failure)
 

@@ -1,6 +1,7 @@
 """Deliver notices to each destination in a task of its own. Cycles never wait for this."""
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -8,9 +9,11 @@ from typing import Final
 
 import structlog
 
+from qlop.adapters import hangs
 from qlop.adapters.settings.reporting import NotifySettings
 from qlop.adapters.state import table
 from qlop.adapters.state.store import StateFile, StateStore
+from qlop.adapters.system import progress
 from qlop.model.bugs import Part, PartKind, attempt, contained
 from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import PlanInput
@@ -68,7 +71,7 @@ class Notifier:
         self._sender = Sender()
         self._group: asyncio.TaskGroup | None = None
         self._deliveries: dict[str, _Delivery] = {}
-        self._processes = asyncio.Semaphore(PROCESSES_MAX)
+        self._processes = progress.Turns(PROCESSES_MAX)
         self._first_read_s: float | None = None
 
     async def run(self) -> None:
@@ -77,7 +80,7 @@ class Notifier:
             return
         try:
             async with asyncio.TaskGroup() as self._group:
-                await asyncio.Future()
+                await progress.rest(asyncio.Future())
         finally:
             self._group = None
             for delivery in self._deliveries.values():
@@ -121,6 +124,18 @@ class Notifier:
             if delivery.task is None and self._outbox.waiting(one.id)[0]:
                 delivery.task = self._group.create_task(self._deliver(delivery))
 
+    async def send_outages(self, status: Status) -> None:
+        """Send the new outages of one status without their delay, instead of ``run``."""
+        name = (status.desired and status.desired.cluster.name) or "qlop"
+        self._sender = Sender(name=name, zone=status.zone, page_url=self._settings.page_url)
+        current = destination.destinations(self._settings)
+        self._outbox.use_destinations([to.id for to in current])
+        outages = [problem for problem in problems_of(status) if problem.outage is not None]
+        self._bare.note(outages, 0.0)
+        self._bare.add_due(outages, status, self._outbox, math.inf)
+        self._save()
+        await asyncio.gather(*(self._attempt(_Delivery(destination=to)) for to in current))
+
     def _stored_state(self) -> tuple[object, ...]:
         box = self._outbox
         return dict(box.reported), box.has_first_protections, box.end, box.accepted
@@ -141,17 +156,18 @@ class Notifier:
         hint = "qlop keeps the messages and tries again. To check: `qlop notify test`"
         return tuple(Finding.warning(NOTIFICATION_FAILED, text, hint=hint) for text in texts)
 
+    @hangs.watched()
     async def _deliver(self, delivery: _Delivery) -> None:
         """Wait for more notices, then send all as one message until that works."""
         pause_s = self._settings.group_wait.total_seconds()
-        await asyncio.sleep(pause_s)
+        await progress.rest(asyncio.sleep(pause_s))
         while True:
             with contained(destination.SENDING) as block:
                 block.has_worked = await self._attempt(delivery)
                 if block.has_worked:
                     break
             pause_s = grown(pause_s, RETRY_MAX_S)
-            await asyncio.sleep(pause_s)
+            await progress.rest(asyncio.sleep(pause_s))
         delivery.task = None
 
     async def _attempt(self, delivery: _Delivery) -> bool:

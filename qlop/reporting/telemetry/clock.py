@@ -7,6 +7,8 @@ from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
+from qlop.adapters.system import progress
+
 JUMP: Final = timedelta(minutes=1)
 """If the machine's clock differs by more, somebody has set it."""
 
@@ -51,7 +53,7 @@ class SystemClock:
 
     async def sleep(self, span: timedelta) -> None:
         """Wait for ``span``. Other tasks always run in between."""
-        await asyncio.sleep(span.total_seconds())
+        await progress.rest(asyncio.sleep(span.total_seconds()))
 
     def _expected(self) -> datetime:
         return self._at + timedelta(seconds=self._steady() - self._since)

@@ -23,6 +23,11 @@ def own_machine(vmid: VmId | None = None, sys: Path = _SYS) -> OwnMachine:
     )
 
 
+def boot_id() -> str:
+    """Return a text that changes at each boot of this machine."""
+    return _line(Path("/proc/sys/kernel/random/boot_id"))
+
+
 def _line(path: Path) -> str:
     try:
         return path.read_text(encoding="ascii").strip()

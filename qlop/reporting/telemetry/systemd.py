@@ -8,12 +8,14 @@ from typing import Final
 READY: Final = "READY=1"
 STOPPING: Final = "STOPPING=1"
 WATCHDOG: Final = "WATCHDOG=1"
+MORE_TIME: Final = "EXTEND_TIMEOUT_USEC=180000000"
+"""Gives the start three more minutes from now."""
 
 
 def notify(*assignments: str, environ: Mapping[str, str] = os.environ) -> bool:
     """Send ``assignments`` to systemd, and return whether it has received them.
 
-    Send ``WATCHDOG`` only after a successful cycle, so that it proves progress.
+    Send ``WATCHDOG`` only while cycles make progress.
     """
     path = environ.get("NOTIFY_SOCKET", "")
     if not path:

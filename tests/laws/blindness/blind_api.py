@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from pvesim.core.engine import World
+from qlop.adapters.system import progress
 from qlop.ports import ErrorKind, Json, Method, PortError, PveApi, PveCall, port_error
 from tests.simulated.prober import is_probe
 
@@ -94,7 +95,8 @@ class BlindApi:
         if self.existing is None:
             self.existing = _things(self._world)
         if fault.mode is Mode.TIMEOUT:
-            await asyncio.sleep(CLIENT_TIMEOUT_S)
+            with progress.waiting():
+                await asyncio.sleep(CLIENT_TIMEOUT_S)
             raise PortError(ErrorKind.TRANSIENT, f"{call.route}: no answer, {ERROR}")
         raise port_error(call, status=500, reason=ERROR)
 

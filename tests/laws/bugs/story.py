@@ -94,8 +94,8 @@ def play(
     With ``once``, the bug strikes only once, and a VM hangs after the good day.
     """
     result = Play(name_of(function) if function else "")
-    with _site(root) as site, _audited(result):
-        data = _data(site)
+    with prepared_site(root) as site, audited(result):
+        data = data_of(site)
 
         def strikes(*_, **__) -> bool:
             if once and result.strikes:
@@ -114,8 +114,8 @@ def play(
         has_ended = _has_ended(site)
         _good_day(site)
         result.messages = [*zip(site.sent_at, site.messages, strict=True)]
-        result.harm += [f"{lost} is lost" for lost in sorted(data - _data(site))]
-        result.left_over = [ENDED] if has_ended else _left_over(site)
+        result.harm += [f"{lost} is lost" for lost in sorted(data - data_of(site))]
+        result.left_over = [ENDED] if has_ended else left_over_of(site)
         if once and not has_ended:
             result.left_over += _untold_hangs(site)
     return result
@@ -129,7 +129,7 @@ def called_functions(root: Path) -> list[FunctionType]:
         if event == "call":
             called.add(frame.f_code)
 
-    with _site(root) as site:
+    with prepared_site(root) as site:
         site._thread.submit(sys.setprofile, note).result()  # noqa: SLF001 - the daemon's thread
         _bad_day(site, Play())
         site._thread.submit(sys.setprofile, None).result()  # noqa: SLF001
@@ -153,7 +153,7 @@ def _frozen_objects() -> list[object]:
 
 
 @contextlib.contextmanager
-def _site(root: Path) -> Iterator[InheritedSite]:
+def prepared_site(root: Path) -> Iterator[InheritedSite]:
     """Yield the site with a health check, an accepted risk, and an edit that is not pushed yet."""
     with adopted(root, *GUESTS) as site:
         site.add("erp-app", "health: [{tcp: {port: 443}}]")
@@ -174,7 +174,7 @@ def _bad_day(site: InheritedSite, result: Play) -> None:
     site.do("guest 114 crash", wait_s=150)
     result.node_died_at = site.now()
     site.do(f"node {DEAD_NODE} down", wait_s=TOLD_WITHIN.total_seconds())
-    result.probes = _probes(site)
+    result.probes = probes_of(site)
 
 
 def _good_day(site: InheritedSite) -> None:
@@ -203,7 +203,7 @@ def _has_ended(site: InheritedSite) -> bool:
     return True
 
 
-def _probes(site: InheritedSite) -> dict[str, int]:
+def probes_of(site: InheritedSite) -> dict[str, int]:
     socket = options.settings_of(site.root / "qlop.yaml", None).socket_file
     answers = {}
     for path in ("/readyz", "/cluster-ok"):
@@ -214,21 +214,21 @@ def _probes(site: InheritedSite) -> dict[str, int]:
     return answers
 
 
-def _data(site: InheritedSite) -> set[str]:
+def data_of(site: InheritedSite) -> set[str]:
     world = site.cluster.world
     return {*(f"guest {vmid}" for vmid in world.guests), *map(str, world.volumes)}
 
 
-def _left_over(site: InheritedSite) -> list[str]:
+def left_over_of(site: InheritedSite) -> list[str]:
     left = [f"{name} is off" for name in GUESTS if not site.guest(name).is_running]
     if "edited" not in site.guest("pacs").config.get("tags", ""):
         left.append("the edit is not applied")
-    left += [f"{path} fails" for path, code in _probes(site).items() if code != 200]
+    left += [f"{path} fails" for path, code in probes_of(site).items() if code != 200]
     return left
 
 
 @contextlib.contextmanager
-def _audited(result: Play) -> Iterator[None]:
+def audited(result: Play) -> Iterator[None]:
     """Note each action that reaches the executor, and that the audit has not passed."""
     passed = set()
     checked = cycle.checked

@@ -46,6 +46,7 @@ from qlop.adapters.pve.node_health import (
 )
 from qlop.adapters.pve.parsers import parse_resources
 from qlop.adapters.settings.connections import ApiSettings
+from qlop.adapters.system import progress
 from qlop.model.reading import Known
 from qlop.model.times.pauses import grown
 from qlop.ports import ErrorKind, Json, Method, PortError, PveApi, PveCall
@@ -140,6 +141,10 @@ class ProxmoxerApi(PveApi):
 
     @override
     async def call(self, call: PveCall) -> Json:
+        with progress.waiting():
+            return await self._call_in_time(call)
+
+    async def _call_in_time(self, call: PveCall) -> Json:
         if call.is_mutation:
             return await self._attempt(call, self._timeout_s + MUTATION_MARGIN_S)
         if call.asks_outside:

@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 from typing import NoReturn
 
 from qlop.adapters.pve.calls import read_calls
+from qlop.adapters.system import progress
 from qlop.model.action.traits import TRAITS, Boot
 from qlop.model.action.verb import Verb
 from qlop.model.guest import agent_limits
@@ -69,7 +70,7 @@ class BootingAgents:
         """Wait for the agents of the VMs in which a read has failed. Never returns."""
         async with asyncio.TaskGroup() as group:
             while True:
-                group.create_task(self._await_agent(await self._asked.get()))
+                group.create_task(self._await_agent(await progress.rest(self._asked.get())))
 
     def _error_of_boot(self, call: PveCall) -> str:
         """Return the error of a call if its VM boots, else empty text. Begin to wait for the agent."""

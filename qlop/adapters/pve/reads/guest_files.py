@@ -12,6 +12,7 @@ from itertools import chain
 
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers import parse_agent
+from qlop.adapters.system import progress
 from qlop.model.features.files import ObservedFile
 from qlop.model.guest.guest import FileLocation
 from qlop.model.ids import VmId
@@ -38,7 +39,7 @@ class GuestFileReader:
         self._api = api
         self._due_at: dict[FileLocation, datetime] = {}
         self._compared_at: dict[VmId, datetime] = {}
-        self._comparing = asyncio.Lock()
+        self._comparing = progress.Turns()
         self.found: Mapping[FileLocation, Reading[ObservedFile]] = {}
 
     def forget(self, vmid: VmId) -> None:

@@ -1,6 +1,7 @@
 """``qlop run``: the daemon."""
 
 import asyncio
+import faulthandler
 import os
 import sys
 from collections.abc import Awaitable
@@ -8,8 +9,10 @@ from typing import Annotated, NoReturn
 
 import typer
 
+from qlop.adapters.settings.settings import Settings
 from qlop.cli import options
 from qlop.daemon.main import Daemon
+from qlop.daemon.wiring.restarts import Restarts
 
 DryRun = Annotated[
     bool, typer.Option("--dry-run", help="Observe and plan continuously, but change nothing.")
@@ -35,7 +38,16 @@ def run(
     if dry_run and watch:
         raise typer.BadParameter("--watch can't be used with --dry-run")
     settings = options.settings_of(config, overrides)
-    asyncio.run(run_and_exit(Daemon(settings, act=not (dry_run or watch), watch=watch).run()))
+    faulthandler.enable(
+        sys.__stderr__ or sys.stderr
+    )  # The watchdog's signal shows where it loops.
+    program = Daemon(settings, act=False).run() if dry_run else _serve(settings, watch=watch)
+    asyncio.run(run_and_exit(program))
+
+
+async def _serve(settings: Settings, *, watch: bool) -> None:
+    async with Restarts(settings, watch=watch).noted():
+        await Daemon(settings, act=not watch, watch=watch).run()
 
 
 async def run_and_exit(program: Awaitable[None]) -> NoReturn:

@@ -11,7 +11,7 @@ from qlop.adapters.settings.settings import Settings
 from qlop.adapters.settings.values import Address
 from qlop.adapters.state import table
 from qlop.adapters.state.store import StateFile, StateStore
-from qlop.adapters.system import disk
+from qlop.adapters.system import disk, progress
 from qlop.cycle.controller.early_warnings import endpoints, own_disk, policies
 from qlop.cycle.controller.early_warnings.endpoints import Answer
 from qlop.model.desired.state import Desired
@@ -85,17 +85,17 @@ class AccessWatch:
 
     async def run(self) -> None:
         """Check after the first cycle, which reads the manifests, and then regularly."""
-        await self._due.wait()
+        await progress.rest(self._due.wait())
         while True:
             self._due.clear()
             self._check_disk()
             await asyncio.gather(self._check_policies(), self._check_endpoints())
             self._save()
-            await asyncio.sleep(SECOND_TRY_S)
+            await progress.rest(asyncio.sleep(SECOND_TRY_S))
             period_s = WARNED_PERIOD_S if any(self._found.values()) else PERIOD_S
             with suppress(TimeoutError):
                 async with asyncio.timeout(period_s - SECOND_TRY_S):
-                    await self._due.wait()
+                    await progress.rest(self._due.wait())
 
     def _check_disk(self) -> None:
         directory, was_low = self.settings.journal.parent, bool(self._found[_DISK])
@@ -127,7 +127,7 @@ class AccessWatch:
         is_known = any(one.code == endpoints.UNUSABLE for one in self._found[endpoint.url])
         if is_known or not answer.is_denied:
             return answer
-        await asyncio.sleep(SECOND_TRY_S)
+        await progress.rest(asyncio.sleep(SECOND_TRY_S))
         return await self.ask(self.settings.api, endpoint)
 
     def _note(self, key: str, found: tuple[Finding, ...]) -> None:

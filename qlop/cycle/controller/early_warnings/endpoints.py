@@ -13,6 +13,7 @@ from qlop.adapters.pve.parsers import parse
 from qlop.adapters.pve.reads.api_reads import UNAUTHORIZED
 from qlop.adapters.settings.connections import ApiSettings
 from qlop.adapters.settings.values import Address
+from qlop.adapters.system import progress
 from qlop.cycle.controller.cluster_clock import ClusterClock
 from qlop.cycle.controller.early_warnings.policies import new_date, setup_again
 from qlop.model.messages.finding import (
@@ -75,7 +76,8 @@ async def ask(
     answer = await _version(settings, endpoint, clock)
     if answer.error is None or (answer.error.kind is ErrorKind.DENIED and not answer.error.status):
         with suppress(OSError, ValueError):
-            found = await asyncio.to_thread(certificate.fetch, endpoint)
+            with progress.waiting():
+                found = await asyncio.to_thread(certificate.fetch, endpoint)
             return replace(answer, certificate=found)
     return answer
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final
 
+from qlop.adapters.system import progress
 from qlop.model.desired.commit import SHORT_ID_LENGTH, Commit
 from qlop.model.messages.finding import Finding, Severity
 from qlop.ports import Clock
@@ -74,14 +75,14 @@ class GitWatch:
         while True:
             self._requested.clear()
             ended, self._next_ended = self._next_ended, asyncio.Event()
-            while not await self.fetch():  # noqa: ASYNC110 - a file lock has no event
-                await asyncio.sleep(PAUSE_S)
+            while not await self.fetch():
+                await progress.rest(asyncio.sleep(PAUSE_S))
             self._was_tried.set()
             ended.set()
             await asyncio.sleep(PAUSE_S)
             try:
                 async with asyncio.timeout(self.mirror.settings.interval.total_seconds()):
-                    await self._requested.wait()
+                    await progress.rest(self._requested.wait())
             except TimeoutError:
                 continue
 

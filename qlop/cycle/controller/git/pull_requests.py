@@ -8,6 +8,7 @@ from typing import Final
 
 import structlog
 
+from qlop.adapters.system import progress
 from qlop.model.history.commits import CommitActive
 from qlop.model.history.records import JournalRecord
 from qlop.model.messages.finding import Finding, Severity
@@ -65,7 +66,7 @@ class PullRequestComments:
             await self.update()
             try:
                 async with asyncio.timeout(self.interval.total_seconds()):
-                    await self._requested.wait()
+                    await progress.rest(self._requested.wait())
             except TimeoutError:
                 continue
 
@@ -94,7 +95,7 @@ class PullRequestComments:
         if before is not None and key in before.body:
             return
         try:
-            text = await self.predict(pull_request)
+            text = await progress.rest(self.predict(pull_request))
         except PortError as error:  # The cluster was not read yet.
             log.info("impact not predicted", pull_request=number, error=str(error))
             return

@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 
 import structlog
 
+from qlop.adapters.system import progress
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.keep import commit
 from qlop.cycle.controller.keep.edited_guest import EditedGuest
@@ -72,7 +73,7 @@ class Keeper:
     _paused: dict[GuestName, tuple[tuple[HandChange, ...], datetime]] = field(default_factory=dict)
     _sent: dict[GuestName, datetime] = field(default_factory=dict)
     _cycled: asyncio.Event = field(default_factory=asyncio.Event)
-    _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
+    _lock: progress.Turns = field(default_factory=progress.Turns)
 
     @property
     def refusal(self) -> WriteError | None:
@@ -108,12 +109,13 @@ class Keeper:
     async def run(self) -> None:
         """Keep all changes that are due, until this is cancelled."""
         while True:
-            await self._cycled.wait()
+            await progress.rest(self._cycled.wait())
             self._cycled.clear()
             last = self.last()
             if last and last.plan:
                 for name in last.plan.keeping:
                     await self._keep_if_due(name)
+                    progress.made()
 
     async def patch(self, name: GuestName, wishes: Wishes) -> Patch:
         """Return the edit that keeps the changes of a guest. Nothing is written."""

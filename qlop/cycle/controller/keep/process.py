@@ -6,7 +6,7 @@ import pickle
 from collections.abc import Sequence
 from pathlib import Path
 
-from qlop.adapters.system import workers
+from qlop.adapters.system import progress, workers
 from qlop.cycle.controller.keep.edited_guest import EditedGuest
 from qlop.cycle.controller.manifests.reader_process import ManifestProcess
 from qlop.model.desired.manifest_edit import WriteError
@@ -49,7 +49,7 @@ async def _answer(*request: object) -> bytes:
         env=workers.environment(),
     )
     try:
-        async with asyncio.timeout(DEADLINE_S):
+        async with progress.within(DEADLINE_S):
             answer, _ = await process.communicate(pickle.dumps(request))
     except TimeoutError:
         raise _too_slow() from None

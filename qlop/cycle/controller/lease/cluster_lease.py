@@ -16,9 +16,10 @@ from contextlib import asynccontextmanager, contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from enum import Enum
 
+from qlop.adapters.system import progress
 from qlop.cycle.controller.background import Task, in_background
 from qlop.cycle.controller.lease.fence import Fence
-from qlop.model.bugs import Hides
+from qlop.model.bugs import Hides, Part, PartKind
 from qlop.model.cluster.privileges import LEASE_FREE, LEASE_HELD
 from qlop.model.messages.finding import Finding
 from qlop.model.reading import Absent, Known, Reading, Unknown
@@ -35,6 +36,8 @@ FIRST_ANSWER_S = 3.0
 """Without an answer the daemon begins to observe after this time, so that it can show the reason."""
 RELEASE_S = 2.0
 """A daemon that stops does not wait longer. The next one then waits for ``TAKEOVER_S``."""
+
+KEEPING = Part(PartKind.TASK, "the lease", Hides.NOTHING)
 
 WRITE_ATTEMPTS = 3
 """A change of any other directory mapping makes a write fail, too."""
@@ -215,16 +218,16 @@ class ClusterLease:
         while True:
             await self.refresh()
             if self.state is LeaseState.UNAVAILABLE:
-                await asyncio.sleep(UNAVAILABLE_RETRY_S)
+                await progress.rest(asyncio.sleep(UNAVAILABLE_RETRY_S))
             else:
-                await asyncio.sleep(RETRY_S if self.obstacle() else RENEW_S)
+                await progress.rest(asyncio.sleep(RETRY_S if self.obstacle() else RENEW_S))
 
     @asynccontextmanager
     async def kept(self) -> AsyncIterator[None]:
         """Refresh the lease until the context ends. Then release it."""
         try:
             async with in_background(
-                Task("the lease", self.run, hides=Hides.NOTHING).keep_running()
+                Task(KEEPING.name, self.run, hides=KEEPING.hides, changes=True).keep_running()
             ):
                 with suppress(TimeoutError):
                     async with asyncio.timeout(FIRST_ANSWER_S):

@@ -19,6 +19,7 @@ from typing import Final
 from qlop.adapters.journal import orderbook, replica, sqlite
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.state.copy import StateCopy
+from qlop.adapters.system import progress
 from qlop.cycle.controller.lease.cluster_lease import RETRY_S, ClusterLease, LeaseState
 from qlop.cycle.controller.lease.peer_link import Receipt, Update
 from qlop.model.history.records import GuestsSeen
@@ -54,7 +55,7 @@ class Standby:
         assert settings.git is not None, "the settings require it"
         self._settings, self._lease, self._send = settings, lease, send
         self._state = state
-        self._sending_state = asyncio.Lock()
+        self._sending_state = progress.Turns()
         self._peer = settings.standby.peer.authority
         self._tokens = settings.api.token_id, settings.standby.peer_token_id
         self._mirror = GitMirror(settings.git, settings.git_directory)
@@ -69,7 +70,7 @@ class Standby:
         self._receipt = Receipt(problem="it has not answered yet")
         self._is_current = False
         """The last update has reached the standby completely."""
-        self._sending = asyncio.Lock()
+        self._sending = progress.Turns()
         self._git_error = ""
         self.commit = ""
         """The commit that is in force here, or would be after a takeover."""
@@ -83,10 +84,11 @@ class Standby:
                 while has_more:
                     has_more = await self._send_batch()
                     await self.send_state()
+                    progress.made()
             else:
                 self._is_current = False
                 await self._follow_commit()
-            await asyncio.sleep(RETRY_S)
+            await progress.rest(asyncio.sleep(RETRY_S))
 
     async def send_state(self) -> None:
         """Send the changed state files, in a request of their own. Its failure delays no record."""

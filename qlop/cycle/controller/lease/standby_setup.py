@@ -47,7 +47,7 @@ class StandbySetup:
         self._answer = partial(link.answer, receive=self._standby.receive)
         try:
             async with tasks.running(
-                Task("the standby", self._standby.run, self._standby.findings)
+                Task("the standby", self._standby.run, self._standby.findings, changes=True)
             ):
                 yield
         finally:

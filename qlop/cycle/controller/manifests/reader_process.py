@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from qlop.adapters.system import workers
+from qlop.adapters.system import progress, workers
 from qlop.cycle.controller.manifests.active import (
     NEW_MANIFESTS,
     ActiveManifests,
@@ -155,7 +155,7 @@ class ManifestProcess:
         number = worker.requests
         self._waiting += 1
         try:
-            async with asyncio.timeout(timeout_s):
+            async with progress.within(timeout_s):
                 while worker is self._worker and worker.answered < number:
                     await self._arrived.wait()
         except TimeoutError:

@@ -16,6 +16,7 @@ from typing import NoReturn
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers.parse_resources import parse_stopped
 from qlop.adapters.pve.reads import api_reads
+from qlop.adapters.system import progress
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import is_ours
 from qlop.model.ids import NodeName, VmId
@@ -52,6 +53,7 @@ class CrashWatch:
         while True:
             reads = (self._read(*one) for one in lists_for(_managed(self.inputs())))
             await asyncio.gather(self.clock.sleep(PERIOD), *reads)
+            progress.made()
 
     async def _read(self, call: PveCall, running: set[VmId]) -> None:
         now = self.clock.now()

@@ -9,7 +9,7 @@ from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers.parse_agent import parse_reported_addresses
 from qlop.adapters.pve.reads.node_addresses import NodeAddresses
 from qlop.adapters.secrets.store import SecretStore
-from qlop.adapters.system import silence
+from qlop.adapters.system import progress, silence
 from qlop.cycle.observer.health.address_book import AddressBook
 from qlop.cycle.observer.health.checked_guest import CheckedGuest
 from qlop.cycle.observer.health.programs import Programs
@@ -91,8 +91,8 @@ class CheckRunner:
         self._secrets = secrets
         self._prober = prober
         self._copy_prober = copy_prober
-        self._probes = asyncio.Semaphore(probes)
-        self._agents = asyncio.Semaphore(agents)
+        self._probes = progress.Turns(probes)
+        self._agents = progress.Turns(agents)
         self.programs: Programs | None = None
         """None in a process that only reads: nobody may have reviewed its manifests."""
 

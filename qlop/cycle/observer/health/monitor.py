@@ -13,9 +13,11 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
+from qlop.adapters import hangs
 from qlop.adapters.pve.reads.guest_prober import GuestProber
 from qlop.adapters.pve.reads.node_addresses import NodeAddresses
 from qlop.adapters.secrets.store import SecretStore
+from qlop.adapters.system import progress
 from qlop.cycle.observer.health import ask, check_state, reach
 from qlop.cycle.observer.health.address_book import AddressBook
 from qlop.cycle.observer.health.checked_guest import CheckedGuest
@@ -291,7 +293,7 @@ class HealthMonitor:
                 pause = self._launch(group)
                 try:
                     async with asyncio.timeout(pause):
-                        await self._is_changed.wait()
+                        await progress.rest(self._is_changed.wait())
                 except TimeoutError:
                     continue
 
@@ -432,7 +434,9 @@ class HealthMonitor:
     async def _contained_check(self, checked: CheckedGuest, number: int, turn: int) -> None:
         """Run a check. After a bug, the health of its guest is unknown, and it is checked again."""
         with contained(_RESULTS):
-            await self._check(checked, number, turn)
+            limit_s = checked.checks[number].timeout.total_seconds()
+            async with hangs.watched(_RESULTS, extra_s=2 * limit_s):  # It may try a port first.
+                await self._check(checked, number, turn)
             return
         if checked.turn == turn:
             self._schedule(checked, self._clock.now() + _PAUSE_AFTER_BUG)

@@ -15,6 +15,7 @@ from typing import Any, Final, NoReturn, assert_never
 
 import structlog
 
+from qlop.adapters.system import progress
 from qlop.features.dumps.plan import due, ordered_dump
 from qlop.features.dumps.plan.choose import former_folders
 from qlop.features.dumps.plan.due import Due
@@ -133,7 +134,7 @@ class DumpRunner:
                 pause = CHECK_EVERY if self.inputs() is not None else FIRST_CHECK
                 try:
                     async with asyncio.timeout(pause.total_seconds()):
-                        await self._news.wait()
+                        await progress.rest(self._news.wait())
                 except TimeoutError:
                     continue
 

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 
+from qlop.adapters.system import progress
 from qlop.model.features.firewall import (
     INTERNET,
     OWN_NETWORK,
@@ -107,6 +108,6 @@ async def run_probes(
         await clock.sleep(PAUSE)
         for status in due():
             if status in due():
-                result = await prove(prober, clock, status)
+                result = await progress.rest(prove(prober, clock, status))
                 if status in due():  # Otherwise the rules or the guests have changed meanwhile.
                     on_proof(result)

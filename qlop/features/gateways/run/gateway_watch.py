@@ -11,6 +11,7 @@ from qlop.adapters.pve.parsers import parse_agent
 from qlop.adapters.pve.reads import api_reads
 from qlop.adapters.state import table
 from qlop.adapters.state.store import StateFile, StateStore
+from qlop.adapters.system import progress
 from qlop.features.gateways.show.gateways import findings_of
 from qlop.model.desired.state import Desired
 from qlop.model.features.gateways import GatewayEvent, GatewayKind, GatewayReport, GatewayStatus
@@ -71,7 +72,7 @@ class GatewayWatch:
 
     async def run(self) -> NoReturn:
         """Read the reports regularly, one after another."""
-        await self._is_needed.wait()
+        await progress.rest(self._is_needed.wait())
         while True:
             for kind, name in [*self._declared]:
                 guest = self._status.guest_named(name) if self._status is not None else None

@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import NoReturn
 
+from qlop.adapters.system import progress
 from qlop.features.load_tests.plan import changes
 from qlop.model.features.load_tests import (
     LOAD_TEST_FAILED,
@@ -47,7 +48,7 @@ class LoadTestRunner:
     async def run(self) -> NoReturn:
         """Make one measurement after another. This never returns."""
         while True:
-            await self._news.wait()
+            await progress.rest(self._news.wait())
             wanted = self._planned.measurement
             if wanted is not None and not self._stalled:
                 await self._make(wanted)
@@ -69,7 +70,7 @@ class LoadTestRunner:
             stopped = self._why_stop(wanted)
             return stopped
 
-        result = await self.measure(replace(wanted, record=begun), why_stop)
+        result = await progress.rest(self.measure(replace(wanted, record=begun), why_stop))
         if in_production or not stopped:  # On a copy, a stopped measurement is repeated later.
             self._record(result)
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
+from qlop.adapters import hangs
 from qlop.adapters.pve.calls import oversight
 from qlop.adapters.pve.parsers import parse
 from qlop.adapters.pve.reads.api_reads import ask
@@ -119,6 +120,7 @@ class NodeWatch:
         finally:
             self.save()
 
+    @hangs.watched()
     async def _read_forever(self) -> NoReturn:
         clocks = ClockWatch(self.api, self.clock, self.memory)
         while True:

@@ -6,6 +6,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
+from qlop.adapters import hangs
 from qlop.adapters.state.store import StateStore
 from qlop.model.bugs import Hides, Part, PartKind, contained
 from qlop.model.features.oversight import Unseen, WatchReport
@@ -239,7 +240,8 @@ class SiteWatch:
             has_read = False
             if inputs is not None:
                 with contained(part) as block:
-                    has_read = await read_next(inputs, self._clock.now())
+                    async with hangs.watched(part):
+                        has_read = await read_next(inputs, self._clock.now())
                     block.has_worked = has_read
             await self._clock.sleep(READ_PAUSE if has_read else IDLE_PAUSE)
 

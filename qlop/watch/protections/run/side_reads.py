@@ -6,7 +6,9 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Final, NoReturn, TypeVar
 
+from qlop.adapters import hangs
 from qlop.adapters.pve.reads.api_reads import ask
+from qlop.adapters.system import progress
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Clock, PveApi
 from qlop.watch.protections.plan.check_context import Read
@@ -44,8 +46,8 @@ class SideReads:
         self._asked: set[str] = set()
         self._has_due = asyncio.Event()
         self._due: list[_Entry] = []
-        self._turns = asyncio.Semaphore(AT_ONCE)
-        self._turn_of_node: dict[object, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._turns = progress.Turns(AT_ONCE)
+        self._turn_of_node: dict[object, progress.Turns] = defaultdict(progress.Turns)
         self._is_running = False
         self.has_news = False
         """An answer has changed since the last check."""
@@ -88,7 +90,7 @@ class SideReads:
             entry.is_sent = False  # A bug may have ended the last run before it sent this read.
         async with asyncio.TaskGroup() as group:
             while True:
-                await self._has_due.wait()
+                await progress.rest(self._has_due.wait())
                 self._has_due.clear()
                 for entry in self._due:
                     entry.is_sent = True
@@ -99,6 +101,7 @@ class SideReads:
         await asyncio.gather(*(self._send(entry, api, clock) for entry in self._due))
         return bool(self._due)
 
+    @hangs.watched()
     async def _send(self, entry: _Entry, api: PveApi, clock: Clock) -> None:
         # A disk that hangs must not make the client repeat the call, or give up its endpoint.
         call = replace(entry.read.call, asks_outside=True)

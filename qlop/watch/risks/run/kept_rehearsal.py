@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Callable
 from datetime import datetime, timedelta
 
+from qlop.adapters.system import progress
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.site_restore import Rehearsal, RehearsalSteps
 from qlop.watch.risks.run.rehearsal_inputs import RehearsalInputs, unknown_rows, valid_rows
@@ -97,11 +98,11 @@ class KeptRehearsal:
     async def run(self, request_cycle: Callable[[], None]) -> None:
         """Make the plans that the cycles ask for, until this is cancelled."""
         while True:
-            basis = await self._requests.get()
+            basis = await progress.rest(self._requests.get())
             try:
                 steps = self._rehearse(basis.inputs, basis.cycle)
-                while (rows := _advance(steps)) is None:  # noqa: ASYNC110 - this is the work
-                    await asyncio.sleep(REST_S)
+                while (rows := _advance(steps)) is None:
+                    await progress.rest(asyncio.sleep(REST_S))
             except Exception as error:  # noqa: BLE001 - the next cycle reports it
                 self._error = error
             else:

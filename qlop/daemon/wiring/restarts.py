@@ -1,0 +1,146 @@
+"""Tell people that the last run has failed, before the code that may have caused this runs again.
+
+A file exists while the daemon runs, and a normal stop removes it. So it also shows an endless loop
+that systemd has ended.
+"""
+
+import asyncio
+import contextlib
+import socket
+from collections.abc import AsyncIterator
+from dataclasses import replace
+from typing import Final
+
+import structlog
+
+from qlop.adapters.secrets.rotation import Rotation
+from qlop.adapters.settings.settings import Settings
+from qlop.adapters.state import table
+from qlop.adapters.state.store import StateFile, StateStore
+from qlop.cycle.controller.background import in_background
+from qlop.cycle.controller.lease.file_lease import FileLease
+from qlop.cycle.controller.own_files import RETRY_S, Send
+from qlop.daemon.wiring import cluster_access, single_observation, watcher
+from qlop.model import bugs
+from qlop.model.value_class import value_class
+from qlop.ports import PortError
+from qlop.reporting.notify import destination
+from qlop.reporting.notify.destination import Destination
+from qlop.reporting.notify.message import Message
+from qlop.reporting.notify.notifier import Notifier
+from qlop.reporting.telemetry import log as logs
+from qlop.reporting.telemetry import machine, systemd
+from qlop.reporting.telemetry.bug_log import BugLog
+from qlop.reporting.telemetry.clock import SystemClock
+from qlop.version import full_version
+
+LOOP_ENDS_AFTER_S: Final = 3600.0
+"""The failure of a run that has lasted so long is news again."""
+
+_BODY: Final = (
+    "The last run of qlop could not start, has stopped answering, or was killed. Guests keep"
+    " running, and PVE's own backup jobs and HA go on. While the restarts go on, qlop may miss an"
+    " outage, and may not start, heal, change or back up any guest. This message is not repeated."
+    " `systemctl status qlop` shows whether qlop works again, and `journalctl -u qlop` the cause."
+)
+
+log = structlog.get_logger(__name__)
+
+
+@value_class
+class Run:
+    """A run that has not stopped normally. After a reboot or an upgrade, it no longer matters."""
+
+    boot: str = ""
+    version: str = ""
+    told: tuple[str, ...] = ()
+    """The destinations that know of this loop of restarts."""
+
+
+class Restarts:
+    """Follows the runs of one daemon."""
+
+    def __init__(self, settings: Settings, send: Send = destination.send, *, watch: bool) -> None:
+        self._settings = watcher.settings_for(settings) if watch else settings
+        self._send = send
+        self._watch = watch
+        self._kind = table.WATCHER_RUN if watch else table.RUN
+        self._store = StateStore(settings.journal.parent, watches=watch, saves=True)
+        self._file = StateFile(self._store, self._kind, Run)
+        self._run = Run(boot=machine.boot_id(), version=full_version())
+
+    @contextlib.asynccontextmanager
+    async def noted(self) -> AsyncIterator[None]:
+        """Report a failed last run. Then count this run as failed, until the block ends normally."""
+        lease = FileLease(self._settings.lease_file)
+        if not self._acquire(lease):  # The file may be that of a daemon that still runs.
+            yield
+            return
+        try:
+            has_failed = self._begin()
+            if has_failed:
+                await self._report()
+        finally:
+            lease.release()
+        async with in_background(self._follow_up()) if has_failed else contextlib.nullcontext():
+            yield
+        with contextlib.suppress(OSError):
+            self._store.path(self._kind).unlink()
+
+    def _acquire(self, lease: FileLease) -> bool:
+        try:
+            return cluster_access.acquire(lease, self._settings)
+        except PortError:  # The daemon reports its disk itself.
+            return False
+
+    def _begin(self) -> bool:
+        """Store this run. Return whether people must hear of the last one."""
+        last = self._file.load(Run())
+        has_failed = replace(last, told=()) == self._run
+        self._save(last if has_failed else self._run)
+        # Without the file, each restart would send the message again.
+        return has_failed and self._store.is_saved and self._settings.notify.urls is not None
+
+    async def _report(self) -> None:
+        settings = self._settings
+        secrets = Rotation(settings, lambda _: None).to_mask()
+        logs.set_up(form=settings.log.format, level=settings.log.level, secrets=secrets)
+        log.warning("last run has failed")
+        systemd.notify(systemd.MORE_TIME)
+        await self._tell()
+        systemd.notify(systemd.MORE_TIME)
+        with (
+            bugs.handled_by(BugLog(SystemClock().now, lambda _: None)),
+            bugs.contained(bugs.CYCLE),
+        ):
+            status = await single_observation.status(settings, watch=self._watch)
+            systemd.notify(systemd.MORE_TIME)
+            if status is not None and status.is_read:
+                await Notifier(settings.notify, self._store).send_outages(status)
+        systemd.notify(systemd.MORE_TIME)
+
+    async def _follow_up(self) -> None:
+        """Try the destinations again that were down. Then wait for the end of the loop."""
+        while self._untold():
+            await asyncio.sleep(RETRY_S)
+            await self._tell()
+        await asyncio.sleep(LOOP_ENDS_AFTER_S)
+        self._save(replace(self._run, told=()))
+
+    async def _tell(self) -> None:
+        await asyncio.gather(*map(self._tell_destination, self._untold()))
+
+    async def _tell_destination(self, to: Destination) -> None:
+        title = f"qlop on {socket.gethostname()} has failed, and starts again"
+        if failure := await self._send(to, Message(title=title, body=_BODY, kind="failure")):
+            log.warning("notification not sent", to=to.name, error=failure)
+        else:
+            self._save(replace(self._run, told=(*self._run.told, to.id)))
+
+    def _untold(self) -> list[Destination]:
+        destinations = destination.destinations(self._settings.notify)
+        return [to for to in destinations if to.id not in self._run.told]
+
+    def _save(self, run: Run) -> None:
+        self._run = run
+        self._file.save(run)
