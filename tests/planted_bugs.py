@@ -73,7 +73,9 @@ class Plant:
 
 
 @contextlib.contextmanager
-def planted(function, when: Callable[..., object] = lambda *_, **__: True, effect: Callable = raises) -> Iterator[Plant]:
+def planted(
+    function, when: Callable[..., object] = lambda *_, **__: True, effect: Callable = raises
+) -> Iterator[Plant]:
     """Let a function have a bug in each call for whose arguments ``when`` is true."""
     function = inspect.unwrap(getattr(function, "__func__", function))
     code = function.__code__

@@ -33,6 +33,7 @@ ALWAYS = (
     "laws/incidents/test_untidy_guests.py::test_pinned_",
     "laws/kept_data/test_kept_data.py::test_pinned_",
     "laws/bugs/test_bugs.py::test_pinned_bugs_keep_the_law",
+    "laws/bugs/test_hangs.py::test_pinned_",
     "laws/outcomes/test_outcomes.py::test_each_key_of_a_service_has_a_case",
     "laws/blindness/test_commands.py::test_each_recovery_command_is_tried",
 )

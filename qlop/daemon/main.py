@@ -13,15 +13,15 @@ from typing import TYPE_CHECKING
 
 import structlog
 
-from qlop.adapters import hangs
 from qlop.adapters.journal import orderbook
 from qlop.adapters.journal.orderbook import SqliteOrderBook
 from qlop.adapters.secrets.rotation import Rotation
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.state.store import StateStore
+from qlop.adapters.system import progress
 from qlop.cycle.command_rules import fuse_check, guest_forms
 from qlop.cycle.controller import restore_orders
-from qlop.cycle.controller.background import RESTART_PAUSE_S, Task, Tasks
+from qlop.cycle.controller.background import RESTART_PAUSE_S, Hangs, Task, Tasks
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.cycle_without_plan import unwatched
 from qlop.cycle.controller.git.git_watch import GitWatch
@@ -141,7 +141,7 @@ class Daemon:
         self._order_ends = after_cycle.OrderEnds(self._book, self._trail)
         self._clock = SystemClock()
         self._bugs = BugLog(self._clock.now, self._metrics.bug_contained)
-        self._hangs = hangs.Hangs()
+        self._hangs = Hangs()
         self._problems = OpenProblems(self._bugs.bugs)
         self._manifests = ManifestProcess(settings.desired_state, self._clock)
         self._git: GitWatch | None = None
@@ -179,7 +179,7 @@ class Daemon:
         """Run until SIGTERM or SIGINT. Raises ``PortError`` if the journal is newer, or in use."""
         self._set_up_log()
         self._handle_signals()
-        hangs.OF_DAEMON.set(self._hangs)
+        progress.WATCHES.set(self._hangs.watches)
         with bugs.handled_by(self._bugs):
             await self._serve_and_run()
         self._trail.write("daemon-stopped", {})
@@ -281,9 +281,9 @@ class Daemon:
     def _on_round(self) -> None:
         """Tell people of a cycle that hangs, and systemd of one that is only slow."""
         if bugs.CYCLE in self._hangs.overdue:
-            self._cycle_error = hangs.HangError.__name__
+            self._cycle_error = progress.HangError.__name__
             self._tell_without_cycle()
-        elif self._hangs.is_working(bugs.CYCLE) and not self._needs_restart():
+        elif self._hangs.is_slow(bugs.CYCLE) and not self._needs_restart():
             systemd.notify(systemd.WATCHDOG, systemd.MORE_TIME)
 
     def _needs_restart(self) -> bool:

@@ -1,6 +1,6 @@
-"""Let work say that it goes on, or that it waits for a good reason.
+"""Turn work that makes no progress into an error. Outside a daemon, nothing is watched.
 
-``adapters/hangs.py`` finds the work that does neither. Outside a daemon, nothing is noted.
+Time is counted in rounds, so a paused machine or a set clock costs only one of them.
 """
 
 import asyncio
@@ -8,60 +8,118 @@ from collections.abc import AsyncIterator, Awaitable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from types import TracebackType
 from typing import Any, Final, Literal, TypeVar
 
 from typing_extensions import override
 
 T = TypeVar("T")
 
+ROUND_S: Final = 10.0
+PATIENCE_S: Final = 90.0
+"""Waiting for work and for other systems is no part of this time."""
 SLOW_S: Final = 0.25
 """A quicker answer explains no delay. An endless loop of requests gets such answers."""
 
 
-@dataclass(slots=True, eq=False)
-class Progress:
-    """The progress of one task. The tasks that it starts can only explain its delay."""
+class HangError(Exception):
+    """Work has made no progress. The traceback shows where it waits."""
 
+
+@dataclass(slots=True, eq=False, kw_only=True)
+class Watch:
+    """The progress of one task, for a ``bugs.Part``. Its subtasks can only explain its delay."""
+
+    part: Any
+    patience_s: float
+    changes: bool
+    limit: asyncio.Timeout = field(default_factory=lambda: asyncio.timeout(None))
     task: asyncio.Task[Any] | None = field(default_factory=asyncio.current_task)
+    age_s: float = 0.0
     stuck_s: float = 0.0
     is_resting: bool = False
     waits: list[float] = field(default_factory=list)
     """When each open wait for another system has begun."""
+    cancelled_by: HangError | None = None
 
-    def let_pass(self, seconds: float) -> None:
-        """Count time as stuck, unless a wait explains it."""
+    def count_round(self) -> HangError | None:
+        """Cancel overdue work. Return its error if that is forbidden, or has not helped."""
         now_s = asyncio.get_running_loop().time()
+        self.age_s += ROUND_S
         if not self.is_resting and all(now_s - began_s < SLOW_S for began_s in self.waits):
-            self.stuck_s += seconds
+            self.stuck_s += ROUND_S
+        if self.task is None or self.stuck_s <= self.patience_s:
+            return None
+        error = HangError().with_traceback(_calls_of(self.task.get_coro()))
+        if self.changes or self.cancelled_by is not None:
+            return error
+        self.cancelled_by = error
+        self.limit.reschedule(now_s)
+        return None
 
 
-CURRENT: Final[ContextVar[Progress | None]] = ContextVar("progress", default=None)
+WATCHES: Final[ContextVar[list[Watch] | None]] = ContextVar("watches", default=None)
+_current: Final[ContextVar[Watch | None]] = ContextVar("watch", default=None)
+
+
+@asynccontextmanager
+async def watched(
+    part: object = None, *, changes: bool = False, extra_s: float = 0.0
+) -> AsyncIterator[None]:
+    """End the block with ``HangError`` if it hangs. A block that ``changes`` is only reported.
+
+    Without ``part``, the block belongs to the part that has started its task.
+    """
+    watches, parent = WATCHES.get(), _current.get()
+    if part is None and parent is not None:
+        part = parent.part
+    if watches is None or part is None:
+        yield
+        return
+    watch = Watch(part=part, patience_s=PATIENCE_S + extra_s, changes=changes)
+    watches.append(watch)
+    token = _current.set(watch)
+    try:
+        async with watch.limit:
+            yield
+    except TimeoutError:
+        if watch.cancelled_by is None:
+            raise
+        raise watch.cancelled_by from None
+    finally:
+        watches.remove(watch)
+        _current.reset(token)
+
+
+def begin_changes() -> None:
+    """Say that the work may change something from here on, and must not be cancelled."""
+    if (watch := _own_watch()) and not watch.limit.expired():
+        watch.changes = True
+        watch.limit.reschedule(None)
 
 
 def made() -> None:
     """Say that a piece of work is done."""
-    progress = CURRENT.get()
-    if progress is not None and progress.task is asyncio.current_task():
-        progress.stuck_s = 0.0
+    if watch := _own_watch():
+        watch.stuck_s = 0.0
 
 
 async def rest(awaited: Awaitable[T]) -> T:
     """Wait for more work, or for a job that may take any time."""
-    progress = CURRENT.get()
-    if progress is None or progress.task is not asyncio.current_task():
+    if (watch := _own_watch()) is None:
         return await awaited
-    progress.stuck_s, progress.is_resting = 0.0, True
+    watch.stuck_s, watch.is_resting = 0.0, True
     try:
         return await awaited
     finally:
-        progress.is_resting = False
+        watch.is_resting = False
 
 
 @contextmanager
 def waiting() -> Iterator[None]:
     """Wait for another system or process. The block needs a time limit of its own."""
-    progress = CURRENT.get()
-    waits = progress.waits if progress is not None else []
+    watch = _current.get()
+    waits = watch.waits if watch is not None else []
     began_s = asyncio.get_running_loop().time()
     waits.append(began_s)
     try:
@@ -85,3 +143,16 @@ class Turns(asyncio.Semaphore):
     async def acquire(self) -> Literal[True]:
         with waiting():
             return await super().acquire()
+
+
+def _own_watch() -> Watch | None:
+    watch = _current.get()
+    return watch if watch is not None and watch.task is asyncio.current_task() else None
+
+
+def _calls_of(coroutine: object) -> TracebackType | None:
+    frame = getattr(coroutine, "cr_frame", None)
+    if frame is None:
+        return None
+    inner = _calls_of(getattr(coroutine, "cr_await", None))
+    return TracebackType(inner, frame, frame.f_lasti, frame.f_lineno)

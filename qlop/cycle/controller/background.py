@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Final
 
-from qlop.adapters import hangs
+from qlop.adapters.system import progress
 from qlop.model import bugs
 from qlop.model.bugs import Hides, Part, PartKind, contained, judgement
 from qlop.model.messages.finding import Finding
@@ -14,7 +14,7 @@ from qlop.model.messages.finding import Finding
 Work = Callable[[], Coroutine[None, None, None]]
 
 RESTART_PAUSE_S: Final = 15.0
-RECOVERED_AFTER_S: Final = hangs.PATIENCE_S + 60.0
+RECOVERED_AFTER_S: Final = progress.PATIENCE_S + 60.0
 """A task that a bug has ended works again if it runs for so long. A hang shows itself sooner."""
 
 
@@ -38,7 +38,7 @@ class Task:
             recovery = loop.call_later(RECOVERED_AFTER_S, bugs.passed, part)
             try:
                 with contained(part):
-                    async with hangs.watched(part, changes=self.changes):
+                    async with progress.watched(part, changes=self.changes):
                         await self.run()
                     return
             finally:
@@ -67,6 +67,31 @@ class Tasks(list[Task]):
                 yield
         finally:
             self.remove(task)
+
+
+class Hangs:
+    """The watched work of a daemon. ``overdue`` has the parts that hang and can't be cancelled."""
+
+    def __init__(self) -> None:
+        self.watches: list[progress.Watch] = []
+        self.overdue: set[Part] = set()
+
+    def is_slow(self, part: Part) -> bool:
+        """Return whether a part has been at the same work for a minute."""
+        return any(watch.part == part and watch.age_s >= 60 for watch in self.watches)
+
+    async def run(self, after_round: Callable[[], None]) -> None:
+        """Cancel or report the work that is overdue. Never returns."""
+        while True:
+            await progress.rest(asyncio.sleep(progress.ROUND_S))
+            before, self.overdue = self.overdue, set()
+            for watch in self.watches:
+                if error := watch.count_round():
+                    self.overdue.add(watch.part)
+                    bugs.failed(watch.part, error)
+            for part in before - self.overdue:
+                bugs.passed(part)
+            after_round()
 
 
 @asynccontextmanager

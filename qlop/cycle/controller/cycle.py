@@ -5,8 +5,8 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Protocol
 
-from qlop.adapters import hangs
 from qlop.adapters.pve.reads.limits import WantedReads
+from qlop.adapters.system import progress
 from qlop.cycle.controller.cycle_reads import ONLY_GUESTS, CycleReads
 from qlop.cycle.controller.cycle_records import (
     CycleRecords,
@@ -178,7 +178,7 @@ class CycleRunner:
             return CycleResult(status=report, plan=plan, inputs=inputs)
 
         self._record(executor, active, inputs, plan, report, earlier=earlier)
-        hangs.begin_changes()
+        progress.begin_changes()
         result = await self._act(executor, inputs, plan, report, finished_before)
         # Actions may have begun, so the cycle has succeeded.
         if self.trail is not None:

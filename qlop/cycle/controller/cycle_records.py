@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-from qlop.adapters import hangs
+from qlop.adapters.system import progress
 from qlop.cycle.controller.features import settle_object
 from qlop.cycle.controller.git import commit_progress
 from qlop.cycle.controller.manifests.active import ActiveManifests
@@ -127,7 +127,7 @@ async def settle_dead_nodes(executor: "Executor", observed: Observed, history: H
                 attempt = left.intended.action, left.intended.attempt
                 executor.settle(*attempt, outcome, message, may_have_effect=may_have_effect)
             case stranded_actions.StopTask(node=node, upid=upid):
-                hangs.begin_changes()
+                progress.begin_changes()
                 await executor.stop_task(node, upid)
             case None:
                 pass

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
-from qlop.adapters import hangs
+from qlop.adapters.system import progress
 from qlop.cycle.controller.cycle import CycleResult, CycleRunner
 from qlop.cycle.controller.cycle_reads import ONLY_GUESTS
 from qlop.cycle.controller.features import site_without_manifests
@@ -59,7 +59,7 @@ class CyclesWithoutPlan:
         runner.last = result
         return result
 
-    @hangs.watched(CYCLE)
+    @progress.watched(CYCLE)
     async def _watched(self, now: datetime, cycle: CycleId) -> CycleResult:
         runner = self.runner
         active = attempt(_MANIFESTS, runner.manifests.in_force, NO_MANIFESTS)
@@ -113,7 +113,7 @@ class CyclesWithoutPlan:
         report = replace(unwatched(now, last), cycle=cycle)
         report = replace(report, only_watches=self.runner.watching is not None)
         with contained(judgement("which nodes are online", Hides.OUTAGES)):
-            async with hangs.watched(CYCLE):
+            async with progress.watched(CYCLE):
                 online = await self.runner.observer.online_nodes()
             nodes = tuple(_bare_node(name, is_online=online[name]) for name in sorted(online))
             return replace(report, nodes=nodes or report.nodes)

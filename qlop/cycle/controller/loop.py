@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 
 import structlog
 
-from qlop.adapters import hangs
+from qlop.adapters.system import progress
 from qlop.cycle.controller.cycle import CycleResult, CycleRunner
 from qlop.cycle.controller.cycle_without_plan import CyclesWithoutPlan
 from qlop.model import bugs
@@ -181,7 +181,7 @@ class Loop:
             self._cycle_task = None
         return False
 
-    @hangs.watched(bugs.CYCLE)
+    @progress.watched(bugs.CYCLE)
     async def _start_more_edits(self, is_cycle_due: Callable[[], bool]) -> bool:
         if not await self.cycle_runner.is_cluster_as_planned():
             return False
@@ -215,12 +215,12 @@ class Loop:
 
     async def _result(self, *, read_manifests: bool) -> CycleResult:
         try:
-            async with hangs.watched(bugs.CYCLE):
+            async with progress.watched(bugs.CYCLE):
                 result = await self.cycle_runner.cycle(read_manifests=read_manifests, act=self.act)
         except Exception as error:
             if not bugs.failed(bugs.CYCLE, error):
                 raise
-            if isinstance(error, hangs.HangError):
+            if isinstance(error, progress.HangError):
                 self.cycle_runner.observed = None  # It is too old by now.
             self._note_failure(error, read_manifests=read_manifests)
         else:

@@ -6,7 +6,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
-from qlop.adapters import hangs
 from qlop.adapters.pve.reads.reported_addresses import AT_ONCE_MAX, read_report
 from qlop.adapters.system import progress
 from qlop.model.action.traits import RESTARTING_TASKS
@@ -136,7 +135,7 @@ class AddressReader:
 
         await asyncio.gather(*(work() for _ in range(AT_ONCE_MAX)))
 
-    @hangs.watched()
+    @progress.watched()
     async def run(self) -> NoReturn:
         """Read the addresses that are due after each observation. Never returns."""
         self._is_running = True

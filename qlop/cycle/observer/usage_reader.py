@@ -9,12 +9,12 @@ from typing import NoReturn, TypeVar
 
 from typing_extensions import override
 
-from qlop.adapters import hangs
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers import parse_usage
 from qlop.adapters.pve.parsers.parse_usage import ListedLoad, parse_listed_load, parse_load
 from qlop.adapters.pve.parsers.payload import Row
 from qlop.adapters.pve.reads import api_reads
+from qlop.adapters.system import progress
 from qlop.cycle.observer.address_reader import AddressReader
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import is_ours
@@ -134,7 +134,7 @@ class UsageReader:
             group.create_task(self.addresses.run())
             await self._read_managed()
 
-    @hangs.watched()
+    @progress.watched()
     async def _read_others(self) -> NoReturn:
         while True:
             await self._clock.sleep(GUEST_EVERY)

@@ -94,9 +94,8 @@ def components(
             )
             parts.records = with_new_names(journal.records, parts.cycle_runner.order_watch)
             tidying = partial(tidy, journal, clock, settings.orders_file)
-            parts.tasks.append(
-                Task("old records of the journal", tidying, hides=Hides.NOTHING, changes=True)
-            )
+            task = Task("old records of the journal", tidying, hides=Hides.NOTHING, changes=True)
+            parts.tasks.append(task)
             trail = trail or Trail(settings.log.audit_socket)
             parts.cycle_runner.trail = DecisionTrail(trail, ledger.history)
             parts.recorded = RecordedApi(api=acting, trail=trail, token_id=settings.api.token_id)

@@ -13,15 +13,17 @@ from typing import Final
 
 import structlog
 
-from qlop.adapters.secrets.rotation import Rotation
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.state import table
 from qlop.adapters.state.store import StateFile, StateStore
 from qlop.cycle.controller.background import in_background
+from qlop.cycle.controller.cycle_without_plan import CyclesWithoutPlan
 from qlop.cycle.controller.lease.file_lease import FileLease
+from qlop.cycle.controller.manifests.reader_process import ManifestProcess
 from qlop.cycle.controller.own_files import RETRY_S, Send
-from qlop.daemon.wiring import cluster_access, single_observation, watcher
+from qlop.daemon.wiring import assembly, cluster_access, features, watcher
 from qlop.model import bugs
+from qlop.model.status.status import Status
 from qlop.model.value_class import value_class
 from qlop.ports import PortError
 from qlop.reporting.notify import destination
@@ -32,10 +34,13 @@ from qlop.reporting.telemetry import log as logs
 from qlop.reporting.telemetry import machine, systemd
 from qlop.reporting.telemetry.bug_log import BugLog
 from qlop.reporting.telemetry.clock import SystemClock
+from qlop.reporting.telemetry.metrics import Metrics
+from qlop.sources.git_mirror import GitMirror
 from qlop.version import full_version
 
 LOOP_ENDS_AFTER_S: Final = 3600.0
 """The failure of a run that has lasted so long is news again."""
+OBSERVATION_S: Final = 60.0
 
 _BODY: Final = (
     "The last run of qlop could not start, has stopped answering, or was killed. Guests keep"
@@ -102,22 +107,36 @@ class Restarts:
         return has_failed and self._store.is_saved and self._settings.notify.urls is not None
 
     async def _report(self) -> None:
-        settings = self._settings
-        secrets = Rotation(settings, lambda _: None).to_mask()
-        logs.set_up(form=settings.log.format, level=settings.log.level, secrets=secrets)
-        log.warning("last run has failed")
-        systemd.notify(systemd.MORE_TIME)
+        logs.set_up(form=self._settings.log.format, level=self._settings.log.level)
         await self._tell()
-        systemd.notify(systemd.MORE_TIME)
-        with (
-            bugs.handled_by(BugLog(SystemClock().now, lambda _: None)),
-            bugs.contained(bugs.CYCLE),
-        ):
-            status = await single_observation.status(settings, watch=self._watch)
+        # The daemon meets the same bug, and logs it without secrets.
+        unlogged = BugLog(SystemClock().now, lambda _: None, is_logged=False)
+        with bugs.handled_by(unlogged), bugs.contained(bugs.CYCLE):
+            status = await asyncio.wait_for(self._observe(), OBSERVATION_S)
             systemd.notify(systemd.MORE_TIME)
-            if status is not None and status.is_read:
-                await Notifier(settings.notify, self._store).send_outages(status)
+            if status.is_read:  # A standby has no valid token.
+                await Notifier(self._settings.notify, self._store).send_outages(status)
         systemd.notify(systemd.MORE_TIME)
+
+    async def _observe(self) -> Status:
+        """Read the cluster once, without a plan. Nothing is written."""
+        settings, metrics = self._settings, Metrics(version=self._run.version)
+        source = GitMirror(settings.git, settings.git_directory).source if settings.git else None
+        reader = ManifestProcess(source or settings.desired_state)
+        if self._watch:
+            state = StateStore(settings.journal.parent, watches=True)
+            opened = watcher.components(settings, metrics, lambda _: None, SystemClock(), state)
+        else:
+            opened = assembly.components(settings, metrics, None, lambda _: None, manifests=reader)
+        with contextlib.closing(reader), opened as parts:
+            try:
+                features.add_tasks(parts)  # None runs, but they know the guests that are off.
+                if self._watch:
+                    return (await parts.cycle_runner.cycle(read_manifests=False, act=False)).status
+                await reader.refresh()
+                return (await CyclesWithoutPlan(parts.cycle_runner).result()).status
+            finally:
+                await parts.close()
 
     async def _follow_up(self) -> None:
         """Try the destinations again that were down. Then wait for the end of the loop."""

@@ -84,16 +84,14 @@ async def _run_worker(request: dict[str, object]) -> str:
             process.kill()
         await process.wait()
     if process.returncode:
-        bugs.failed(SENDING, WorkerError(Origin(f"exit status {process.returncode}", _HERE)))
-        return Refused(f"the sending process ended with status {process.returncode}")
+        return _report_bug(Origin(f"exit status {process.returncode}", _HERE))
     try:
         answer = json.loads(output)
         if isinstance(answer, dict):
             return _report_bug(Origin(**answer))
         failure, is_refused = answer
-    except ValueError as error:
-        bugs.failed(SENDING, WorkerError(Origin(type(error).__name__, _HERE)))
-        return "the answer of the sending process is invalid"
+    except ValueError:
+        return _report_bug(Origin("an invalid answer", _HERE))
     return Refused(failure) if is_refused else str(failure)
 
 

@@ -9,7 +9,6 @@ from typing import Final
 
 import structlog
 
-from qlop.adapters import hangs
 from qlop.adapters.settings.reporting import NotifySettings
 from qlop.adapters.state import table
 from qlop.adapters.state.store import StateFile, StateStore
@@ -156,7 +155,7 @@ class Notifier:
         hint = "qlop keeps the messages and tries again. To check: `qlop notify test`"
         return tuple(Finding.warning(NOTIFICATION_FAILED, text, hint=hint) for text in texts)
 
-    @hangs.watched()
+    @progress.watched(destination.SENDING)
     async def _deliver(self, delivery: _Delivery) -> None:
         """Wait for more notices, then send all as one message until that works."""
         pause_s = self._settings.group_wait.total_seconds()

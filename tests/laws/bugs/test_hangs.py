@@ -68,7 +68,7 @@ def errors_count_as_planted(monkeypatch, contained_errors):
     monkeypatch.setattr(BugLog, "failed", note)
 
 
-def play(root, bug, *, at_start: bool = False) -> Day:
+def play(root, bug, *, at_start: bool = False, must_strike: bool = True) -> Day:
     """Let an edit, a crash and a dead node meet a bug. Check that its end repairs everything."""
     played = story.Play()
     with story.prepared_site(root) as site, as_service(site) as service, story.audited(played):
@@ -77,7 +77,7 @@ def play(root, bug, *, at_start: bool = False) -> Day:
         if at_start:
             site.stop_daemon()
         site.forget_messages()
-        with bug:
+        with bug as plant:
             began_at = site.now()
             service.run_for(20)
             if site.daemon is not None:
@@ -93,6 +93,7 @@ def play(root, bug, *, at_start: bool = False) -> Day:
         site.do(f"node {story.DEAD_NODE} up")
         service.run_for(660)
         played.messages = [*zip(site.sent_at, site.messages, strict=True)]
+        assert plant.strikes or not must_strike
         assert not played.harm
         assert not played.repetitions(), played.report()
         assert data <= story.data_of(site)
@@ -156,7 +157,7 @@ def test_error_at_the_start_is_told_once_and_so_is_a_later_dead_node(tmp_path):
 
 
 def test_dead_node_is_told_although_the_reader_of_manifests_dies(tmp_path):
-    day = play(tmp_path, dying("qlop.cycle.controller.manifests.reader_worker"), at_start=False)
+    day = play(tmp_path, dying("qlop.cycle.controller.manifests.reader_worker"), at_start=True)
 
     assert day.has(NODE), day
 
@@ -192,7 +193,7 @@ def test_drawn_hang_keeps_the_law(tmp_path, functions, pytestconfig, draw, effec
         functions = [*filter(inspect.iscoroutinefunction, functions)]
     function = random.Random(f"{pytestconfig.option.hypothesis_seed}/{draw}").choice(functions)
 
-    day = play(tmp_path, planted(function, in_daemon, effect))
+    day = play(tmp_path, planted(function, in_daemon, effect), must_strike=False)
 
     is_told = day.has(NODE) or day.has("A bug ") or day.has(RESTART)
     is_sending = function.__module__.startswith("qlop.reporting.notify.")

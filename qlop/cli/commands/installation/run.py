@@ -1,7 +1,6 @@
 """``qlop run``: the daemon."""
 
 import asyncio
-import faulthandler
 import os
 import sys
 from collections.abc import Awaitable
@@ -38,9 +37,6 @@ def run(
     if dry_run and watch:
         raise typer.BadParameter("--watch can't be used with --dry-run")
     settings = options.settings_of(config, overrides)
-    faulthandler.enable(
-        sys.__stderr__ or sys.stderr
-    )  # The watchdog's signal shows where it loops.
     program = Daemon(settings, act=False).run() if dry_run else _serve(settings, watch=watch)
     asyncio.run(run_and_exit(program))
 

@@ -3,7 +3,7 @@
 from datetime import timedelta
 from typing import NoReturn
 
-from qlop.adapters import hangs
+from qlop.adapters.system import progress
 from qlop.cycle.observer.cluster.guest_reader import GuestReader
 from qlop.ports import Clock
 
@@ -12,7 +12,7 @@ PAUSE_MIN = timedelta(seconds=2)
 """Limits the calls on a large site, where a round takes longer than ``PERIOD``."""
 
 
-@hangs.watched()
+@progress.watched()
 async def run(reader: GuestReader, clock: Clock) -> NoReturn:
     """Read the containers of ``WantedReads.edits_of`` in turn. Never returns."""
     while True:

@@ -13,7 +13,6 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
-from qlop.adapters import hangs
 from qlop.adapters.pve.reads.guest_prober import GuestProber
 from qlop.adapters.pve.reads.node_addresses import NodeAddresses
 from qlop.adapters.secrets.store import SecretStore
@@ -435,7 +434,7 @@ class HealthMonitor:
         """Run a check. After a bug, the health of its guest is unknown, and it is checked again."""
         with contained(_RESULTS):
             limit_s = checked.checks[number].timeout.total_seconds()
-            async with hangs.watched(_RESULTS, extra_s=2 * limit_s):  # It may try a port first.
+            async with progress.watched(_RESULTS, extra_s=2 * limit_s):  # It may try a port first.
                 await self._check(checked, number, turn)
             return
         if checked.turn == turn:

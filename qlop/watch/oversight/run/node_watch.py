@@ -6,10 +6,10 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
-from qlop.adapters import hangs
 from qlop.adapters.pve.calls import oversight
 from qlop.adapters.pve.parsers import parse
 from qlop.adapters.pve.reads.api_reads import ask
+from qlop.adapters.system import progress
 from qlop.model.bugs import Hides, Part, PartKind, contained
 from qlop.model.ids import NodeName
 from qlop.model.observed.node import OUTSIDE_CLUSTER
@@ -120,7 +120,7 @@ class NodeWatch:
         finally:
             self.save()
 
-    @hangs.watched()
+    @progress.watched()
     async def _read_forever(self) -> NoReturn:
         clocks = ClockWatch(self.api, self.clock, self.memory)
         while True:

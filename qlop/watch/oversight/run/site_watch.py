@@ -6,8 +6,8 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
-from qlop.adapters import hangs
 from qlop.adapters.state.store import StateStore
+from qlop.adapters.system import progress
 from qlop.model.bugs import Hides, Part, PartKind, contained
 from qlop.model.features.oversight import Unseen, WatchReport
 from qlop.model.guest.guest import Power
@@ -240,7 +240,7 @@ class SiteWatch:
             has_read = False
             if inputs is not None:
                 with contained(part) as block:
-                    async with hangs.watched(part):
+                    async with progress.watched(part):
                         has_read = await read_next(inputs, self._clock.now())
                     block.has_worked = has_read
             await self._clock.sleep(READ_PAUSE if has_read else IDLE_PAUSE)

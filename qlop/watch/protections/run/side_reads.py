@@ -6,7 +6,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Final, NoReturn, TypeVar
 
-from qlop.adapters import hangs
 from qlop.adapters.pve.reads.api_reads import ask
 from qlop.adapters.system import progress
 from qlop.model.reading import Known, Unknown
@@ -101,7 +100,7 @@ class SideReads:
         await asyncio.gather(*(self._send(entry, api, clock) for entry in self._due))
         return bool(self._due)
 
-    @hangs.watched()
+    @progress.watched()
     async def _send(self, entry: _Entry, api: PveApi, clock: Clock) -> None:
         # A disk that hangs must not make the client repeat the call, or give up its endpoint.
         call = replace(entry.read.call, asks_outside=True)
