@@ -24,7 +24,7 @@ def test_slow_pve_is_no_hang(tmp_path, monkeypatch, delay_s):
         return await answer(api, request)
 
     with adopted(tmp_path) as site, as_service(site) as service:
-        site.add("erp-app", "health: [{agent: {}}]")
+        site.add("erp-app", "health: [{agent: true}]")
         monkeypatch.setattr(InProcessApi, "_answer", slowly)
         service.run_for(1500)
 

@@ -10,6 +10,14 @@
 # `places` names the facts of the record that differ, as "STORY / STEP / FACT", with * for any text.
 # The value is today's, or `missing`. No story plays the entries without places.
 
+# Hangs
+
+- gain: >-
+    A part of qlop that hangs is told as a bug, and a daemon that has failed or was killed says so at its next start. `/readyz` fails if a
+    hang may hide an outage, or if a bug keeps qlop from sending.
+  step: >-
+    Stop the daemon with SIGTERM, as systemd does, and not with SIGKILL.
+
 # Backups
 
 - gain: >-

@@ -2,7 +2,9 @@
 
 import contextlib
 import inspect
+import os
 import random
+import signal
 import threading
 from dataclasses import dataclass
 from datetime import timedelta
@@ -68,7 +70,9 @@ def errors_count_as_planted(monkeypatch, contained_errors):
     monkeypatch.setattr(BugLog, "failed", note)
 
 
-def play(root, bug, *, at_start: bool = False, must_strike: bool = True) -> Day:
+def play(
+    root, bug, *, at_start: bool = False, must_strike: bool = True, first=lambda _: None
+) -> Day:
     """Let an edit, a crash and a dead node meet a bug. Check that its end repairs everything."""
     played = story.Play()
     with story.prepared_site(root) as site, as_service(site) as service, story.audited(played):
@@ -79,6 +83,7 @@ def play(root, bug, *, at_start: bool = False, must_strike: bool = True) -> Day:
         site.forget_messages()
         with bug as plant:
             began_at = site.now()
+            first(site)
             service.run_for(20)
             if site.daemon is not None:
                 site.daemon.fetch()
@@ -111,7 +116,7 @@ def dying(module: str):
     )
 
 
-def check_told(day: Day, bug: str, restarts: bool) -> None:
+def check_told(day: Day, bug: str, *, restarts: bool) -> None:
     assert day.has(NODE), day
     assert day.has(bug), day
     assert bool(day.restarts) == restarts, day
@@ -145,7 +150,7 @@ def test_pinned_planner_that_loops_is_told_once(tmp_path):
     ids=lambda value: getattr(value, "__qualname__", ""),
 )
 def test_bug_and_dead_node_are_told(tmp_path, function, effect, text, restarts):
-    check_told(play(tmp_path, planted(function, in_daemon, effect)), text, restarts)
+    check_told(play(tmp_path, planted(function, in_daemon, effect)), text, restarts=restarts)
 
 
 def test_error_at_the_start_is_told_once_and_so_is_a_later_dead_node(tmp_path):
@@ -157,7 +162,10 @@ def test_error_at_the_start_is_told_once_and_so_is_a_later_dead_node(tmp_path):
 
 
 def test_dead_node_is_told_although_the_reader_of_manifests_dies(tmp_path):
-    day = play(tmp_path, dying("qlop.cycle.controller.manifests.reader_worker"), at_start=True)
+    def kill_reader(site):
+        os.kill(site.daemon._manifests.pid, signal.SIGKILL)  # noqa: SLF001
+
+    day = play(tmp_path, dying("qlop.cycle.controller.manifests.reader_worker"), first=kill_reader)
 
     assert day.has(NODE), day
 

@@ -97,7 +97,7 @@ class SnapshotLists:
             guest = self._due.popleft()
             try:
                 snapshots = await read(self._api, guest)
-            except Exception:
+            except BaseException:  # Also after a hang.
                 self._due.append(guest)
                 raise
             digest = _digest_of(guest)
