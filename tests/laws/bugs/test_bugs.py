@@ -30,6 +30,7 @@ TO_RUN = {
     "qlop.cycle.controller.loop",
     "qlop.reporting.telemetry.clock",
     "qlop.model.bugs",
+    "qlop.adapters.system.progress",
     "qlop.reporting.telemetry.bug_log",
 }
 TO_SEND = {
@@ -93,6 +94,7 @@ def test_pinned_single_errors_keep_the_law(tmp_path, function):
     judge(played, function)
 
 
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")  # The bug has dropped it.
 @pytest.mark.parametrize("draw", range(DRAWS + SINGLE_DRAWS))
 def test_drawn_bug_keeps_the_law(tmp_path, functions, pytestconfig, record_property, draw):
     function = random.Random(f"{pytestconfig.option.hypothesis_seed}/{draw}").choice(functions)

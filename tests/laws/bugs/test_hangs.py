@@ -194,6 +194,7 @@ def functions(tmp_path_factory):
     return story.called_functions(tmp_path_factory.mktemp("calls"))
 
 
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")  # The bug has dropped it.
 @pytest.mark.parametrize("effect", [waits, loops])
 @pytest.mark.parametrize("draw", range(DRAWS))
 def test_drawn_hang_keeps_the_law(tmp_path, functions, pytestconfig, draw, effect):
