@@ -70,7 +70,8 @@ async def watched(
 
     Without ``part``, the block belongs to the part that has started its task.
     """
-    watches, parent = WATCHES.get(), _current.get()
+    watches = WATCHES.get()
+    parent = _current.get()
     if part is None and parent is not None:
         part = parent.part
     if watches is None or part is None:
@@ -108,7 +109,8 @@ async def rest(awaited: Awaitable[T]) -> T:
     """Wait for more work, or for a job that may take any time."""
     if (watch := _own_watch()) is None:
         return await awaited
-    watch.stuck_s, watch.is_resting = 0.0, True
+    watch.stuck_s = 0.0
+    watch.is_resting = True
     try:
         return await awaited
     finally:

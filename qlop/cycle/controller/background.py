@@ -84,7 +84,8 @@ class Hangs:
         """Cancel or report the work that is overdue. Never returns."""
         while True:
             await progress.rest(asyncio.sleep(progress.ROUND_S))
-            before, self.overdue = self.overdue, set()
+            before = self.overdue
+            self.overdue = set()
             for watch in self.watches:
                 if error := watch.count_round():
                     self.overdue.add(watch.part)

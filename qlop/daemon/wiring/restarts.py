@@ -120,7 +120,8 @@ class Restarts:
 
     async def _observe(self) -> Status:
         """Read the cluster once, without a plan. Nothing is written."""
-        settings, metrics = self._settings, Metrics(version=self._run.version)
+        settings = self._settings
+        metrics = Metrics(version=self._run.version)
         source = GitMirror(settings.git, settings.git_directory).source if settings.git else None
         reader = ManifestProcess(source or settings.desired_state)
         if self._watch:
