@@ -51,7 +51,14 @@ def returns_none(_plant, _args, _kwargs):
 
 async def waits(plant, args, kwargs):
     """Hang until the bug ends. Only a coroutine can have this bug."""
-    await plant.has_ended.wait()
+    # The virtual clock stands still during real work, and this is none.
+    loop = asyncio.get_running_loop()
+    real_work = sum(frame.f_code.co_name == "counted" for frame, _ in traceback.walk_stack(None))
+    loop.real_work -= real_work
+    try:
+        await plant.has_ended.wait()
+    finally:
+        loop.real_work += real_work
     return await plant.correct(*args, **kwargs)
 
 
