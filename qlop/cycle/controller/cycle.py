@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Protocol
 
 from qlop.adapters.pve.reads.limits import WantedReads
+from qlop.adapters.system import progress
 from qlop.cycle.controller.cycle_reads import ONLY_GUESTS, CycleReads
 from qlop.cycle.controller.cycle_records import (
     CycleRecords,
@@ -177,6 +178,7 @@ class CycleRunner:
             return CycleResult(status=report, plan=plan, inputs=inputs)
 
         self._record(executor, active, inputs, plan, report, earlier=earlier)
+        progress.begin_changes()
         result = await self._act(executor, inputs, plan, report, finished_before)
         # Actions may have begun, so the cycle has succeeded.
         if self.trail is not None:

@@ -9,6 +9,7 @@ from typing import NoReturn
 from qlop.adapters.pve.calls import oversight
 from qlop.adapters.pve.parsers import parse
 from qlop.adapters.pve.reads.api_reads import ask
+from qlop.adapters.system import progress
 from qlop.model.bugs import Hides, Part, PartKind, contained
 from qlop.model.ids import NodeName
 from qlop.model.observed.node import OUTSIDE_CLUSTER
@@ -119,6 +120,7 @@ class NodeWatch:
         finally:
             self.save()
 
+    @progress.watched()
     async def _read_forever(self) -> NoReturn:
         clocks = ClockWatch(self.api, self.clock, self.memory)
         while True:
