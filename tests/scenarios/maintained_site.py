@@ -104,4 +104,5 @@ class SimSite:
         return last
 
     def _say(self, text: str) -> None:
-        self.environment.transcript.line("> maintain", text, codes="says", message=text)
+        code = "move-begins" if text.split()[0] == "moving" else "says"
+        self.environment.transcript.line("> maintain", text, codes=code, message=text)

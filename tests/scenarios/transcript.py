@@ -24,7 +24,7 @@ _LONGEST = 240
 LEFT_OUT = {
     "whole": re.compile("^$"),
     "short": re.compile(
-        r" (subject-converged|drift-seen|action-finished \S+ succeeded|  sends)( |$)"
+        r" (subject-converged|drift-seen|move-begins|action-finished \S+ succeeded|  sends)( |$)"
     ),
     "end": re.compile("^(?! +end )"),
 }

@@ -113,9 +113,14 @@ def accepted(site: InheritedSite) -> set[tuple[str, str]]:
 
 
 def lost_history(site: InheritedSite, stored: Path) -> list[dict]:
+    """Return the entries that are gone or changed. An entry may get new keys without a value."""
     before = json.loads((stored / "history.json").read_text())
     after = json.loads(site.type("qlop history --json"))
-    return [entry for entry in before if entry not in after]
+    return [entry for entry in before if not any(_is_same(entry, now) for now in after)]
+
+
+def _is_same(before: dict, now: dict) -> bool:
+    return dict.fromkeys(now) | before == now
 
 
 def questions(plan: str) -> dict[str, str]:

@@ -21,6 +21,8 @@ def test_every_type_of_task_belongs_to_one_verb() -> None:
     # qlop looks for the task of one known action, and a guest has one action at a time.
     assert tasks.pop(Verb.MOVE_DISK) == tasks[Verb.HAND_OVER]
     assert {*tasks.pop(Verb.DELETE_OLD_DISK)} <= {*tasks[Verb.CONFIGURE]}
+    # The reboot of a container begins with a shutdown, unless it may be stopped by force.
+    tasks[Verb.REBOOT] = tuple(task for task in tasks[Verb.REBOOT] if task != "vzshutdown")
     found = [task for of_verb in tasks.values() for task in of_verb]
 
     assert len(found) == len(set(found))
