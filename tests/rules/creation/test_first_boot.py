@@ -140,16 +140,25 @@ def test_first_boot_continues_without_the_journal(at, pause):
         [edit("echo ran", "ecko ran")],
         [edit("sleep 60", "sleep 99999")],
         [(40, "sim", "guest 10000 crash")],
-        [(at, "hand", "POST /nodes/pve1/qemu/10000/status/stop") for at in (40, 100)],
         [
             *((40, "sim", "node pve1 down"), (60, "sim", "node pve1 up")),
             *((400, "sim", "node pve1 down"), (420, "sim", "node pve1 up")),
         ],
     ],
-    ids=["failed", "endless", "crashed", "stopped twice", "two power cuts"],
+    ids=["failed", "endless", "crashed", "two power cuts"],
 )
 def test_user_data_without_a_success_is_held(steps):
     played, results = play(*steps, until=2600, held={"web": "run-failed"})
+
+    assert "cidata" in played.world.guests[10000].config["ide2"]
+    assert not any(one.status.ready for one in results)
+
+
+def test_user_data_is_no_success_after_two_stops():
+    stops = [(at, "hand", "POST /nodes/pve1/qemu/10000/status/stop") for at in (40, 100)]
+    start_again = (200, "order", "approve web 1h")
+
+    played, results = play(*stops, start_again, until=2800, held={"web": "run-failed"})
 
     assert "cidata" in played.world.guests[10000].config["ide2"]
     assert not any(one.status.ready for one in results)
