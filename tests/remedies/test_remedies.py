@@ -465,6 +465,7 @@ ON_THE_INHERITED_SITE = (
     "software/growth: qlop approve",
     "software/missing_mounts: qlop approve",
     "software/os_updates: commands",
+    "outcomes/inside: qlop approve",
     "outcomes/mounts: qlop approve",
 )
 """The tests in ``tests/inherited`` run them. The states are those of HA."""

@@ -68,7 +68,7 @@ def restarts(site: Site, remedy: str) -> bool:
     if "without netplan" in remedy:
         (guest,) = truth.running(site.scene.world)
         return not power.installed(site.scene.world, guest).setup.has_netplan
-    return "`qlop restart " in remedy and "keeps PVE's" not in remedy
+    return "`qlop restart " in remedy
 
 
 def change_dhcp_server(site: Site) -> None:
