@@ -101,7 +101,8 @@ def test_bad_change_is_rolled_back_and_old_backups_are_deleted() -> None:
 def test_adopted_guest_is_healed(start: str, name: str) -> None:
     site = _check(f"{start}; hang {name}; wait 200").site
 
-    assert any(f"/{site.truth.vmids[name]}/status/reboot" in line for line in site.log), site.log
+    call = "shutdown" if name == "wiki" else "reboot"  # A container reboots with two calls.
+    assert any(f"/{site.truth.vmids[name]}/status/{call}" in line for line in site.log), site.log
 
 
 def test_timed_snapshot_is_deleted_and_its_imitation_stays() -> None:

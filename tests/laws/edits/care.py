@@ -26,7 +26,8 @@ CARED_FOR = (
     " thenStop: false} & set health [{command: 'curl -fs http://localhost:8080/healthz',"
     " heal: {mode: act, restartUnit: app}}]"
 )
-CALLS = {"backup": "/vzdump", "healing": "systemctl|/status/reboot", "restart": "/status/reboot"}
+_REBOOT = r"/status/reboot|/lxc/\d+/status/shutdown"
+CALLS = {"backup": "/vzdump", "healing": f"systemctl|{_REBOOT}", "restart": _REBOOT}
 """An unhealthy guest may get its waiting change early, and that reboot heals it too."""
 _TOKEN = "qlop@pve!daemon=22222222-3333-4444-5555-666666666666"
 _LATER_S = 45
