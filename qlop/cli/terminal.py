@@ -146,9 +146,8 @@ def chosen_word(words: list[str], question: str, *, flag: str) -> str | None:
     if not tty.can_ask():
         show_error("No terminal for the question.", f"in a script, add {flag}")
         return None
-    question = output.fitted(sys.stdout, SITE_ZONE.shown(question))
-    is_piped = not tty.is_terminal(sys.stdout)  # The question must not become part of the result.
-    typed: str = typer.prompt(question, default="", show_default=False, err=is_piped)
+    question = output.fitted(sys.stderr, SITE_ZONE.shown(question))
+    typed: str = typer.prompt(question, default="", show_default=False, err=True)
     if typed not in {*words, "", "n", "no"}:
         show_note(f"Not confirmed: the answer must be `{'` or `'.join(words)}`.")
     return typed if typed in words else None

@@ -153,6 +153,8 @@ def test_terminal_decides_only_about_questions_and_the_look():
         "cli/commands/features/dumps/restore_dump.py",
         "cli/commands/installation/secret.py",
         "cli/commands/orders/approve.py",
+        "cli/commands/recovery/failback.py",
+        "cli/commands/recovery/restore_site.py",
         "cli/commands/simulation/sim.py",
         "cli/ownership/find_checks.py",
         "cli/ownership/offer_checks.py",

@@ -91,8 +91,8 @@ def test_guest_starts_with_its_node_and_is_not_beside_its_backups(site: Site) ->
     too_large = site.qlop("new", "a", "--dry-run", "--disk", "200GiB", "--backup", "nas")
     clone = new(site, "b", "--template", "golden", "--backup", "nas")
 
-    assert ("storage: thin" in offered.stdout, "backup" in offered.stdout) == (True, False)
-    assert yaml.safe_load(offered.stderr.split("`")[1]) == {"backup": clone["backup"]}
+    assert "storage: thin" in offered.stdout
+    assert yaml.safe_load(offered.stdout.split("---")[-1])["spec"]["backup"] == clone["backup"]
     assert (too_large.returncode, "both are lost" in too_large.stderr) == (0, True)
     applied = site.qlop("apply")
     assert applied.returncode == 0, applied.stdout

@@ -64,6 +64,6 @@ def test_maintenance_stops_if_a_moved_unmanaged_guest_fails_its_check(tmp_path):
 
         with meanwhile(site, crash):
             command = "qlop maintain pve2 --yes --include-unmanaged"
-            said = site.type(command, "pve2", terminal=False, fails=True)
+            said = site.type(command, "pve2", fails=True)
 
         assert "no longer work: erp-app (104)." in flat(said)

@@ -58,11 +58,11 @@ def test_drain_succeeds_only_if_the_node_can_reboot(tmp_path, accidents, code, r
         assert site.guest("erp-app").node != "pve2"
 
 
-def test_maintenance_without_a_terminal_ends_at_the_step_of_a_person(tmp_path):
+def test_maintenance_without_a_terminal_moves_no_guest(tmp_path):
     with adopted(tmp_path, spec=on_nas("erp-app")) as site:
         said = site.type("qlop maintain pve2 --yes", terminal=False)
         assert (site.exit_code, "--patch" in said) == (3, True), said
-        assert site.guest("erp-app").node != "pve2"
+        assert site.tasks("erp-app") == []
 
         site.type("qlop maintain pve2 --yes", "pve2")
         assert (site.exit_code, site.guest("erp-app").node) == (0, "pve2")

@@ -145,7 +145,7 @@ def test_other_firmware_is_not_complete_before_the_agent_answers(tmp_path):
 
         assert not inside.look(site.cluster.world, site.guest("files")).has_booted
         assert "Not complete" in report
-        assert "agent has not answered" in report
+        assert "agent does not answer" in report
 
 
 def test_report_waits_for_the_boot_and_names_a_silent_agent(tmp_path):
@@ -164,9 +164,9 @@ def test_report_waits_for_the_boot_and_names_a_silent_agent(tmp_path):
         site.type("qlop approve intranet")
         site.wait(45)
         report = json.loads(site.type("qlop report HEAD --wait 10s --json"))
-        assert report["done_at"] is not None
+        assert (site.exit_code, report["done_at"]) == (3, None)
         assert report["guests"][0]["boot"] == "awaited"
-        assert "has not seen the boot of intranet" in site.type("qlop report HEAD")
+        assert "agent does not answer" in site.type("qlop report HEAD")
 
 
 def test_first_of_several_replicas_gets_its_name_at_a_boot(tmp_path):

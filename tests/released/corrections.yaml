@@ -162,17 +162,37 @@
     Reboot only after exit code 0. A cluster of two nodes needs a QDevice for that.
 
 - gain: >-
-    `qlop report` exits with 3 if a commit is only partly complete. `--wait` waits as long as it was told, also at a terminal.
+    `qlop report` exits with 3 if a commit is only partly complete, or if the agent of a changed VM has fallen silent. `--wait` waits as long
+    as it was told, also at a terminal.
   step: >-
     Answer what the report names. Press Ctrl-C to stop waiting.
 
 - gain: >-
-    Without a terminal, `qlop maintain` ends with 3 when a node waits for you. It no longer waits for an answer from a pipe.
+    Without a terminal and without `--patch`, `qlop maintain` exits with 3 before it moves a guest. It no longer waits for an answer from a
+    pipe.
   step: >-
-    In a script, add `--patch`, or use `qlop drain` and `qlop revoke`.
+    In a script, add `--patch`, or use `qlop drain --allow-restarts` and `qlop revoke`.
 
 - gain: >-
-    In a script, `qlop new` no longer leaves out the backup that a person gets with Enter. It stops, and names the option.
+    `qlop drain` and `qlop revoke` also ask if their output goes to a pipe. Without a quorum, they exit with 3 after three minutes. Commands
+    ask on standard error, so a question never gets into a file or into JSON.
+  step: >-
+    Add `--yes` or `--allow-restarts` to a drain that must not ask. Do not redirect standard error if you want to answer.
+
+- gain: >-
+    Without a terminal, `qlop restore --node` and `qlop failback` print root's block and exit with 3. So a script gets the block before it
+    expires. For a node with only unmanaged guests, `qlop restore --node` exits with 3 until the block is pasted.
+  step: >-
+    Paste the block, and run the command again.
+
+- gain: >-
+    `qlop backup --tag` exits with 3 if it leaves out a guest with the tag, such as an unmanaged one.
+  step: >-
+    Adopt that guest, remove its tag, or give the names of the others.
+
+- gain: >-
+    In a script, `qlop new` no longer leaves out the backup that a person gets with Enter. With `--yes` it writes that backup, and so does
+    `qlop prepare restore-test`. Otherwise it stops, and names the option.
   step: >-
     Add `--backup STORAGE` or `--backup none`.
 

@@ -19,6 +19,12 @@ from tests.released import facts
 Steps = dict[str, dict[str, str]]
 """The facts of a story, by the title of their step."""
 
+_CONFIRMING = {
+    **dict.fromkeys(("restart", "restore", "snapshot"), "--yes"),
+    **dict.fromkeys(("drain", "revoke"), "--allow-restarts"),
+}
+_YES_IS_ENTER = {"new", "drain"}
+
 
 class Script:
     """Notes the facts of each command, request and look under the title of the present step."""
@@ -37,7 +43,7 @@ class Script:
         """Run a command, and return its standard output. pytest shows it if the test fails."""
         output, errors = self._stream(), io.StringIO()
         with pytest.MonkeyPatch.context() as patch:
-            words, keyboard = self._input(shlex.split(line)[1:], output)
+            words, keyboard = self._input(shlex.split(line)[1:], errors)
             patch.setattr(sys, "stdin", keyboard)
             patch.setattr(sys, "stdout", output)
             patch.setattr(sys, "stderr", errors)
@@ -113,18 +119,20 @@ class Script:
 class Person(Script):
     """Types the same lines at a terminal, and answers as their options do.
 
-    Where ``--yes`` only confirms, the person leaves it out, and types the word. All other
-    questions get Enter.
+    Where an option only confirms, the person leaves it out, and types the word. All other
+    questions get Enter, also those for which ``--yes`` only takes the default.
     """
 
     def _stream(self) -> io.StringIO:
         return _Terminal()
 
     def _input(self, words: list[str], _screen: io.StringIO) -> tuple[list[str], io.StringIO]:
-        confirms = words[0] in {"restart", "restore", "snapshot"} and "--yes" in words
-        if not confirms or "--json" in words:
+        if "--json" in words:
             return words, _Keyboard(None)
-        return [word for word in words if word != "--yes"], _Keyboard(_screen)
+        option = _CONFIRMING.get(words[0])
+        left_out = {option, "--yes"} if words[0] in _YES_IS_ENTER else {option}
+        typed = [word for word in words if word not in left_out]
+        return typed, _Keyboard(_screen if option in words else None)
 
 
 class _Terminal(io.StringIO):

@@ -290,6 +290,19 @@ def drain(script: Script) -> None:
     script.look()
 
 
+@story("print", since="1.7.0")
+def drain_with_a_container(script: Script) -> None:
+    for title, line in {
+        "nobody allows the restart": "qlop drain pve2 --yes",
+        "the node is emptied": "qlop drain pve2 --allow-restarts",
+        "the container returns": "qlop revoke pve2",
+    }.items():
+        script.step(title)
+        script.run(line)
+        script.site.sleep_through(60)
+        script.look()
+
+
 @story("cctv", "wiki", "dns")
 def dead_node(script: Script) -> None:
     site = script.site

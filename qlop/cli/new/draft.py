@@ -307,7 +307,7 @@ def choose_ssh_keys(given: str, dialog: Dialog) -> list[str]:
             return _keys_of(file)
     while dialog.can_ask:
         try:
-            return _keys_of(typer.prompt("Your public SSH key, or its file", default=NONE))
+            return _keys_of(typer.prompt("Your public SSH key, or its file", NONE, err=True))
         except CommandError as error:
             terminal.show_error(str(error), error.remedy)
     return []

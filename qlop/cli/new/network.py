@@ -40,7 +40,7 @@ def choose(
     gateway = str(inherited.get("gateway") or "")
     while not wishes.address and dialog.can_ask:
         choices = f"{DHCP}, {FREE}, or one like 192.0.2.20/24"
-        answer = typer.prompt(f"Address on {segment} ({choices})", default=DHCP).strip()
+        answer = typer.prompt(f"Address on {segment} ({choices})", default=DHCP, err=True).strip()
         try:
             chosen = replace(wishes, address=answer)
             return network | _address(chosen, segment, gateway, known, dialog)
@@ -75,7 +75,7 @@ def _address(
     if not wishes.gateway and _is_gateway(inherited, address):
         gateway = inherited
     if not gateway and dialog.can_ask:
-        gateway = typer.prompt(f"Gateway of {address.network}").strip()
+        gateway = typer.prompt(f"Gateway of {address.network}", err=True).strip()
     if not gateway:
         raise CommandError(f"The gateway of {address.network} is unknown.", "Add --gateway.")
     if not _is_gateway(gateway, address):

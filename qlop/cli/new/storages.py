@@ -60,16 +60,18 @@ class Storages:
         """
         others = [name for name in self.for_backups if name not in disks]
         choices = ", ".join([*others, f"or {NONE}"]) if others else NONE
-        while not wish and others and not dialog.says_yes:
+        while not wish and others:
             # Backups on a node's own storage are lost with the node, and can fill its system disk.
             default = others[0] if self._on_nodes[others[0]][0].shared else NONE
             question = f"Storage for a backup each night ({choices})"
             if not dialog.can_ask:
                 if default == NONE:
                     break
+                if dialog.says_yes:
+                    return default
                 remedy = f"in a script, add --backup {default} or --backup {NONE}"
                 raise CommandError(f"No terminal for the question: {question}", remedy)
-            answer = typer.prompt(question, default=default).strip()
+            answer = typer.prompt(question, default=default, err=True).strip()
             try:
                 return self.for_backup(answer, disks, dialog)
             except CommandError as error:

@@ -136,7 +136,7 @@ class Run:
         known = {str(word).casefold() for one in proposals for word in (one["name"], *_words(one))}
         for _ in range(3):
             question = "To write the checks, type all, or the names of some guests"
-            typed = str(typer.prompt(question, default="none")).replace(",", " ").split()
+            typed = str(typer.prompt(question, default="none", err=True)).replace(",", " ").split()
             if typed in (["all"], ["yes"], ["y"]):
                 return everything
             if typed in (["none"], ["no"], ["n"]):
@@ -162,7 +162,9 @@ class Run:
             self._show([line("No title is required. To choose, name the guest, without --yes.")])
             return False
         try:
-            return typer.confirm("Require these titles? A new title then raises an alarm.")
+            return typer.confirm(
+                "Require these titles? A new title then raises an alarm.", err=True
+            )
         except typer.Abort as error:
             if isinstance(error.__context__, KeyboardInterrupt):
                 raise

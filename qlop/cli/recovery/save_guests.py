@@ -7,7 +7,7 @@ from qlop.cli import by_tag, fresh_manifests, options, order_options, read_clust
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.recovery import chosen_backup
 from qlop.cli.terminal import CommandError
-from qlop.cycle.command_rules.tally import Tally
+from qlop.cycle.command_rules.tally import Result, Tally
 from qlop.cycle.controller import guest_in_use, restore_orders
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.prediction.preview import problem_of
@@ -15,6 +15,7 @@ from qlop.features.backups.plan import paused_container
 from qlop.model.archives import backup_job
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import BackupMode
+from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName, StorageId
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed import job_coverage
@@ -62,6 +63,8 @@ def orders_for_tags(
         return [_order(seen, want, storage, given)]
 
     orders, tally = by_tag.for_each(choice, orders_of)
+    in_use = (guest for guest in choice.retired if guest.power is Power.RUNNING)
+    tally.record((guest.subject for guest in (*choice.unmanaged, *in_use)), Result.LEFT_OUT)
     _tell_of_mode(seen, orders)
     return orders, tally
 

@@ -40,7 +40,7 @@ class Dialog:
             return True
         if not tty.can_ask():
             raise CommandError(f"No terminal for the question: {question}", "in a script: --yes")
-        return bool(typer.confirm(output.fitted(sys.stdout, question), default=default))
+        return bool(typer.confirm(output.fitted(sys.stderr, question), default=default, err=True))
 
     def read_secret(self, prompt: str) -> str:
         """Return the lines that a person pastes.
@@ -53,10 +53,10 @@ class Dialog:
                 "The secret of the API token is missing.",
                 "in a script: --secret-file FILE, or the variable QLOP_API_TOKEN_SECRET",
             )
-        terminal.console().print(output.fitted(sys.stdout, prompt), end="")
+        terminal.error_console().print(output.fitted(sys.stderr, prompt), end="")
         with _without_echo(sys.stdin.fileno()) as source:
             text = _read_pasted(source)
-        terminal.console().print()
+        terminal.error_console().print()
         return text
 
 

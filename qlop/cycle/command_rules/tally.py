@@ -15,6 +15,7 @@ class Result(Enum):
     UNFINISHED = "Not done yet"
     FAILED = "Failed"
     REFUSED = "Refused"
+    LEFT_OUT = "Left out"
     NOT_REACHED = "Not reached"
     NOT_RESTARTED = "Not restarted"
 

@@ -17,9 +17,6 @@ from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Act
 
-FIRMWARE = frozenset({"machine", "bios"})
-"""With another value of these options, the installed system may not start."""
-
 
 def outcomes_since(
     active: CommitActive, later: Sequence[JournalRecord], status: Status | None, *, is_done: bool
@@ -64,9 +61,8 @@ def _mounts_or_grows(guest: SubjectStatus) -> bool:
 
 
 def unbooted(active: CommitActive, status: Status) -> set[GuestName]:
-    """Return the VMs with another firmware or machine whose agent has not answered since."""
-    risky = (one for one in active.changes or () if one.field.partition(".")[0] in FIRMWARE)
-    names = {guest for change in risky for guest in change.guests}
+    """Return the changed VMs whose agent has answered before, and is silent now."""
+    names = {guest for change in active.changes or () for guest in change.guests}
     silent = status.seen.silent
     return {one.name for one in status.subjects if one.name in names and one.vmid in silent}
 

@@ -333,7 +333,7 @@ def _problem(subject: SubjectStatus, *, is_silent: bool) -> str:
     if subject.is_unhealthy and subject.health is not None:
         return f"unhealthy: {subject.health.message}"
     if is_silent:
-        return "its agent has not answered since the reboot"
+        return "its guest agent does not answer"
     return "" if subject.is_ready else "is being changed"
 
 

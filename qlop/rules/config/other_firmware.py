@@ -11,9 +11,8 @@ from qlop.model.guest.wording import Wording
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.reason import Reason
-from qlop.model.status.commit_outcomes import FIRMWARE
 
-OPTIONS = FIRMWARE
+OPTIONS = frozenset({"machine", "bios"})
 
 
 def machine_family(value: OptionValue | None) -> str:

@@ -8,8 +8,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+import pytest
+
 from pvesim import cluster_spec
 from pvesim.accidents import commands
+from tests.guides.desk import _Screen
 from tests.laws.blindness.virtual_machine import Machine
 from tests.laws.dead_node.witness import FIRST_VMID, WitnessedCluster
 from tests.scenarios import setup_token
@@ -131,7 +134,10 @@ class Site(Machine):
         """Run a command. With ``pastes``, root pastes its block while it waits."""
         self._awaits_block, self._paste_at = pastes, None
         self.story += f"\n{self.now():%d %T} $ qlop {command}\n"
-        ended = self.run(shlex.split(command), patience_s=patience_s)
+        with pytest.MonkeyPatch.context() as patch:
+            if pastes:  # qlop waits for the paste only at a terminal.
+                patch.setattr(sys, "stdin", _Screen())
+            ended = self.run(shlex.split(command), patience_s=patience_s)
         self._awaits_block, self.code = False, ended.code
         self.story += f"{_plain(ended.output)}[{ended.code}]\n"
         if self.cluster.is_deaf:

@@ -56,9 +56,8 @@ def report(
 ) -> int:
     """Show what a commit has changed: measured downtime, results, and what is not complete.
 
-    If qlop has started or rebooted a VM without health checks, `--wait` also waits for its guest
-    agent: up to ten minutes, or three if the agent has never answered. The report names a silent
-    agent. The exit code does not depend on it.
+    A changed VM without health checks is complete only if its guest agent answers. If the agent
+    has never answered, `--wait` gives it three minutes after a boot, and the report only names it.
 
     `--wait` names the guests that need a person, and goes on waiting, because a colleague may
     answer meanwhile.

@@ -29,6 +29,7 @@ from qlop.model.plan.relocation import BLOCK_LASTS
 from qlop.model.text.json_value import Plain
 from qlop.model.text.line import Span, Tone, line
 from qlop.model.value_class import value_class
+from qlop.reporting import tty
 from qlop.reporting.render import failback_block
 from qlop.reporting.render.failback import guest_document, plan_lines
 from qlop.watch.oversight.run import known_agents
@@ -154,7 +155,7 @@ def failback(
         order_options.deliver(orders, given)
     # The hour begins with the reading, because the answer may have taken long.
     block = failback_block.block(plan, inputs.cluster_now + BLOCK_LASTS)
-    _show_block(node, block, waits=not chosen.no_wait, as_json=as_json)
+    _show_block(node, block, waits=not chosen.no_wait and tty.can_ask(), as_json=as_json)
     document: dict[str, Plain] = {**_document(plan), "block": block}
     if chosen.no_wait and plan.ready:
         if as_json:
@@ -163,10 +164,14 @@ def failback(
             terminal.say(f"To finish, and to see the result, run `qlop failback {node}` again.")
         return options.CONVERGED
 
+    may_ask = not (chosen.yes or as_json)
     try:
-        left = _follow(
-            inputs, plan, wishes, given, poll, labels=labels, may_ask=not (chosen.yes or as_json)
-        )
+        if block and not tty.can_ask():
+            left = {
+                one.name: one.obstacle or "Root has to paste the block." for one in plan.guests
+            }
+        else:
+            left = _follow(inputs, plan, wishes, given, poll, labels=labels, may_ask=may_ask)
     except KeyboardInterrupt:
         terminal.show_note("Stopped waiting. To continue, run the same command again.")
         return INTERRUPTED

@@ -15,7 +15,7 @@ from qlop.cli.recovery.follow_order import INTERRUPTED
 from qlop.cli.terminal import CommandError
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.prediction.preview import problem_of
-from qlop.cycle.controller.site_restore import duration, refusals, review, site_orders
+from qlop.cycle.controller.site_restore import duration, refusals, review, root_work, site_orders
 from qlop.cycle.controller.site_restore.node_plan import NodePlan, plan_for
 from qlop.cycle.controller.site_restore.shown_work import ShownWork
 from qlop.cycle.controller.site_restore.site_plan import SitePlan, Wishes
@@ -27,6 +27,7 @@ from qlop.model.plan.site_restore import Way
 from qlop.model.text.json_value import Plain, json_value
 from qlop.model.text.line import Line, Span, Tone, line, table
 from qlop.model.value_class import value_class
+from qlop.reporting import tty
 from qlop.reporting.render import site_restore
 from qlop.reporting.render.order_progress import Stage
 
@@ -237,12 +238,12 @@ def restore_site(
     if has_orders:
         _confirm(plan, site, settings)
     if isinstance(plan, NodePlan) and not plan.guests:
-        return _leave_to_root(plan, given, document, as_json=as_json)
+        return _leave_to_root(plan, given, document, wait=wait, as_json=as_json)
     return _carry_out(plan, given, document, left, labels, wait=wait, as_json=as_json)
 
 
 def _leave_to_root(
-    plan: NodePlan, given: OrderOptions, document: dict[str, Plain], *, as_json: bool
+    plan: NodePlan, given: OrderOptions, document: dict[str, Plain], *, wait: bool, as_json: bool
 ) -> int:
     """Print the block for a node without managed guests. qlop itself writes nothing to PVE."""
     if orders := site_orders.orders(plan, follow_site.signer(given)):
@@ -253,7 +254,12 @@ def _leave_to_root(
         terminal.show_json({**document, "block": block, "unprotected": [], "results": []})
     else:
         terminal.show(dead_node.others_lines(plan))
-    return options.CONVERGED
+    return _end_before_paste() if block and wait else options.CONVERGED
+
+
+def _end_before_paste() -> int:
+    terminal.show_note("Root has to paste the block. Then run this command again.")
+    return options.HELD
 
 
 def _carry_out(
@@ -267,6 +273,9 @@ def _carry_out(
     as_json: bool,
 ) -> int:
     """Give the orders, and report. Root gets its commands only when the orders are stored."""
+    has_block = isinstance(plan, NodePlan) and bool(root_work.pending(plan))
+    ends_early = wait and has_block and not tty.can_ask()
+    wait = wait and not ends_early
 
     def show_commands() -> None:
         if isinstance(plan, NodePlan):
@@ -298,7 +307,10 @@ def _carry_out(
         terminal.show(left)
     else:
         terminal.show(left)
-        terminal.say(_ordered_text(plan, labels))
+        if not ends_early:
+            terminal.say(_ordered_text(plan, labels))
+    if ends_early:
+        return _end_before_paste()
     if is_current and not as_json:
         terminal.show(site_restore.unprotected_lines(unprotected))
     stages = {end.stage for end in ends.values()}

@@ -7,7 +7,7 @@ import typer
 from qlop.cli import by_tag, options, summary, terminal
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.recovery import follow_order, save_guests
-from qlop.cycle.command_rules.tally import Tally
+from qlop.cycle.command_rules.tally import Result, Tally
 
 Name = Annotated[
     str | None,
@@ -39,6 +39,7 @@ def backup(
     snapshots, PVE pauses it for a moment, and the command says so.
 
     With `--tag`, a guest that is refused does not stop the others. The exit code is 1 then.
+    It is 3 if a guest with the tag gets no backup because qlop does not manage it.
     """
     if name is not None and not tags:
         orders = save_guests.orders_for(name, storage, given)
@@ -51,4 +52,6 @@ def backup(
             terminal.show_error("No backup was ordered.")
             return options.ERROR
         code = follow_order.give(orders, given, wait=wait, as_json=as_json, tally=tally)
+    if code == options.CONVERGED and tally.guests_with(Result.LEFT_OUT):
+        code = options.HELD
     return by_tag.exit_code(code, is_whole=tally.is_whole)

@@ -52,8 +52,12 @@ Yes = Annotated[
     typer.Option(
         "--yes",
         "-y",
-        help="Do not ask. Guests that need a restart to move then wait for `qlop approve`.",
+        help="Do not ask. Without --allow-restarts, each restart then waits for `qlop approve`.",
     ),
+]
+AllowRestarts = Annotated[
+    bool,
+    typer.Option("--allow-restarts", help="For a node: approve the moves while waiting for them."),
 ]
 NoWait = Annotated[
     bool, typer.Option("--no-wait", help="Give the order, and do not show the progress.")
@@ -74,6 +78,7 @@ def drain(
     dry_run: DryRun = False,
     include_unmanaged: Unmanaged = False,
     yes: Yes = False,
+    allow_restarts: AllowRestarts = False,
     no_wait: NoWait = False,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -81,13 +86,15 @@ def drain(
     """Move all guests away from a node, to patch, reboot or repair it.
 
     Some guests need a restart to move, for example containers. The command asks you once to allow
-    these restarts, for the move and for the way back. Without an answer, each waits for `qlop
-    approve`. The node stays empty until you run `qlop revoke NODE`. Ctrl-C ends only the command,
-    and the drain continues.
+    these restarts, for the move and for the way back. In a script, `--allow-restarts` answers.
+    Without an answer, each waits for `qlop approve`. The node stays empty until you run
+    `qlop revoke NODE`. Ctrl-C ends only the command, and the drain continues.
 
     Exit codes: 0 the node is empty and can reboot, 3 guests are left, or the quorum or Ceph needs
     the node, 1 error.
     """
+    if allow_restarts and no_wait:
+        raise typer.BadParameter("--allow-restarts approves while it waits: leave out --no-wait")
     order = _new_drain(checked_node(node, given), given)
     if include_unmanaged:
         inputs, plan = asyncio.run(read_with([], given))
@@ -120,7 +127,8 @@ def drain(
         return order_options.give([order], given, as_json=as_json)
     poll = DaemonPoll.of(given.config, given.overrides, afterwards=order_stays(order.id))
     order_options.deliver([order], given)
-    consent = Consent(given=given, may_ask=not (yes or as_json), order=order)
+    may_ask = not (yes or as_json)
+    consent = Consent(given=given, may_ask=may_ask, allows_restarts=allow_restarts, order=order)
     last = follow(order.node, consent, poll, is_quiet=as_json)
     if last is None or last.state is DrainState.RETURNING:
         raise CommandError(f"somebody has ended the drain of {node}", "`qlop history` shows who.")
@@ -128,9 +136,7 @@ def drain(
         _show_end(last, f"When your work is done: `qlop revoke {node}`", as_json=as_json)
         online = [member.name for member in daemon_status(poll).nodes if member.online]
         return _check_reboot(last, online, given)
-    _show_end(
-        last, f"These guests are still on {node}. The drain stays in force:", as_json=as_json
-    )
+    _show_end(last, f"Node {node} is not drained. The drain stays in force.", as_json=as_json)
     return options.HELD
 
 
@@ -138,6 +144,7 @@ def undrain(
     node: Node,
     *,
     stay: Stay = False,
+    allow_restarts: AllowRestarts = False,
     no_wait: NoWait = False,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -161,6 +168,7 @@ def undrain(
     if orders:
         order_options.deliver(orders, given)
     consent = Consent(given=given, may_ask=not (stay or as_json), confirmed=confirmed)
+    consent.allows_restarts = allow_restarts and not stay
     last = follow(name, consent, poll, is_quiet=as_json)
     if last is None:
         state = (
@@ -171,21 +179,18 @@ def undrain(
         return 0
     if last.is_declared:
         raise CommandError(f"{node} is in {BY_MANIFEST}", "Remove it there to end the drain.")
-    _show_end(last, f"These guests are not back on {node}. qlop keeps trying:", as_json=as_json)
+    _show_end(last, f"Not all guests are back on {node}. qlop keeps trying.", as_json=as_json)
     return options.HELD
 
 
-def end_maintenance(
-    node: str, *, stay: bool, no_wait: bool, given: OrderOptions, as_json: bool
-) -> int:
-    """Give up an interrupted ``qlop maintain`` that has stopped at a node, and end its drain."""
+def give_up_maintenance(node: str, given: OrderOptions) -> None:
+    """Give up an interrupted ``qlop maintain`` that has stopped at a node."""
     file = _maintenance_file(given)
     # If the file can't be used, the status says so, with its remedy.
     with contextlib.suppress(OSError, CommandError), file.locked() as is_free:
         if is_free and (run := file.read()) is not None and run.steps[0].node == node:
             file.path.unlink()
             terminal.show_note(f"The interrupted `{run.command}` is given up.")
-    return undrain(node, stay=stay, no_wait=no_wait, given=given, as_json=as_json)
 
 
 def is_unfinished(node: str, given: OrderOptions) -> bool:
@@ -301,15 +306,17 @@ def checked_node(node: str, given: OrderOptions) -> NodeName:
 
 
 def _show_end(last: NodeDrain | None, text: str, *, as_json: bool) -> None:
+    moves = last.guests if last is not None else ()
+    if any(move.hold is Hold.APPROVAL and not move.pending for move in moves):
+        terminal.show_note("To approve the moves, run this command again with --allow-restarts.")
     if as_json:
         terminal.show_json(json_value(last))
         return
     lines = [line(text)]
-    if last is not None:
-        for guest in last.guests:
-            remedy = guest.remedy
-            if guest.approval and guest.is_managed:
-                # The id of an approval changes with the target of the move. The name stays.
-                remedy = remedy.replace(guest.approval, guest.name)
-            lines += guest_lines(replace(guest, remedy=remedy))
+    for guest in moves:
+        remedy = guest.remedy
+        if guest.approval and guest.is_managed:
+            # The id of an approval changes with the target of the move. The name stays.
+            remedy = remedy.replace(guest.approval, guest.name)
+        lines += guest_lines(replace(guest, remedy=remedy))
     terminal.show(lines)

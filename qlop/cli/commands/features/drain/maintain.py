@@ -82,8 +82,8 @@ def maintain(
     qlop checks all steps before it moves a guest. After an interruption, run the same command
     again.
 
-    Exit codes: 0 done, 3 the maintenance is not possible, or a node waits for you and there is no
-    terminal, 1 the maintenance has stopped before its end.
+    Exit codes: 0 done, 3 the maintenance is not possible, or there is neither a terminal nor
+    `--patch`, 1 the maintenance has stopped before its end.
     """
     if [everything, bool(nodes), cancel].count(True) != 1 or (cancel and dry_run):
         raise typer.BadParameter("give either nodes or --all, or only --cancel")
@@ -140,6 +140,12 @@ def maintain(
         )
     if dry_run:
         return 0
+    if not (patch or tty.can_ask()):
+        terminal.show_error(
+            "No terminal to hand the nodes over to you. Nothing was changed.",
+            "In a script, add --patch, or use `qlop drain NODE --allow-restarts`.",
+        )
+        return options.HELD
     if not (
         yes
         or terminal.is_confirmed("yes", "Type yes to approve these moves and begin", flag="--yes")
@@ -147,9 +153,6 @@ def maintain(
         return options.ERROR
     try:
         asyncio.run(run.carry_out(progress))
-    except _PersonNeededError as error:
-        terminal.show_error(str(error), (file.read() or progress).remedy())
-        return options.HELD
     except (DeviationError, PortError, CommandError, KeyboardInterrupt, typer.Abort) as error:
         last = file.read() or progress
         problem = f"The maintenance has stopped at {last.steps[0].node}. {error}"
@@ -161,18 +164,9 @@ def maintain(
     return 0
 
 
-class _PersonNeededError(Exception):
-    """The run has come to a step of a person, and nobody can answer."""
-
-
 def _hand_over(node: NodeName) -> None:
-    if not tty.can_ask():
-        raise _PersonNeededError(
-            f"Node {node} is drained, and waits for you to patch and reboot it."
-            " Continue at a terminal. In a script, use --patch."
-        )
     question = f"Node {node} is drained, over to you. Patch and reboot it. When it is up again, type its name"
-    while typer.prompt(question) != node:
+    while typer.prompt(question, err=True) != node:
         pass
 
 

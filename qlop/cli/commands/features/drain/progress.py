@@ -8,7 +8,7 @@ from pydantic import BaseModel, ValidationError
 
 from qlop.cli import order_options, terminal
 from qlop.cli.daemon_client import DaemonReply, Refusal
-from qlop.cli.daemon_poll import DaemonPoll
+from qlop.cli.daemon_poll import PATIENCE_S, DaemonPoll
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.features.drain.plan.awaited_starts import Starts
@@ -85,6 +85,8 @@ class Consent:
 
     given: OrderOptions
     may_ask: bool
+    allows_restarts: bool = False
+    """Confirms the moves instead of a person, but not their pending changes."""
     order: Drain | None = None
     """The drain. It is given again with the answer, for the return. None: the guests return."""
     confirmed: frozenset[tuple[VmId, str]] = frozenset()
@@ -108,10 +110,13 @@ class Consent:
             for guest in drain.guests
             if guest.approval == approval_id(action)
         }
+        moves = [one for one in drain.guests if one in waiting.values() or _restarts(one)]
+        if self.allows_restarts and not self.confirmed.issuperset(map(_move, waiting.values())):
+            self._confirm(moves)
         is_new = not all(map(self._covers, waiting.values()))
         may_ask = self.may_ask and not is_silent
-        if is_new and may_ask and tty.can_offer():
-            self._ask([one for one in drain.guests if one in waiting.values() or _restarts(one)])
+        if is_new and may_ask and tty.can_ask():
+            self._ask(moves)
             return True  # The answer can take long, so the status is read again.
         for action, guest in waiting.items():
             step = guest.vmid, action_name(action).word
@@ -128,16 +133,19 @@ class Consent:
         return is_seen and _move(guest) in self.confirmed
 
     def _ask(self, guests: Sequence[GuestMove]) -> None:
-        terminal.say("These moves need your approval. A restart interrupts the users of a guest.")
-        terminal.show(line(f"  {one.name} ({one.vmid}): {guest_text(one)}") for one in guests)
+        head = "These moves need your approval. A restart interrupts the users of a guest."
+        rows = (f"  {one.name} ({one.vmid}): {guest_text(one)}" for one in guests)
+        terminal.show_on_stderr(map(line, [head, *rows]))
         back = ", and the same way back within a day" if self.order else ""
         self.may_ask = terminal.is_confirmed(
-            "yes", f"Type yes to approve them{back}", flag="--no-wait"
+            "yes", f"Type yes to approve them{back}", flag="--allow-restarts"
         )
-        if not self.may_ask:
-            return
+        if self.may_ask:
+            self._with_changes |= {(one.vmid, one.pending_digest) for one in guests}
+            self._confirm(guests)
+
+    def _confirm(self, guests: Sequence[GuestMove]) -> None:
         self.confirmed |= {*map(_move, guests)}
-        self._with_changes |= {(one.vmid, one.pending_digest) for one in guests}
         if self.order and any(
             one.id == self.order.id for one in order_options.active_orders(self.given)
         ):
@@ -201,11 +209,23 @@ def follow(
                 )
                 shown_at = now
             state, shown = drain.state, drain.guests
-            if is_new or not drain.is_blocked or (order is None and status.cycle == first.cycle):
+            standstill = _standstill(drain, status)
+            is_moving = not (drain.is_blocked or standstill)
+            if is_new or is_moving or (order is None and status.cycle == first.cycle):
                 active_at = now
-            if not awaits_start and (state is DrainState.DRAINED or now - active_at > BLOCKED_S):
+            patience_s = PATIENCE_S if standstill else BLOCKED_S
+            if not awaits_start and (state is DrainState.DRAINED or now - active_at > patience_s):
+                if standstill:
+                    terminal.show_note(f"Stopped waiting. {standstill}")
                 return drain
         poll.pause()
+
+
+def _standstill(drain: NodeDrain, status: DaemonStatus) -> str:
+    """Return why no guest can move at all, empty if guests can."""
+    if drain.state is DrainState.UNKNOWN:
+        return summary_text(drain)
+    return "" if status.acting else "qlop runs with --dry-run."
 
 
 def daemon_status(poll: DaemonPoll) -> DaemonStatus:
