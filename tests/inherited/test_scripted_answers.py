@@ -41,7 +41,6 @@ def piped(site, line, answer=None, limit_s=600):
         patch.setattr(site.cluster, "advance", advance_in_time)
         code = main.outcome(shlex.split(line)[1:])
     print(f"$ {line}  # {code}\n{output.getvalue()[:2000]}{errors.getvalue()}")  # noqa: T201
-    site.wait(10)
     return code, output.getvalue(), errors.getvalue()
 
 
@@ -88,18 +87,6 @@ def test_one_answer_moves_a_container_away_and_back(tmp_path, option, answer):
         assert site.guest("print").node != "pve2"
 
         assert piped(site, "qlop revoke pve2")[0] == 0
-        assert place(site, "print") == ("pve2", True)
-
-
-def test_way_back_has_the_option_too(tmp_path):
-    with adopted(tmp_path, "print") as site:
-        site.type("qlop drain pve2 --yes")
-        site.type("qlop approve print")
-        site.wait(120)
-        code, _, advice = piped(site, "qlop revoke pve2")
-        assert (code, "--allow-restarts" in advice) == (3, True)
-
-        assert piped(site, "qlop revoke pve2 --allow-restarts")[0] == 0
         assert place(site, "print") == ("pve2", True)
 
 
@@ -150,14 +137,16 @@ def test_restore_of_a_node_hands_its_block_to_a_script(tmp_path, enter):
         assert [guest.node != "pve2" for guest in running(site, "erp-app")] == [True]
 
 
-def test_failback_hands_its_block_to_a_script(tmp_path):
-    line = "qlop failback pve2 --yes --free-old-disks --allow-restarts --json"
+@pytest.mark.parametrize("has_daemon", [True, False])
+def test_failback_hands_its_block_to_a_script_and_then_waits_for_the_start(tmp_path, has_daemon):
+    line = "qlop failback pve2 --yes --json"
     with adopted(tmp_path, "print") as site:
         site.type("qlop backup print --storage nas")
         lose_node(site, "pve2")
         site.sleep_through(400)
-        site.type("qlop backup print --storage nas")
         site.do("node pve2 up", wait_s=120)
+        if not has_daemon:
+            site.stop_daemon()
 
         code, document, _ = piped(site, line, limit_s=120)
         assert (code, len(json.loads(document)["left"])) == (3, 1)
@@ -165,7 +154,7 @@ def test_failback_hands_its_block_to_a_script(tmp_path):
         assert pasted.status == 0
 
         assert piped(site, line)[0] == 0
-        assert [guest.node for guest in running(site, "print")] == ["pve2"]
+        assert place(site, "print") == ("pve2", True)
 
 
 def test_question_stays_out_of_the_json(tmp_path):

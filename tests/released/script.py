@@ -20,8 +20,10 @@ Steps = dict[str, dict[str, str]]
 """The facts of a story, by the title of their step."""
 
 _CONFIRMING = {
-    **dict.fromkeys(("restart", "restore", "snapshot"), "--yes"),
-    **dict.fromkeys(("drain", "revoke"), "--allow-restarts"),
+    "restart": "--yes",
+    "restore": "--yes",
+    "snapshot": "--yes",
+    "drain": "--allow-restarts",
 }
 _YES_IS_ENTER = {"new", "drain"}
 

@@ -96,6 +96,28 @@ def test_one_command_keeps_its_promise_and_the_old_disks_stay_until_they_are_fre
     assert site.cluster.serves("since"), site.story
 
 
+def in_script(site, command):
+    """Run a command without a terminal. If it leaves a block, paste that, and run it again."""
+    said = site.qlop(command, patience_s=1800)
+    if "( node=" in said:
+        assert site.code == 3, site.story
+        site.paste(said)
+        site.qlop(command, patience_s=1800)
+    assert site.code == 0, site.story
+
+
+def test_a_script_pastes_each_block_once_and_then_gets_the_result(failed):
+    site = failed()
+    in_script(site, f"restore --node pve3 --node-is-off {site.disks.options}")
+    assert site.cluster.serves(site.disks.data), site.story
+
+    site.cluster.write("since"), site.boot(), site.wait(DAY_S)
+    site.cluster.written = {word for word in site.cluster.written if word.endswith(":since")}
+    in_script(site, f"failback pve3 --yes {FREEING}")
+    nodes = [guest.node for guest in site.cluster.serving()]
+    assert (nodes, site.cluster.serves("since")) == (["pve3"], True), site.story
+
+
 @pytest.fixture
 def orders_take_time(monkeypatch):
     """The virtual clock stands still in a cycle. An attempt uses up an approval of its own time."""

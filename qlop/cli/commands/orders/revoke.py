@@ -45,7 +45,6 @@ def revoke(
     *,
     everything: All = False,
     stay: drain.Stay = False,
-    allow_restarts: drain.AllowRestarts = False,
     no_wait: drain.NoWait = False,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -86,14 +85,8 @@ def revoke(
     finder = _Finder(active, given)
     if len(typed) == 1 and (node := finder.node_to_return_to(typed[0], stay=stay)):
         _show_remaining(finder.silences_beside(typed, ()), given)
-        drain.give_up_maintenance(node, given)
-        return drain.undrain(
-            node,
-            stay=stay,
-            allow_restarts=allow_restarts,
-            no_wait=no_wait,
-            given=given,
-            as_json=as_json,
+        return drain.end_maintenance(
+            node, stay=stay, no_wait=no_wait, given=given, as_json=as_json
         )
     return _revoke_named(typed, finder, given, as_json=as_json)
 

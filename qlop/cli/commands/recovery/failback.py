@@ -1,6 +1,7 @@
 """``qlop failback``: give a repaired node its guests back, and free their old disks."""
 
 import sys
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Annotated
 
@@ -20,9 +21,10 @@ from qlop.cycle.controller.failback import failback_plan
 from qlop.cycle.controller.failback.failback_plan import Wishes
 from qlop.cycle.controller.failback.progress import Progress
 from qlop.cycle.controller.prediction.preview import problem_of
+from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.labels import Labels
-from qlop.model.plan.failback import Failback
+from qlop.model.plan.failback import Failback, GuestReturn
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import BLOCK_LASTS
@@ -167,10 +169,9 @@ def failback(
     may_ask = not (chosen.yes or as_json)
     try:
         if block and not tty.can_ask():
-            left = {
-                one.name: one.obstacle or "Root has to paste the block." for one in plan.guests
-            }
+            left = {row.name: row.obstacle or "Paste the block first." for row in plan.guests}
         else:
+            plan = replace(plan, guests=(*plan.guests, *_starting(seen, plan)))
             left = _follow(inputs, plan, wishes, given, poll, labels=labels, may_ask=may_ask)
     except KeyboardInterrupt:
         terminal.show_note("Stopped waiting. To continue, run the same command again.")
@@ -209,6 +210,15 @@ def _read(wishes: Wishes, given: OrderOptions) -> CycleResult:
         return failback_plan.guests_with_old_data(_inputs_of(seen), wishes.node)
 
     return with_agents(node_reading.read(settings, ask, check, must_work))
+
+
+def _starting(seen: CycleResult, plan: Failback) -> Iterator[GuestReturn]:
+    """Yield the guests that the block of an earlier run has brought home, and that qlop starts."""
+    moved = _inputs_of(seen).orders.relocations.keys() - {row.vmid for row in plan.guests}
+    for guest in seen.status.subjects:
+        is_off_at_home = guest.node == plan.node and guest.power is Power.STOPPED
+        if guest.vmid in moved and is_off_at_home and not (guest.is_ready or guest.orphan):
+            yield GuestReturn(name=guest.name, vmid=guest.vmid, starts=True)
 
 
 def _document(plan: Failback) -> dict[str, Plain]:

@@ -56,8 +56,7 @@ Yes = Annotated[
     ),
 ]
 AllowRestarts = Annotated[
-    bool,
-    typer.Option("--allow-restarts", help="For a node: approve the moves while waiting for them."),
+    bool, typer.Option("--allow-restarts", help="Approve the restarts, also for the way back.")
 ]
 NoWait = Annotated[
     bool, typer.Option("--no-wait", help="Give the order, and do not show the progress.")
@@ -137,6 +136,8 @@ def drain(
         online = [member.name for member in daemon_status(poll).nodes if member.online]
         return _check_reboot(last, online, given)
     _show_end(last, f"Node {node} is not drained. The drain stays in force.", as_json=as_json)
+    if any(move.hold is Hold.APPROVAL and not move.pending for move in last.guests):
+        terminal.show_note("To approve the moves and the way back, add --allow-restarts.")
     return options.HELD
 
 
@@ -144,7 +145,6 @@ def undrain(
     node: Node,
     *,
     stay: Stay = False,
-    allow_restarts: AllowRestarts = False,
     no_wait: NoWait = False,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -168,7 +168,6 @@ def undrain(
     if orders:
         order_options.deliver(orders, given)
     consent = Consent(given=given, may_ask=not (stay or as_json), confirmed=confirmed)
-    consent.allows_restarts = allow_restarts and not stay
     last = follow(name, consent, poll, is_quiet=as_json)
     if last is None:
         state = (
@@ -183,14 +182,17 @@ def undrain(
     return options.HELD
 
 
-def give_up_maintenance(node: str, given: OrderOptions) -> None:
-    """Give up an interrupted ``qlop maintain`` that has stopped at a node."""
+def end_maintenance(
+    node: str, *, stay: bool, no_wait: bool, given: OrderOptions, as_json: bool
+) -> int:
+    """Give up an interrupted ``qlop maintain`` that has stopped at a node, and end its drain."""
     file = _maintenance_file(given)
     # If the file can't be used, the status says so, with its remedy.
     with contextlib.suppress(OSError, CommandError), file.locked() as is_free:
         if is_free and (run := file.read()) is not None and run.steps[0].node == node:
             file.path.unlink()
             terminal.show_note(f"The interrupted `{run.command}` is given up.")
+    return undrain(node, stay=stay, no_wait=no_wait, given=given, as_json=as_json)
 
 
 def is_unfinished(node: str, given: OrderOptions) -> bool:
@@ -306,17 +308,15 @@ def checked_node(node: str, given: OrderOptions) -> NodeName:
 
 
 def _show_end(last: NodeDrain | None, text: str, *, as_json: bool) -> None:
-    moves = last.guests if last is not None else ()
-    if any(move.hold is Hold.APPROVAL and not move.pending for move in moves):
-        terminal.show_note("To approve the moves, run this command again with --allow-restarts.")
     if as_json:
         terminal.show_json(json_value(last))
         return
     lines = [line(text)]
-    for guest in moves:
-        remedy = guest.remedy
-        if guest.approval and guest.is_managed:
-            # The id of an approval changes with the target of the move. The name stays.
-            remedy = remedy.replace(guest.approval, guest.name)
-        lines += guest_lines(replace(guest, remedy=remedy))
+    if last is not None:
+        for guest in last.guests:
+            remedy = guest.remedy
+            if guest.approval and guest.is_managed:
+                # The id of an approval changes with the target of the move. The name stays.
+                remedy = remedy.replace(guest.approval, guest.name)
+            lines += guest_lines(replace(guest, remedy=remedy))
     terminal.show(lines)
