@@ -8,7 +8,7 @@ from tests.inherited.site import adopted
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
 
-NEW = "qlop new web --template debian-12-cloud --vlan 20 --address dhcp --ssh-key none --yes"
+NEW = "qlop new web --template debian-12-cloud --vlan 20 --ssh-key none --backup none --yes"
 
 
 def test_replicas_start_on_their_nodes_although_the_daemon_stops_during_a_clone(tmp_path):

@@ -195,6 +195,10 @@
     `qlop prepare restore-test`. Otherwise it stops, and names the option.
   step: >-
     Add `--backup STORAGE` or `--backup none`.
+  places:
+    "pipeline / the end of the day / GET /status: .risks.risks[].kind is 'no-job'": missing
+    "pipeline / with tokens / GET /metrics: qlop_guests_backup{state=missing}": 1
+    "pipeline / with tokens / GET /metrics: qlop_guests_backup{state=undeclared}": 4
 
 - gain: >-
     `qlop restore-dump` exits with 3 at a terminal too if it has left newer rows out. `qlop discover --yes` changes no existing check, at a

@@ -1,5 +1,6 @@
 """A site whose guest ``db`` is on pve3, and a person who brings it back with real commands."""
 
+import contextlib
 import re
 import shlex
 import shutil
@@ -134,10 +135,7 @@ class Site(Machine):
         """Run a command. With ``pastes``, root pastes its block while it waits."""
         self._awaits_block, self._paste_at = pastes, None
         self.story += f"\n{self.now():%d %T} $ qlop {command}\n"
-        with pytest.MonkeyPatch.context() as patch:
-            if pastes:  # qlop waits for the paste only at a terminal.
-                patch.setattr(sys, "stdin", _Screen())
-            ended = self.run(shlex.split(command), patience_s=patience_s)
+        ended = self.run(shlex.split(command), patience_s=patience_s)
         self._awaits_block, self.code = False, ended.code
         self.story += f"{_plain(ended.output)}[{ended.code}]\n"
         if self.cluster.is_deaf:
@@ -146,6 +144,13 @@ class Site(Machine):
             self.cluster.is_deaf = False
         self.wait(15)
         return _plain(ended.output)
+
+    @contextlib.contextmanager
+    def _edges(self, api, **others):
+        with super()._edges(api, **others), pytest.MonkeyPatch.context() as patch:
+            if self._awaits_block:  # qlop waits for the paste only at a terminal.
+                patch.setattr(sys, "stdin", _Screen())
+            yield
 
     def restore(self, *, waits: bool = True) -> str:
         command = f"restore --node pve3 --node-is-off {self.disks.options}"
