@@ -110,7 +110,7 @@ class Consent:
             for guest in drain.guests
             if guest.approval == approval_id(action)
         }
-        moves = [one for one in drain.guests if one in waiting.values() or _restarts(one)]
+        moves = [move for move in drain.guests if move in waiting.values() or _restarts(move)]
         if self.allows_restarts and not self.confirmed.issuperset(map(_move, waiting.values())):
             self._confirm(moves)
         is_new = not all(map(self._covers, waiting.values()))
@@ -134,7 +134,7 @@ class Consent:
 
     def _ask(self, guests: Sequence[GuestMove]) -> None:
         head = "These moves need your approval. A restart interrupts the users of a guest."
-        rows = (f"  {one.name} ({one.vmid}): {guest_text(one)}" for one in guests)
+        rows = (f"  {move.name} ({move.vmid}): {guest_text(move)}" for move in guests)
         terminal.show_on_stderr(map(line, [head, *rows]))
         back = ", and the same way back within a day" if self.order else ""
         self.may_ask = terminal.is_confirmed(
