@@ -1,5 +1,6 @@
 """A site whose guest ``db`` is on pve3, and a person who brings it back with real commands."""
 
+import contextlib
 import re
 import shlex
 import shutil
@@ -8,8 +9,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+import pytest
+
 from pvesim import cluster_spec
 from pvesim.accidents import commands
+from tests.guides.desk import _Screen
 from tests.laws.blindness.virtual_machine import Machine
 from tests.laws.dead_node.witness import FIRST_VMID, WitnessedCluster
 from tests.scenarios import setup_token
@@ -140,6 +144,13 @@ class Site(Machine):
             self.cluster.is_deaf = False
         self.wait(15)
         return _plain(ended.output)
+
+    @contextlib.contextmanager
+    def _edges(self, api, **others):
+        with super()._edges(api, **others), pytest.MonkeyPatch.context() as patch:
+            if self._awaits_block:  # qlop waits for the paste only at a terminal.
+                patch.setattr(sys, "stdin", _Screen())
+            yield
 
     def restore(self, *, waits: bool = True) -> str:
         command = f"restore --node pve3 --node-is-off {self.disks.options}"
