@@ -23,6 +23,8 @@ _IN_GATE_AND_ALL = {
     "rules": ("rules/", "remedies/"),
     "inherited-a-f": tuple(f"inherited/test_{letter}" for letter in "abcdf"),
     "inherited-k-o": tuple(f"inherited/test_{letter}" for letter in "klno"),
+    "inherited-p-s": tuple(f"inherited/test_{letter}" for letter in "pqrs"),
+    "inherited-t-z": tuple(f"inherited/test_{letter}" for letter in "tuvw"),
     "inherited-rest": ("inherited/",),
     "watching": ("watch/protections/", "watch/oversight/"),
     "features": ("features/", "watch/"),
