@@ -509,8 +509,9 @@ class Daemon:
         if self._last is not None:
             orders = with_guests(orders, self._last.status)
         async with self._giving:
+            view = self.view()
+            await asyncio.to_thread(order_check.check_names, view, orders)
             if limits.needs_plan(orders):
-                view = self.view()
                 inputs = await asyncio.to_thread(view.with_stored_orders)
                 order_check.check(inputs, view.plan, orders)
             await asyncio.to_thread(self._book.extend, orders)

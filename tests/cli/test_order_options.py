@@ -461,9 +461,9 @@ def test_orders_file_is_identified_through_links_before_it_exists(tmp_path: Path
     [
         ("db", set()),
         ("db --from 23:00", set()),
-        ("db --from 23:00 --yes", {True}),
+        ("db --from 23:00 --yes", set()),
         ("db --from 23:00 --pass-fuse", {True}),
-        ("--all --yes", {None}),
+        ("--all --yes", set()),
     ],
 )
 def test_script_answers_a_fuse_by_an_option_or_stops(tmp_path, monkeypatch, words, answers):
@@ -476,12 +476,12 @@ def test_script_answers_a_fuse_by_an_option_or_stops(tmp_path, monkeypatch, word
 
 
 @pytest.mark.parametrize(
-    ("flag", "kinds"), [("--yes", [Approve]), ("--pass-fuse", [Approve, Acknowledge])]
+    ("flag", "kinds"), [("--yes", []), ("--pass-fuse", [Approve, Acknowledge])]
 )
 def test_only_its_own_flag_answers_an_announced_fuse(tmp_path, monkeypatch, capsys, flag, kinds):
     monkeypatch.setattr(View, "foresight", lambda *_: Foresight(expected_fuses=(LOST,)))
 
     code = run(tmp_path, ["approve", "db", flag])
 
-    assert (code, [type(one) for one in recorded(tmp_path)]) == (0, kinds)
+    assert (code, [type(one) for one in recorded(tmp_path)]) == (0 if kinds else 1, kinds)
     assert "This approval trips a fuse." in capsys.readouterr().err

@@ -37,6 +37,7 @@ def test_guest_is_restarted_only_for_the_shown_changes(monkeypatch, now, code):
     sent = []
     monkeypatch.setattr(order_options, "read_state", lambda _: now)
     monkeypatch.setattr(order_options, "active_orders", lambda _: Orders())
+    monkeypatch.setattr(Dialog, "can_ask", True)
     monkeypatch.setattr(Dialog, "confirm", lambda *_, **__: True)
     monkeypatch.setattr(DaemonPoll, "has_daemon", lambda _: True)
     monkeypatch.setattr(follow_order, "give", lambda orders, *_, **__: sent.extend(orders) or 0)

@@ -10,9 +10,22 @@ from qlop.adapters.journal import order_json
 from qlop.cli import daemon_client, main, options
 from qlop.daemon.web import page_orders
 from qlop.model.action.action_id import approval_key
-from qlop.model.orders.orders import EVERYTHING, Approve, BreakGlass, Silence
+from qlop.model.orders.orders import (
+    EVERYTHING,
+    Approve,
+    BackUp,
+    BreakGlass,
+    Drain,
+    Restart,
+    Revoke,
+    Scope,
+    ScopeKind,
+    Silence,
+    Suspend,
+)
 from qlop.model.text.json_value import iso_text
 from qlop.reporting.render.page.approvals import tonight
+from tests.inherited.restores import backups_of
 from tests.inherited.site import adopted
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # runs the daemon
@@ -135,3 +148,93 @@ def test_limits_apply_to_requests_and_to_the_order_book(tmp_path, capsys):
         site.start_daemon()
 
         assert site.view().orders() == before
+
+
+@pytest.mark.parametrize("is_for_later", [True, False])
+def test_yes_passes_no_fuse(tmp_path, is_for_later):
+    with adopted(tmp_path, *FOUR) as site:
+        ask_for_reboots(site)
+        later = f"--from {site.now() + timedelta(minutes=2):%FT%TZ}" if is_for_later else ""
+
+        for terminal in (True, False):
+            shown = site.type(f"qlop approve --all --yes {later}", fails=True, terminal=terminal)
+            assert "--pass-fuse" in shown
+        assert approvals(site) == []
+        assert "add --yes --pass-fuse" in site.type(
+            "qlop approve --all", fails=True, terminal=False
+        )
+        site.type(f"qlop approve --all --yes --pass-fuse {later}", terminal=False)
+        site.sleep_through(300)
+
+        assert rebooted(site) == set(FOUR)
+
+
+def about(site, name):
+    """Return the fields of an order for a guest."""
+    fields = head(site, "about", timedelta(hours=1))
+    return fields | {"service": name, "index": 1, "name": name, "vmid": site.guest(name).vmid}
+
+
+def test_no_order_makes_an_unencrypted_backup(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        order = BackUp(**about(site, "erp-app"), storage="nas")
+        site.type("qlop suspend erp-app --for 1h")
+        site.give([order])
+        site.add("erp-app", "backup: {storage: nas, schedule: '02:30', encrypted: true}")
+        site.wait(60)
+        before = backups_of(site, order.vmid)
+
+        assert "does not encrypt" in post_order(site, replace(order, id="2")).message
+        assert "does not take" in post_order(site, replace(order, id="3", storage="tank")).message
+        assert "does not encrypt" in site.type("qlop backup erp-app", fails=True)
+        site.type(f"qlop revoke {site.view().status.orders[0].id}")
+        site.sleep_through(120)
+
+        assert backups_of(site, order.vmid) == before
+        assert f"qlop revoke {order.id}" in " ".join(site.type("qlop explain erp-app").split())
+
+
+def test_order_must_name_what_exists_unless_that_is_unknown(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        fields, before = head(site, "new", timedelta(hours=1)), site.view().orders()
+        misspelt = Scope(kind=ScopeKind.GUEST, name="erp-ap")
+        refused = [
+            ("no guest erp-ap", Suspend(**fields, scope=misspelt)),
+            ("no guest erp-ap", Silence(**fields, scope=misspelt)),
+            (
+                "no service erp-ap",
+                Suspend(**fields, scope=replace(misspelt, kind=ScopeKind.SERVICE)),
+            ),
+            ("no guest erp-ap", BreakGlass(**fields | {"reason": "fire"}, scope=misspelt)),
+            ("no service erp-ap", replace(Restart(**about(site, "erp-app")), service="erp-ap")),
+            ("no node pve9", Drain(**fields, node="pve9")),
+            ("no order nope", Revoke(**fields, order="nope")),
+        ]
+        for text, order in refused:
+            assert text in post_order(site, order).message
+        assert site.view().orders() == before
+
+        for node in ("pve2", "pve3"):
+            site.do(f"node {node} down")
+        site.sleep_through(120)
+        assert not site.view().status.is_read
+        site.give([Suspend(**head(site, "blind", timedelta(hours=1)), scope=misspelt)])
+        site.type("qlop silence erp-app --for 1h")
+        site.type("qlop revoke blind")
+        assert [type(order) for order in site.view().orders()[-3:]] == [Suspend, Silence, Revoke]
+
+
+def test_posted_reset_meets_the_obstacles_of_the_command(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        fields = about(site, "erp-app")
+        config = site.view().inputs.observed.guests[fields["vmid"]].config.value
+        reset = Restart(**fields, reset=True, hardware_id=config.hardware_id)
+
+        site.type("qlop suspend --all --for 1h")
+        assert "froze" in post_order(site, reset).message
+        site.type("qlop revoke freeze")
+        site.give([reset])
+        assert "has just ordered a reset" in post_order(site, replace(reset, id="2")).message
+        site.wait(30)
+
+        assert len([task for task in site.tasks("erp-app") if "qmreset" in task.upid]) == 1

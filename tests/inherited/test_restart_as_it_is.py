@@ -60,7 +60,10 @@ def test_only_a_person_who_has_seen_a_change_applies_it_with_waiting(tmp_path):
         site.wait(60)
         guest = site.guest("intranet")
 
-        site.type("qlop restart --waiting --yes")
+        for option in ("--yes", ""):
+            shown = site.type(f"qlop restart --waiting {option}", terminal=False)
+            assert (site.exit_code, "--yes" in shown) == (3, False)
+            assert "qlop approve intranet" in shown
         assert guest.config.get("cores") != "7"
 
         assert "cores" in site.type("qlop restart --waiting", "y")

@@ -124,8 +124,8 @@
 # Approvals and other orders
 
 - gain: >-
-    Approvals for later can't pass the fuse unasked, whether they come from the page, a command or `POST /orders`. Without a terminal, `qlop
-    approve` and `qlop undo` stop before they trip a fuse.
+    Approvals for later can't pass the fuse unasked, whether they come from the page, a command or `POST /orders`. Without a terminal, or with
+    `--yes`, `qlop approve` and `qlop undo` stop before they trip a fuse.
   step: >-
     If the number is intended, add `--pass-fuse`, or `"passes_fuse": true`.
 
@@ -141,10 +141,11 @@
     Add `--yes` to approve what the command shows.
 
 - gain: >-
-    All orders have the same limits. A reason is one line of at most 200 characters, a silence lasts at most 31 days, and no order ends at
-    once.
+    All orders have the same limits. A reason is one line of at most 200 characters, a silence lasts at most 31 days, an emergency has an end,
+    and no order ends at once. `POST /orders` refuses a misspelt name, and a backup, a reset or a claim that the command would refuse. So
+    no order makes an unencrypted backup of a guest with `backup.encrypted`.
   step: >-
-    Shorten longer reasons, and send a valid end to `POST /orders`.
+    Shorten longer reasons, and send a valid end and valid names to `POST /orders`.
 
 # Scripts
 
@@ -194,7 +195,8 @@
 # Restarts
 
 - gain: >-
-    A restart starts the guest as it is, and applies no change that waits for an approval or a window.
+    A restart starts the guest as it is, and applies no change that waits for an approval or a window. If `qlop restart --waiting`
+    leaves a reboot that needs an approval, it exits with 3.
   step: >-
     To apply a commit, run `qlop approve NAME`.
 

@@ -121,7 +121,7 @@ class Person(Script):
         return _Terminal()
 
     def _input(self, words: list[str], _screen: io.StringIO) -> tuple[list[str], io.StringIO]:
-        confirms = words[0] in {"restart", "restore", "snapshot"} and "--yes" in words
+        confirms = words[0] in {"approve", "restart", "restore", "snapshot"} and "--yes" in words
         if not confirms or "--json" in words:
             return words, _Keyboard(None)
         return [word for word in words if word != "--yes"], _Keyboard(_screen)

@@ -7,6 +7,7 @@ from qlop.cli import by_tag, fresh_manifests, options, order_options, read_clust
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.recovery import chosen_backup
 from qlop.cli.terminal import CommandError
+from qlop.cycle.command_rules import order_check
 from qlop.cycle.command_rules.tally import Tally
 from qlop.cycle.controller import guest_in_use, restore_orders
 from qlop.cycle.controller.cycle import CycleResult
@@ -26,6 +27,7 @@ from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
 from qlop.model.times.schedule import cron_line
 from qlop.reporting.render.status.guest_rows import GuestRow
+from qlop.rules.builder.plan_builder import PlanBuilder
 
 ORDERED_FOR = timedelta(days=1)
 """A backup that can't begin within this time needs a new order."""
@@ -125,26 +127,8 @@ def _storage(seen: CycleResult, want: DesiredGuest, chosen: StorageId) -> Storag
         )
     observed, policy = seen.inputs.observed, seen.inputs.desired.services[want.service].backup
     guest = guest_in_use.existing(seen, want)
-    node = guest.node
-    usable = sorted(
-        one.storage
-        for one in observed.storages.values()
-        if one.node == node and one.active and "backup" in one.content
-    )
-    remedy = f"choose one with --storage: {', '.join(usable) or 'none takes backups'}"
     storage = chosen or (policy.storage if policy else _storage_of_job(observed, want, guest))
-    if storage is None:
-        raise CommandError(f"The manifest of {want.name} has no storage for backups.", remedy)
-    if storage not in usable:
-        raise CommandError(f"Storage {storage} does not take backups on {node} now.", remedy)
-    if policy is not None and policy.encrypted:
-        encrypting = observed.archives.encrypting if observed.archives is not None else None
-        if not isinstance(encrypting, Known) or storage not in encrypting.value:
-            raise CommandError(
-                f"Backups of {want.name} must be encrypted. Storage {storage} is not known to do so.",
-                "choose a Proxmox Backup Server with an encryption key",
-            )
-    return storage
+    return order_check.check_storage(PlanBuilder(seen.inputs), want, guest.node, storage)
 
 
 def _storage_of_job(

@@ -226,13 +226,6 @@ def fuse_notes(fuse: WaitingFuse) -> list[str]:
     return notes
 
 
-def unanswered_text(fuses: Iterable[WaitingFuse]) -> str:
-    """Return what happens if approvals are given without an answer to their fuses."""
-    approve = command("qlop", "approve", *(fuse.fingerprint for fuse in fuses))
-    after = ". With --pass-fuse, one command does both."
-    return str(Remedy("The fuse holds the whole plan until you run ", approve, after))
-
-
 def question(
     chosen: Sequence[Request],
     names: Sequence[str],

@@ -45,11 +45,11 @@ def claimed(inputs: PlanInput, name: str, vmid: int) -> tuple[DesiredGuest, Obse
         raise CommandError(f"guest {vmid} does not exist")
     if problem := why_not(builder, want, guest):
         raise CommandError(problem)
-    _refuse_second_copy(builder, want, guest)
+    refuse_second_copy(builder, want, guest)
     return want, guest
 
 
-def _refuse_second_copy(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> None:
+def refuse_second_copy(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> None:
     """Refuse a guest that qlop would start while another copy may serve the users."""
     if guest.power is Power.RUNNING or want.power is not Power.RUNNING:
         return

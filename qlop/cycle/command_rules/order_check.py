@@ -3,11 +3,22 @@
 import json
 from collections.abc import Sequence
 
+from qlop.cycle.command_rules import claiming, resetting
+from qlop.cycle.command_rules.managed_guest import Target
+from qlop.features.backups.plan import ordered_backups
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.ids import GuestName, NodeName, ServiceName, StorageId
 from qlop.model.messages.command_error import CommandError
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import limits
-from qlop.model.orders.active_orders import in_force
-from qlop.model.orders.orders import Order, Restart
+from qlop.model.orders import orders as kind
+from qlop.model.orders.active_orders import Orders
+from qlop.model.orders.orders import Order, Scope, ScopeKind
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.status.ordered_guests import known_in
+from qlop.model.status.view import View
+from qlop.model.verdict import Hold
+from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import pending_changes
 from qlop.rules.gates import later_approvals
 from qlop.rules.preconditions import suspend
@@ -22,9 +33,35 @@ def check(inputs: PlanInput | None, plan: Plan | None, new: Sequence[Order]) -> 
     """Raise ``CommandError`` if the orders must not be stored."""
     if limits.unconfirmed_for_later(new):
         _check_fuse(inputs, plan, new)
-    if inputs is not None:  # Otherwise the planner holds such a restart later.
-        for order in limits.plain_restarts(new):
-            _check_restart(inputs, order)
+    if inputs is not None:  # Otherwise the planner holds such an order later.
+        builder = PlanBuilder(inputs)
+        for order in new:
+            if isinstance(order, limits.ForGuest):
+                _check_guest(builder, order)
+
+
+def check_names(view: View, new: Sequence[Order]) -> None:
+    """Refuse an order for something that does not exist, if the daemon knows all that exists."""
+    status = view.status
+    if status is None or not status.is_read or status.unknown or status.lacks_orders or view.bugs:
+        return
+    if status.revision is None and not status.has_no_manifests:
+        return
+    known = known_in(status)
+    for order in new:
+        match order:
+            case kind.Suspend(is_for_server_copy=True) | kind.Suspend(is_for_restore=True):
+                pass  # The manifest may not be in force yet.
+            case kind.Suspend() | kind.Silence() | kind.BreakGlass():
+                known.check(order.scope)
+            case kind.Restart() | kind.BackUp() | kind.RunLoadTest():
+                known.check(Scope(kind=ScopeKind.SERVICE, name=order.service))
+            case kind.Drain():
+                known.check(Scope(kind=ScopeKind.NODE, name=order.node))
+            case kind.Revoke() if all(given.id != order.order for given in (*view.orders(), *new)):
+                raise CommandError(f"there is no order {order.order}")
+            case _:
+                pass
 
 
 def _check_fuse(inputs: PlanInput | None, plan: Plan | None, new: Sequence[Order]) -> None:
@@ -35,15 +72,51 @@ def _check_fuse(inputs: PlanInput | None, plan: Plan | None, new: Sequence[Order
         raise CommandError(f"Nothing was approved. {fuse.message}", _CONFIRM)
 
 
-def _check_restart(inputs: PlanInput, order: Restart) -> None:
-    """Refuse a restart that a suspension prevents, or that applies values which it does not name."""
-    wanted = (want for want in inputs.desired.guests.values() if want.replica == order.replica)
-    want = next(wanted, None)
-    guest = inputs.observed.guests.get(order.vmid)
+def _check_guest(builder: PlanBuilder, order: limits.ForGuest) -> None:
+    """Raise ``CommandError`` if an order does not fit the present state of its guest."""
+    want, guest = builder.wanted.get(order.replica), builder.inputs.observed.guests.get(order.vmid)
     if want is None or guest is None:
         return
-    if held := suspend.hold_of_guest(in_force(inputs.orders, inputs.now), want, (guest.node,)):
-        raise CommandError(f"{want.name} can't be restarted now. {held.message}", held.way_out)
+    if isinstance(order, kind.Claim):
+        claiming.refuse_second_copy(builder, want, guest)
+    elif isinstance(order, kind.BackUp):
+        check_storage(builder, want, guest.node, order.storage)
+    elif order.is_urgent:
+        resetting.check(Target(builder, want, guest), builder.inputs.orders, order.at)
+    else:
+        refuse_suspended(builder.orders, want.name, want.service, guest.node)
+        _check_pending(want, guest, order)
+
+
+def check_storage(
+    builder: PlanBuilder, want: DesiredGuest, node: NodeName, storage: StorageId | None
+) -> StorageId:
+    """Return the storage for the backup of a guest. Raise ``CommandError`` if it can't take it."""
+    observed = builder.inputs.observed
+    usable = sorted(
+        store.storage
+        for store in observed.storages.values()
+        if store.node == node and store.active and "backup" in store.content
+    )
+    remedy = f"choose one with --storage: {', '.join(usable) or 'none takes backups'}"
+    if storage is None:
+        raise CommandError(f"The manifest of {want.name} has no storage for backups.", remedy)
+    if storage not in usable and observed.complete and observed.is_online(node):
+        raise CommandError(f"Storage {storage} does not take backups on {node} now.", remedy)
+    held = ordered_backups.encryption_hold(builder, want, storage)
+    if held and held.reason is not Hold.OBSERVATION_INCOMPLETE:  # The planner waits for that.
+        raise CommandError(held.message, held.remedy)
+    return storage
+
+
+def refuse_suspended(orders: Orders, name: GuestName, service: ServiceName, node: str) -> None:
+    """Raise ``CommandError`` if a suspension or a freeze prevents the restart of a guest."""
+    if held := suspend.hold_of_name(orders, name, service, (node,)):
+        raise CommandError(f"{name} can't be restarted now. {held.message}", held.way_out)
+
+
+def _check_pending(want: DesiredGuest, guest: ObservedGuest, order: kind.Restart) -> None:
+    """Refuse a restart that applies values which it does not name."""
     if unseen := pending_changes.unseen(want, guest, order):
         pending = json.dumps([*(order.pending or ()), *unseen])
         raise CommandError(

@@ -1,5 +1,7 @@
 """Decide whether ``qlop restart --reset`` and the button Reset give an order."""
 
+from datetime import datetime
+
 from qlop.cycle.command_rules.managed_guest import Target
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.messages.command_error import CommandError
@@ -22,13 +24,32 @@ def reset(target: Target, status: Status, stored: Orders, head: Head) -> Restart
         CommandError: if that is not possible now.
     """
     want, guest = target.want, target.guest
+    check(target, stored, head["at"])
+    record = GuestRecords(status).with_vmid(guest.vmid)
+    outage = record.outage if record is not None else None
+    return Restart(
+        **head,
+        service=want.service,
+        index=want.index,
+        name=want.name,
+        vmid=guest.vmid,
+        reset=True,
+        hardware_id=target.hardware_id,
+        was_down=outage is not None,
+        was_silent=outage is not None and outage.cause is Cause.HUNG,
+    )
+
+
+def check(target: Target, stored: Orders, at: datetime) -> None:
+    """Raise ``CommandError`` if a VM can't be reset at once."""
+    want, guest = target.want, target.guest
     if guest.kind is GuestKind.CONTAINER:
         raise CommandError(
             f"{want.name} is a container, and PVE can't reset a container.",
             "Restart it. If it does not shut down, use Stop and then Start in PVE.",
         )
     last = stored.restarts.get(want.replica)
-    if last is not None and last.reset and head["at"] < last.at + urgent_reset.RESET_WITHIN:
+    if last is not None and last.reset and at < last.at + urgent_reset.RESET_WITHIN:
         # After a lost answer, or a colleague's click, a second reset would interrupt the boot.
         raise CommandError(
             f"{last.by} has just ordered a reset of {want.name}.",
@@ -44,19 +65,6 @@ def reset(target: Target, status: Status, stored: Orders, head: Head) -> Restart
             f"Guest {want.name} is not running.",
             target.builder.start_remedy(guest, "Start or resume it in PVE."),
         )
-    record = GuestRecords(status).with_vmid(guest.vmid)
-    outage = record.outage if record is not None else None
-    return Restart(
-        **head,
-        service=want.service,
-        index=want.index,
-        name=want.name,
-        vmid=guest.vmid,
-        reset=True,
-        hardware_id=target.hardware_id,
-        was_down=outage is not None,
-        was_silent=outage is not None and outage.cause is Cause.HUNG,
-    )
 
 
 def _obstacle(target: Target) -> Held | None:

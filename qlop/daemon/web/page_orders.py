@@ -36,9 +36,9 @@ from qlop.model.orders.orders import (
     Suspend,
 )
 from qlop.model.orders.silence import given_with
-from qlop.model.orders.silence_targets import Known, Target
+from qlop.model.orders.silence_targets import Target
 from qlop.model.plan.plan import Planned, TrippedFuse
-from qlop.model.status.guest_record import GuestRecords
+from qlop.model.status.ordered_guests import known_in
 from qlop.model.status.outage import CLUSTER
 from qlop.model.status.renamed_guests import labels_of
 from qlop.model.status.status import Status
@@ -253,11 +253,7 @@ def _acceptances(
 
 
 def _silence(target: str, status: Status, head: Head) -> Silence:
-    known = Known(
-        guests={guest.name: guest.vmid for guest in GuestRecords(status)},
-        services={guest.name: guest.service for guest in status.subjects},
-        nodes=frozenset(node.name for node in status.nodes),
-    )
+    known = known_in(status)
     try:
         return (Target(scope=EVERYTHING) if target == "all" else known.target(target)).order(head)
     except CommandError as error:

@@ -11,7 +11,9 @@ from qlop.model.orders.base import PlannableOrder
 from qlop.model.orders.orders import (
     Accept,
     Approve,
+    BackUp,
     BreakGlass,
+    Claim,
     Order,
     Restart,
     Revoke,
@@ -19,6 +21,7 @@ from qlop.model.orders.orders import (
     Silence,
 )
 from qlop.model.orders.timed_snapshot import KeepSnapshot
+from qlop.model.times.local_time import CALENDAR_END
 
 REASON_LENGTH_MAX: Final = 200
 """The status, the history and messages repeat each reason."""
@@ -28,6 +31,8 @@ SILENCED_FOR_MAX: Final = timedelta(days=31)
 """People forget a longer silence."""
 KEPT_FOR_MIN: Final = timedelta(minutes=1)
 KEPT_FOR_MAX: Final = timedelta(days=90)
+ForGuest = Restart | BackUp | Claim
+"""The orders that must fit the present state of their guest."""
 _CONTROL: Final = frozenset({"Cc", "Zl", "Zp"})
 """Unicode's categories of control characters and line breaks."""
 
@@ -85,6 +90,9 @@ def _check_duration(order: Order, start: datetime) -> None:
     if order.has_ended(max(order.at, start)) and not isinstance(order, Revoke):
         raise CommandError("This order would end at once.", "Choose a later end.")
 
+    if isinstance(order, BreakGlass) and not order.has_ended(CALENDAR_END):
+        raise CommandError("An emergency needs an end.", "Choose the time at which it ends.")
+
     if isinstance(order, Silence) and not order.has_ended(start + SILENCED_FOR_MAX):
         raise CommandError(
             f"A silence lasts at most {SILENCED_FOR_MAX.days} days.",
@@ -102,12 +110,8 @@ def _check_duration(order: Order, start: datetime) -> None:
 
 def needs_plan(orders: Sequence[Order]) -> bool:
     """Return whether the orders also need a check against the cluster."""
-    return bool(unconfirmed_for_later(orders) or plain_restarts(orders))
-
-
-def plain_restarts(orders: Iterable[Order]) -> list[Restart]:
-    """Return the restarts except urgent resets, which the daemon has made and checked itself."""
-    return [order for order in orders if isinstance(order, Restart) and not order.is_urgent]
+    is_for_guest = any(isinstance(order, ForGuest) for order in orders)
+    return is_for_guest or bool(unconfirmed_for_later(orders))
 
 
 def unconfirmed_for_later(orders: Iterable[Order]) -> list[Approve]:

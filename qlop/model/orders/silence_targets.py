@@ -37,6 +37,17 @@ class Known:
             return target.scope.name in self.services
         return bool(self.services)
 
+    def check(self, scope: Scope) -> None:
+        """Raise ``CommandError`` unless the guest, service or node of a scope exists."""
+        names = {
+            ScopeKind.GUEST: set(self.guests),
+            ScopeKind.SERVICE: set(self.services.values()),
+            ScopeKind.NODE: set(self.nodes),
+        }.get(scope.kind)
+        if names is not None and scope.name not in names:
+            listed = ", ".join(sorted(names))
+            raise CommandError(f"there is no {scope.kind.value} {scope.name} (known: {listed})")
+
     def target(self, name: str, unmanaged_vmid: VmId | None = None) -> Target:
         """Return the guest, service or node with a name, which may begin with its kind.
 

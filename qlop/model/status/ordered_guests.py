@@ -9,7 +9,8 @@ from qlop.model.observed.state import Observed
 from qlop.model.orders import orders as kind
 from qlop.model.orders.active_orders import Orders, orders_of
 from qlop.model.orders.orders import Order
-from qlop.model.status.guest_record import awaits_adoption
+from qlop.model.orders.silence_targets import Known
+from qlop.model.status.guest_record import GuestRecords, awaits_adoption
 from qlop.model.status.status import Status
 from qlop.model.status.vmid_reuse import identity_of, is_reused
 
@@ -23,6 +24,15 @@ _ByVmid = (
     | kind.BackUp
 )
 """The orders that find their guest by its VMID. The other ones have a name or a hardware id."""
+
+
+def known_in(status: Status) -> Known:
+    """Return the guests, services and nodes that an order can name."""
+    return Known(
+        guests={guest.name: guest.vmid for guest in GuestRecords(status)},
+        services={guest.name: guest.service for guest in status.subjects},
+        nodes=frozenset(node.name for node in status.nodes),
+    )
 
 
 def with_guests(orders: Iterable[Order], status: Status) -> tuple[Order, ...]:

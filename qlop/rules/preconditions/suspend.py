@@ -89,8 +89,15 @@ def service_hold(
 
 def hold_of_guest(orders: Orders, want: DesiredGuest, nodes: tuple[str, ...]) -> Held | None:
     """Return the hold of a guest on these nodes if it is suspended or frozen, else None."""
+    return hold_of_name(orders, want.name, want.service, nodes)
+
+
+def hold_of_name(
+    orders: Orders, name: GuestName, service: ServiceName, nodes: tuple[str, ...]
+) -> Held | None:
+    """Return the same for a caller that has no manifests."""
     suspensions = (
-        one for one in orders.suspensions if one.scope.covers(want.name, want.service, nodes)
+        order for order in orders.suspensions if order.scope.covers(name, service, nodes)
     )
     order = next(iter(orders.freezes), None) or next(suspensions, None)
     return _stopped_by(order) if order is not None else None

@@ -184,7 +184,6 @@ def test_fuse_is_announced_with_all_that_it_holds():
         "  reboot: web-1, web-2",
         "  services without a manifest: db, wiki",
     ]
-    assert "`qlop approve aaaa`" in approving.unanswered_text([fuse])
 
 
 def test_gravest_reason_is_asked_about():

@@ -51,6 +51,8 @@ SNAPSHOT = KeepSnapshot(
         ),
         (replace(FREEZE, until=None), {"until": NOW}, "would end at once"),
         (replace(EMERGENCY, reason="fire"), {"reason": " "}, "needs a reason"),
+        (replace(EMERGENCY, reason="fire"), {"until": None}, "needs an end"),
+        (replace(EMERGENCY, reason="fire"), {"until": NOW.replace(year=9999)}, "needs an end"),
         (replace(ACCEPT, reason="Veeam"), {"reason": ""}, "needs a reason"),
         (replace(SILENCE, until=NOW + 31 * DAY), {"until": NOW + 31 * DAY + SECOND}, "31 days"),
         (SILENCE, {"until": None}, "31 days"),

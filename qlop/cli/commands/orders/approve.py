@@ -225,18 +225,16 @@ def give(
         orders.append(approval(request.action))
 
     fuses = _announced_fuses(state, orders) if chosen else []
-    asks_about_fuse = bool(fuses) and not (pass_fuse or yes)
+    asks_about_fuse = bool(fuses) and not pass_fuse
     if asks_about_fuse and not may_ask:
-        raise CommandError("Nothing was approved.", "To let it pass the fuse, add --pass-fuse.")
+        missing = "--pass-fuse" if names or yes else "--yes --pass-fuse"
+        raise CommandError("Nothing was approved.", f"To let it pass the fuse, add {missing}.")
     review.confirm(chosen, names, yes=yes, as_json=as_json, passes_fuse=asks_about_fuse)
 
-    if begin is not None:
-        if fuses or pass_fuse:
-            orders = _passing(orders)
-    elif asks_about_fuse or pass_fuse:
+    if begin is None:
         orders += [_acknowledgement(fuse, end, given) for fuse in fuses]
-    elif fuses:
-        terminal.show_note(approving.unanswered_text(fuses))
+    elif fuses or pass_fuse:
+        orders = _passing(orders)
     return order_options.give(orders, given, as_json=as_json)
 
 

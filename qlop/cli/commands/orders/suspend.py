@@ -17,7 +17,7 @@ from qlop.model.orders.orders import (
     Suspend,
 )
 from qlop.model.orders.silence import suspended_scope
-from qlop.model.orders.silence_targets import Target
+from qlop.model.orders.silence_targets import Known, Target
 from qlop.model.subject import SubjectKind, parse_subject
 
 REMOVE_THE_NAME = "--all covers everything: remove the name"
@@ -130,13 +130,10 @@ def scope_of(state: State, *, name: str | None, service: str | None, node: str |
     services = frozenset(state.guests.values())
     if scope.kind is ScopeKind.GUEST and name in services and name not in state.guests:
         scope = Scope(kind=ScopeKind.SERVICE, name=scope.name)
-    known = {
-        ScopeKind.GUEST: frozenset(state.guests),
-        ScopeKind.SERVICE: services,
-        ScopeKind.NODE: state.nodes,
-        ScopeKind.ALL: frozenset[str](),
-    }[scope.kind]
-    if state.known and scope.name not in known:
-        listed = ", ".join(sorted(known))
-        raise typer.BadParameter(f"there is no {scope.kind.value} {scope.name} (known: {listed})")
+    known = Known(guests=dict.fromkeys(state.guests), services=state.guests, nodes=state.nodes)
+    try:
+        if state.known:
+            known.check(scope)
+    except CommandError as error:
+        raise typer.BadParameter(str(error)) from None
     return scope

@@ -163,10 +163,11 @@ def why_not_as_declared(builder: PlanBuilder, service: DesiredService) -> Held |
             remedy=f"Add the content type: `pvesm set {policy.storage} --content"
             f" {stores[0].content_setting('backup')}`.",
         )
-    return _encryption_hold(policy, builder.inputs.observed.archives) if policy.encrypted else None
+    return encryption_hold(policy, builder.inputs.observed.archives) if policy.encrypted else None
 
 
-def _encryption_hold(policy: BackupPolicy, archives: Archives | None) -> Held | None:
+def encryption_hold(policy: BackupPolicy, archives: Archives | None) -> Held | None:
+    """Return a hold unless the storage of a policy is known to encrypt backups."""
     encrypting = archives.encrypting if archives is not None else Unknown("not read yet")
     if not isinstance(encrypting, Known):
         why = encrypting.reason if isinstance(encrypting, Unknown) else "not known"

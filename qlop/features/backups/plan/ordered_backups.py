@@ -6,7 +6,7 @@ retention neither counts nor deletes this backup.
 
 from dataclasses import replace
 
-from qlop.features.backups.plan import backups, sending
+from qlop.features.backups.plan import backup_jobs, backups, sending
 from qlop.model.action import expect
 from qlop.model.action.action import BackUpGuest, ResumeGuest, StartGuest
 from qlop.model.action.action_id import action_id
@@ -14,9 +14,10 @@ from qlop.model.archives import archives
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import BackupMode
 from qlop.model.guest.impact import Impact
+from qlop.model.ids import StorageId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.verdict import Hold
+from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.rules.ownership.marks import config_of, mark_of
@@ -46,6 +47,9 @@ def plan_ordered(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest)
         or availability.why_unavailable(builder, want.name, guest) is not None
     ):
         return Proposal()
+    if held := encryption_hold(builder, want, order.storage):  # It may be newer than the order.
+        remedy = f"{held.remedy} To end the ordered backup: `qlop revoke {order.id}`."
+        return Proposal(held=replace(held, remedy=remedy))
     if backups.is_node_busy(builder, guest):
         message = f"The ordered backup waits for another backup on {guest.node}."
         return Proposal.hold(Hold.TASK_RUNNING, message, "No action needed.")
@@ -63,6 +67,16 @@ def plan_ordered(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest)
         expects=expect.ORDER.of(order.id),
     )
     return sending.completed(builder, guest, step)
+
+
+def encryption_hold(builder: PlanBuilder, want: DesiredGuest, storage: StorageId) -> Held | None:
+    """Return a hold if the manifest requires encryption, and a storage is not known to give it."""
+    policy = builder.inputs.desired.services[want.service].backup
+    if policy is None or not policy.encrypted:
+        return None
+    return backup_jobs.encryption_hold(
+        replace(policy, storage=storage), builder.inputs.observed.archives
+    )
 
 
 def _is_urgent(

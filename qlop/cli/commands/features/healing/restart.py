@@ -13,7 +13,7 @@ from qlop.cli.order_options import OrderOptions, State
 from qlop.cli.recovery import follow_order, running_copy
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.terminal import CommandError
-from qlop.cycle.command_rules import tag_choice
+from qlop.cycle.command_rules import order_check, tag_choice
 from qlop.cycle.command_rules.tally import Result, Tally
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, ServiceName, VmId
@@ -86,7 +86,8 @@ def restart(
     To go on past a check with `reportOnly` that you know to be broken, use `--no-all-checks`.
 
     `--waiting` also takes the guests whose change waits for the approval of a reboot. The command
-    shows these changes before its question. With `--yes`, it applies none of them.
+    shows these changes before its question. With `--yes` or without a terminal, it applies none of
+    them, prints how to approve them, and exits with 3.
 
     Without `--waiting`, the guest starts as it is, and a change of its manifest goes on waiting.
     But any start applies the values that are pending in PVE, so the command asks about them first.
@@ -158,7 +159,8 @@ def _restart_waiting(
 ) -> int:
     if not state.known or state.awaiting_boot is None:
         raise CommandError("qlop does not know which guests wait for a boot.", "see `qlop status`")
-    names = [*state.awaiting_boot, *(() if yes else _asking_for_reboot(state))]
+    asking, can_ask = _asking_for_reboot(state), Dialog(says_yes=yes).can_ask
+    names = [*state.awaiting_boot, *(asking if can_ask else ())]
     code = options.CONVERGED
     if names:
         code = _restart_in_turn(
@@ -171,7 +173,7 @@ def _restart_waiting(
         if _requests(guest, state):
             approve = options.command_text(f"approve {guest}", given.config)
             terminal.show_note(f"A change of {guest} still waits for an approval: {approve}")
-    return code
+    return options.HELD if code == options.CONVERGED and asking and not can_ask else code
 
 
 def _asking_for_reboot(state: State) -> list[str]:
@@ -207,9 +209,12 @@ def _restart_in_turn(
     chosen: Chosen = {}
     for name in names:
         chosen |= _chosen(state.name_of(name), state)
-    _refuse_suspended(chosen, state, given)
+    stored = order_options.active_orders(given)
+    for guest, (service, _, _) in chosen.items():  # Refuse a later guest before the first restart.
+        node = state.nodes_of[guest]
+        order_check.refuse_suspended(stored, GuestName(guest), ServiceName(service), node)
     # A script has seen no change, so its --yes approves none.
-    changes = state.with_restart if only_as_shown and not yes else {}
+    changes = state.with_restart if only_as_shown and Dialog(says_yes=yes).can_ask else {}
     _show_effects(chosen, state, given, changes)
     left, poll = [*chosen], DaemonPoll.of(given.config, given.overrides)
     proofs = [one.value for one in BootProof if one is BootProof.CHECKS or poll.has_daemon()]
@@ -249,19 +254,6 @@ def _restart_in_turn(
 def _confirm(question: str, *, yes: bool) -> None:
     if not Dialog(says_yes=yes).confirm(question, default=False):
         raise CommandError("Nothing was restarted.")
-
-
-def _refuse_suspended(chosen: Chosen, state: State, given: OrderOptions) -> None:
-    """Stop before the first guest, if the daemon would refuse the order of a later one."""
-    orders = order_options.active_orders(given)
-    for guest, (service, _, _) in chosen.items():
-        nodes = [state.nodes_of[guest]]
-        for order in orders.suspensions:
-            if order.scope.covers(GuestName(guest), ServiceName(service), nodes):
-                raise CommandError(
-                    f"Nothing was restarted, because {order.by} has suspended {guest}.",
-                    f"Leave this guest out, or end the suspension: `qlop revoke {order.id}`.",
-                )
 
 
 def _question(guests: list[str], doubts: Mapping[str, str], staying_down: Collection[str]) -> str:
