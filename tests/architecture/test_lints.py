@@ -195,7 +195,7 @@ OTHER_STARTS = {
     "rules/gates/forced_stop.py _ask": _BACK_TO_HA,
     "rules/rollback/late_rollback.py ask": _BACK_TO_HA,
     "rules/rollback/obstacles.py find": _BACK_TO_HA,
-    "cycle/command_rules/claiming.py _refuse_second_copy": _NAMES_RISK,
+    "cycle/command_rules/claiming.py refuse_second_copy": _NAMES_RISK,
     "cycle/controller/failback/obstacles.py against_freeing": _NAMES_RISK,
     "cycle/controller/failback/obstacles.py against_rejoin": _NAMES_RISK,
     "rules/gates/guest_copies.py _other_address": "the copy starts without a network",

@@ -51,14 +51,8 @@ def test_one_answer_covers_approvals_and_their_fuse(tmp_path):
         ids = push_reboots(site)
 
         site.type(f"qlop approve {ids}", "n", fails=True)
-        shown = site.type("qlop approve --all --yes")
-        assert rebooted(site) == set()
-        (fuse,) = site.view().plan.fuses
-        assert f"`qlop approve {fuse.fingerprint}`" in " ".join(shown.split())
-        site.type("qlop suspend --all --for 1h --reason test")
-        for order in re.findall(r"order (\w+):", shown):
-            site.type(f"qlop revoke {order}")
-        site.type("qlop revoke freeze")
+        assert "--pass-fuse" in site.type("qlop approve --all --yes", fails=True)
+        assert (rebooted(site), site.view().plan.fuses) == (set(), ())
 
         shown = site.type(f"qlop approve {ids}", "y")
         site.wait(120)

@@ -8,11 +8,13 @@ from pvesim.accidents import colleague
 from pvesim.accidents.colleague import Step
 from qlop.cli import daemon_client, options
 from qlop.model.desired.offer import OUTDATED
+from qlop.model.orders.orders import Claim
 from qlop.reporting.render.page import answers, guest_buttons, guests, overview
 from qlop.reporting.render.status.situation import situation_of
 from tests.inherited.answers import probe
 from tests.inherited.restores import backups_of
 from tests.inherited.site import adopted
+from tests.inherited.test_order_checks import head, post_order
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
 
@@ -230,6 +232,10 @@ def test_claim_starts_no_copy_beside_one_that_runs(tmp_path):
 
         assert "guest 130 may be erp-app too" in site.type("qlop claim erp-app 131", fails=True)
         assert "guest 130" in send(site, {"claim": 131, "name": "erp-app"})["error"]
+        hardware_id = site.view().inputs.observed.guests[131].config.value.hardware_id
+        fields = head(site, "claim", timedelta(hours=1))
+        claim = Claim(**fields, service="erp-app", index=1, vmid=131, hardware_id=hardware_id)
+        assert "guest 130" in post_order(site, claim).message
         press(site, {"claim": 130, "name": "erp-app"})
 
         assert "service=erp-app" in copies[130].config["description"]

@@ -142,4 +142,6 @@ class _Keyboard(_Terminal):
     def readline(self, _size: int = -1) -> str:
         if self._screen is None:
             return "\n"
+        if self._screen.getvalue().rstrip().endswith("Approve this too? [y/N]:"):
+            return "\n"  # `--yes` leaves this request out.
         return ["y", *re.findall(r"[Tt]ype (\S+) to", self._screen.getvalue())][-1] + "\n"

@@ -27,7 +27,6 @@ from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
 from qlop.model.times.schedule import cron_line
 from qlop.reporting.render.status.guest_rows import GuestRow
-from qlop.rules.builder.plan_builder import PlanBuilder
 
 ORDERED_FOR = timedelta(days=1)
 """A backup that can't begin within this time needs a new order."""
@@ -128,7 +127,7 @@ def _storage(seen: CycleResult, want: DesiredGuest, chosen: StorageId) -> Storag
     observed, policy = seen.inputs.observed, seen.inputs.desired.services[want.service].backup
     guest = guest_in_use.existing(seen, want)
     storage = chosen or (policy.storage if policy else _storage_of_job(observed, want, guest))
-    return order_check.check_storage(PlanBuilder(seen.inputs), want, guest.node, storage)
+    return order_check.check_storage(seen.inputs, want, guest.node, storage)
 
 
 def _storage_of_job(

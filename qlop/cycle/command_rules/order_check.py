@@ -80,7 +80,7 @@ def _check_guest(builder: PlanBuilder, order: limits.ForGuest) -> None:
     if isinstance(order, kind.Claim):
         claiming.refuse_second_copy(builder, want, guest)
     elif isinstance(order, kind.BackUp):
-        check_storage(builder, want, guest.node, order.storage)
+        check_storage(builder.inputs, want, guest.node, order.storage)
     elif order.is_urgent:
         resetting.check(Target(builder, want, guest), builder.inputs.orders, order.at)
     else:
@@ -89,10 +89,10 @@ def _check_guest(builder: PlanBuilder, order: limits.ForGuest) -> None:
 
 
 def check_storage(
-    builder: PlanBuilder, want: DesiredGuest, node: NodeName, storage: StorageId | None
+    inputs: PlanInput, want: DesiredGuest, node: NodeName, storage: StorageId | None
 ) -> StorageId:
     """Return the storage for the backup of a guest. Raise ``CommandError`` if it can't take it."""
-    observed = builder.inputs.observed
+    observed = inputs.observed
     usable = sorted(
         store.storage
         for store in observed.storages.values()
@@ -103,7 +103,7 @@ def check_storage(
         raise CommandError(f"The manifest of {want.name} has no storage for backups.", remedy)
     if storage not in usable and observed.complete and observed.is_online(node):
         raise CommandError(f"Storage {storage} does not take backups on {node} now.", remedy)
-    held = ordered_backups.encryption_hold(builder, want, storage)
+    held = ordered_backups.encryption_hold(inputs, want, storage)
     if held and held.reason is not Hold.OBSERVATION_INCOMPLETE:  # The planner waits for that.
         raise CommandError(held.message, held.remedy)
     return storage

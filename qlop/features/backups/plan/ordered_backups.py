@@ -16,7 +16,7 @@ from qlop.model.features.backups import BackupMode
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import StorageId
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.plan import PlanInput, ProposedAction
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
@@ -47,7 +47,8 @@ def plan_ordered(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest)
         or availability.why_unavailable(builder, want.name, guest) is not None
     ):
         return Proposal()
-    if held := encryption_hold(builder, want, order.storage):  # It may be newer than the order.
+    if held := encryption_hold(builder.inputs, want, order.storage):
+        # The manifest or the storage may have changed since the order was checked.
         remedy = f"{held.remedy} To end the ordered backup: `qlop revoke {order.id}`."
         return Proposal(held=replace(held, remedy=remedy))
     if backups.is_node_busy(builder, guest):
@@ -69,14 +70,12 @@ def plan_ordered(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest)
     return sending.completed(builder, guest, step)
 
 
-def encryption_hold(builder: PlanBuilder, want: DesiredGuest, storage: StorageId) -> Held | None:
+def encryption_hold(inputs: PlanInput, want: DesiredGuest, storage: StorageId) -> Held | None:
     """Return a hold if the manifest requires encryption, and a storage is not known to give it."""
-    policy = builder.inputs.desired.services[want.service].backup
+    policy = inputs.desired.services[want.service].backup
     if policy is None or not policy.encrypted:
         return None
-    return backup_jobs.encryption_hold(
-        replace(policy, storage=storage), builder.inputs.observed.archives
-    )
+    return backup_jobs.encryption_hold(replace(policy, storage=storage), inputs.observed.archives)
 
 
 def _is_urgent(
