@@ -74,7 +74,8 @@ def _check_fuse(inputs: PlanInput | None, plan: Plan | None, new: Sequence[Order
 
 def _check_guest(builder: PlanBuilder, order: limits.ForGuest) -> None:
     """Raise ``CommandError`` if an order does not fit the present state of its guest."""
-    want, guest = builder.wanted.get(order.replica), builder.inputs.observed.guests.get(order.vmid)
+    want = builder.wanted.get(order.replica)
+    guest = builder.inputs.observed.guests.get(order.vmid)
     if want is None or guest is None:
         return
     if isinstance(order, kind.Claim):

@@ -42,7 +42,8 @@ def reset(target: Target, status: Status, stored: Orders, head: Head) -> Restart
 
 def check(target: Target, stored: Orders, at: datetime) -> None:
     """Raise ``CommandError`` if a VM can't be reset at once."""
-    want, guest = target.want, target.guest
+    want = target.want
+    guest = target.guest
     if guest.kind is GuestKind.CONTAINER:
         raise CommandError(
             f"{want.name} is a container, and PVE can't reset a container.",

@@ -159,7 +159,8 @@ def _restart_waiting(
 ) -> int:
     if not state.known or state.awaiting_boot is None:
         raise CommandError("qlop does not know which guests wait for a boot.", "see `qlop status`")
-    asking, can_ask = _asking_for_reboot(state), Dialog(says_yes=yes).can_ask
+    asking = _asking_for_reboot(state)
+    can_ask = Dialog(says_yes=yes).can_ask
     names = [*state.awaiting_boot, *(asking if can_ask else ())]
     code = options.CONVERGED
     if names:
