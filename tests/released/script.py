@@ -20,6 +20,7 @@ Steps = dict[str, dict[str, str]]
 """The facts of a story, by the title of their step."""
 
 _CONFIRMING = {
+    "approve": "--yes",
     "restart": "--yes",
     "restore": "--yes",
     "snapshot": "--yes",
@@ -152,4 +153,6 @@ class _Keyboard(_Terminal):
     def readline(self, _size: int = -1) -> str:
         if self._screen is None:
             return "\n"
+        if self._screen.getvalue().rstrip().endswith("Approve this too? [y/N]:"):
+            return "\n"  # `--yes` leaves this request out.
         return ["y", *re.findall(r"[Tt]ype (\S+) to", self._screen.getvalue())][-1] + "\n"
