@@ -126,6 +126,8 @@ class Held:
     """How to end a suspension. A guest that is down shows only this part of the remedy."""
     approval: str = ""
     """The id for ``qlop approve``, if a change or move of a guest waits for nothing else."""
+    needs_force: bool = field(default=False, compare=False, repr=False)
+    """That approval is for a forced stop, which no consent to a move includes."""
     is_refused: bool = False
     """A person has refused the change, and nothing else is held."""
     is_outage: bool = False

@@ -88,3 +88,16 @@ def test_tonight_is_the_night_of_the_nodes_if_the_site_has_no_zone(tmp_path):
         since, _ = tonight(site.now(), site.view().status.local_zone)
 
         assert since.astimezone(ZoneInfo(JAKARTA)).hour == 1
+
+
+def test_missing_zone_can_not_be_accepted(tmp_path):
+    """Nothing else would tell that a later window stays closed."""
+    with adopted(tmp_path, spec=in_jakarta("wiki")) as site:
+        site.add("cluster", "policy: {timezone: null}")
+        site.wait(100)
+
+        site.type("qlop accept cluster time-zone-missing -r UTC", fails=True)
+
+        shown = " ".join(site.type("qlop status").split())
+        assert "timezone: UTC" in shown
+        assert "accept cluster time-zone-missing" not in shown

@@ -191,6 +191,12 @@
     command is interrupted.
   step: >-
     To stop the moves away from a node, run `qlop revoke NODE`.
+
+- gain: >-
+    No consent to the moves of `qlop drain` or `qlop maintain` approves a forced stop. In JSON, a move that waits for one has no `approval`.
+  step: >-
+    Approve a forced stop with `qlop approve`. The `remedy` of the move has the id.
+
 # Restarts
 
 - gain: >-

@@ -251,6 +251,7 @@ def _care(builder: PlanBuilder, proposed: _Proposed) -> _Cared:
     with _gated(builder, proposed):
         ordered_restarts.plan_restarts(builder)
         heal_guests.heal_guests(builder)
+        forced_stop.offer_after_restarts(builder)
         predecessor.hold_unhealthy(builder)
         busy = routine_copies.plan_copies(builder)
         proposed.software.plan_routine()  # Checks of the software, and updates of packages.

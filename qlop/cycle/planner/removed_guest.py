@@ -250,18 +250,19 @@ def _is_unwanted_vpn(builder: PlanBuilder, orphan: _Orphan) -> bool:
 def _end_of_access(builder: PlanBuilder, orphan: _Orphan) -> Proposal:
     """Return the shutdown of a VPN gateway if a person has approved it, or else the question."""
     reason = "the Vpn was removed from the manifests, but its peers still have access"
-    if removal_delay_hold(builder, orphan.replica) or builder.ownership.unread:
-        return Proposal.hold(
-            Hold.REMOVAL_UNCONFIRMED,
-            message="The Vpn was removed from the manifests. Its peers still have access.",
-            remedy="qlop soon asks whether to shut the gateway down. If the removal was a"
-            f" mistake, {orphan.way_back}.",
-        )
     step = replace(_shutdown(orphan), reason=reason)
     (planned,) = in_sequence([step], *orphan.replica)
     what = f"to shut down the gateway, because {reason}"
     if held := approvals.approval_hold(builder, planned, what):
         return Proposal(held=held)
+    # Only the shutdown waits. The delay begins again with each daemon, and would end the question.
+    if removal_delay_hold(builder, orphan.replica) or builder.ownership.unread:
+        return Proposal.hold(
+            Hold.REMOVAL_UNCONFIRMED,
+            message="The Vpn was removed from the manifests. Its peers still have access.",
+            remedy="qlop soon shuts the gateway down, as approved. If the removal was a"
+            f" mistake, {orphan.way_back}.",
+        )
     return Proposal(steps=(step,))
 
 

@@ -142,7 +142,7 @@ class GuestMove:
     remedy: str = ""
     hold: Hold | None = None
     approval: str = ""
-    """The id for ``qlop approve``, if the move waits for an approval."""
+    """The id for ``qlop approve``, if the move waits for an approval. Never that of a forced stop."""
     pending: tuple[str, ...] = ()
     """The options whose pending changes the restart of this move applies."""
     pending_digest: str = ""

@@ -177,7 +177,7 @@ def fold(records: Iterable[Order]) -> Orders:
                 isinstance(last, kind.Restore) and last.replaces
             ):
                 del active[last.id]
-        for ended in _ended_snapshots(order, active.values()):
+        for ended in _ended_by(order, active.values()):
             del active[ended]
         if isinstance(order, kind.Revoke):
             revoked = active.pop(order.order, None)
@@ -186,7 +186,7 @@ def fold(records: Iterable[Order]) -> Orders:
                 active[revoked.id] = replace(revoked, until=until, was_revoked=True)
         else:
             active[order.id] = order
-    return orders_of(active.values())
+    return orders_of(order for order in active.values() if not _has_lost_drain(order, active))
 
 
 def not_revoked(records: Sequence[Order]) -> list[Order]:
@@ -196,8 +196,15 @@ def not_revoked(records: Sequence[Order]) -> list[Order]:
     return [order for order in given if order.id not in revoked]
 
 
-def _ended_snapshots(order: Order, active: Iterable[Order]) -> list[OrderId]:
-    """Return the orders of snapshots that ``order`` ends for good. Their end must never return."""
+def _has_lost_drain(order: Order, active: Mapping[OrderId, Order]) -> bool:
+    return isinstance(order, kind.Approve) and bool(order.drain) and order.drain not in active
+
+
+def _ended_by(order: Order, active: Iterable[Order]) -> list[OrderId]:
+    """Return the orders that ``order`` ends for good, also if it is revoked itself."""
+    if isinstance(order, kind.Drain | kind.CancelReturn):
+        approvals = (other for other in active if isinstance(other, kind.Approve))
+        return [approval.id for approval in approvals if approval.returns_to == order.node]
     earlier = (other for other in active if isinstance(other, KeepSnapshot))
     if isinstance(order, KeepSnapshot):
         return [other.id for other in earlier if other.first == order.first]

@@ -132,8 +132,10 @@ class Approve(BaseOrder):
     passes_fuse: bool | None = None
     """The person has confirmed that more guests are affected at ``since`` than the fuse allows."""
     guest: GuestIdentity | None = None
-    is_for_maintenance: bool | None = None
-    """``qlop maintain`` approves all its moves at once, and they take place one after the other."""
+    drain: OrderId | None = None
+    """``qlop maintain`` has approved a move for this drain. The approval ends with it."""
+    returns_to: NodeName | None = None
+    """The same for the way back, which ends when the node is drained again or its guests stay."""
 
     @property
     def is_refusal(self) -> bool:

@@ -11,6 +11,7 @@ from qlop.model.features.restore_tests import RESTORE_TEST_FAILED, RESTORE_TEST_
 from qlop.model.messages import finding as codes
 from qlop.model.messages.finding import Finding, WarnedGuest
 from qlop.model.messages.text import sentence, title_of
+from qlop.model.plan import missing_zone
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.problem import Delay, Problem, Problems, Proof
 from qlop.model.status.topic import Topic
@@ -24,7 +25,7 @@ class Kind:
     topic: Topic = Topic.DAEMON
     delay: Delay = Delay.SLOW
     may_be_intended: bool = False
-    """A person can accept it, as all warnings of the topic ``DAEMON``."""
+    """A person can accept it, as most warnings of the topic ``DAEMON``."""
 
 
 WITH_SUBJECT: Final[Mapping[str, Kind]] = {
@@ -107,6 +108,8 @@ def _of_guest(
 def _problem(warning: Finding) -> Problem:
     kind = _kind(warning)
     subject = warning.subject or warning.service
+    # Nothing else tells that a window stays closed. People accept UTC with `timezone: UTC`.
+    is_risk = kind.topic is Topic.DAEMON and warning.code != missing_zone.CODE
     return Problem(
         key=_key(warning),
         former_keys=(warning.title,) if warning.title else (),  # The key up to release 1.3.
@@ -119,7 +122,7 @@ def _problem(warning: Finding) -> Problem:
         topic=kind.topic,
         delay=kind.delay,
         proof=kind.proof,
-        risk=warning.code if kind.topic is Topic.DAEMON or kind.may_be_intended else "",
+        risk=warning.code if is_risk or kind.may_be_intended else "",
         finding=warning,
         part_of=_CAUSES.get(warning.code, ()),
     )

@@ -256,8 +256,8 @@ def _restart(
         if want.kind is GuestKind.CONTAINER and kept_running(attempt[1].message):
             remedy = (
                 "The container has not shut down yet. qlop starts it as soon as it is off. To stop"
-                " it by force, use Stop in PVE, or write shutdown.thenStop: true and repeat the"
-                " command. Data that it has not written yet is then lost."
+                " it by force, approve the request in `qlop status`, or write shutdown.thenStop:"
+                " true and repeat the command. Data that it has not written yet is then lost."
             )
         if order.reset:
             remedy = "Use Stop and then Start in PVE. Stop also ends a QEMU process that does not answer."

@@ -98,7 +98,9 @@ def was_just_started(facts: PlanFacts, guest: ObservedGuest) -> bool:
     )
 
 
-def slow_shutdown(facts: PlanFacts, guest: ObservedGuest) -> ObservedTask | None:
+def slow_shutdown(
+    facts: PlanFacts, guest: ObservedGuest, within: timedelta = SLOW_SHUTDOWN
+) -> ObservedTask | None:
     """Return the shutdown or reboot that has timed out, if the guest may still follow it."""
     tasks = known(facts, guest)
     last = newest(tasks, SWITCHES | REBOOTS | {"qmreset"})
@@ -107,7 +109,7 @@ def slow_shutdown(facts: PlanFacts, guest: ObservedGuest) -> ObservedTask | None
         for task in tasks
         if task.verb in SHUTDOWNS | REBOOTS
         and kept_running(task.exit_status)
-        and facts.inputs.cluster_now < (task.ended_at or task.started_at) + SLOW_SHUTDOWN
+        and facts.inputs.cluster_now < (task.ended_at or task.started_at) + within
         and (last is None or last.started_at <= task.started_at)
     )
     return max(ignored, key=lambda task: task.started_at, default=None)

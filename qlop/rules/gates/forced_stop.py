@@ -10,6 +10,7 @@ from datetime import timedelta
 from qlop.model.action.action_id import action_name, approval_key
 from qlop.model.action.traits import TRAITS, kept_running
 from qlop.model.action.verb import Verb
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
@@ -21,21 +22,24 @@ from qlop.model.orders.orders import approval_id
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.times.local_time import utc_text
 from qlop.model.times.pauses import grown
-from qlop.model.verdict import Held, Hold
-from qlop.rules.builder import approvals
+from qlop.model.verdict import Held, Hold, held_in
+from qlop.rules.builder import approvals, power_tasks
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, in_sequence, precondition_of
 from qlop.rules.changes import pending_changes, power
 from qlop.rules.gates import late_order
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions import availability
+from qlop.rules.preconditions.idle import idle_guest
+from qlop.rules.stops import why_off
 
 GRACE = timedelta(seconds=30)
 """The guest gets one more chance. It may have recovered since it ignored the shutdown."""
 
 _FIRST_WAIT, _LONGEST_WAIT = timedelta(minutes=15), timedelta(hours=4)
 """How long qlop waits for the answer. Nobody can approve the stop while another shutdown runs."""
-
+_AFTER_RESTART = timedelta(days=1)
+"""How long the question stays after a restart, which qlop does not repeat."""
 
 _BOOTING = timedelta(minutes=5)
 """A VM ignores a shutdown while it boots. This includes the usual timeout of that shutdown."""
@@ -63,6 +67,39 @@ def offer(builder: PlanBuilder) -> None:
                 resume = builder.start_remedy(guest, "Or resume it in PVE.")
                 found = _ask(builder, name, guest, power.PAUSED.message, resume)
                 _put(builder, name, guest, found)
+
+
+def offer_after_restarts(builder: PlanBuilder) -> None:
+    """Do the same for guests that have ignored the restart of a person or of healing."""
+    for failed, failure in sorted(builder.inputs.history.failures.items()):
+        action = action_name(failed)
+        want = builder.inputs.desired.guests.get(GuestName(action.subject))
+        is_recent = builder.inputs.now < failure.at + _AFTER_RESTART
+        if want and action.verb is Verb.RESTART and is_recent and kept_running(failure.message):
+            with builder.planning(want.name):
+                _offer_after_restart(builder, want, failure)
+
+
+def _offer_after_restart(builder: PlanBuilder, want: DesiredGuest, failure: Failure) -> None:
+    guest, held = idle_guest(builder, want), held_in(builder.verdicts[want.name].verdict)
+    if (
+        guest is None
+        or guest.power is not Power.RUNNING
+        or _has_recovered(builder, guest, failure)
+    ):
+        return
+    if held is not None and held.reason is Hold.HEALING:
+        return  # Its next step may be a reset, which needs nobody.
+    why_off.read_older(builder, guest)
+    if power_tasks.slow_shutdown(builder, guest, _AFTER_RESTART) is None:
+        return  # Somebody has stopped or reset the guest since then.
+    builder.replan_at(failure.at + _AFTER_RESTART)
+    why = f"The guest did not shut down for its restart: {failure.message.rstrip('.')}."
+    stop = _ask(builder, want.name, guest, why, "Or restart it yourself.")
+    if stop.held is None:
+        builder.add_care(want, stop.steps)
+    elif not stop.held.is_refused:
+        builder.hold_care(want.name, stop.held)
 
 
 def _guest_of(builder: PlanBuilder, name: GuestName) -> ObservedGuest | None:
@@ -126,6 +163,7 @@ def _ask(
         remedy=f"To stop it by force: `qlop approve {key}`. Data that it has not written yet is"
         f" then lost. {other_way}".rstrip(),
         approval=key,
+        needs_force=True,
     )
     held = approvals.require(builder, planned, "to stop the guest by force", request)
     return Proposal(held=held) if held is not None else Proposal(steps=(step,))
@@ -141,8 +179,7 @@ def _was_ignored(
     verb, health = action_name(failed).verb, builder.inputs.observed.health.get(guest.vmid)
     if guest.power is not Power.RUNNING or not kept_running(failure.message):
         return False
-    works = health is not None and health.condition is Condition.HEALTHY
-    if works and health is not None and (health.recovered_at or failure.at) > failure.at:
+    if _has_recovered(builder, guest, failure):
         return False
     is_down = health is not None and health.condition is Condition.UNHEALTHY
     if is_down or failure.count > 1:
@@ -154,6 +191,13 @@ def _was_ignored(
         and task.started_at > since
         for task in builder.inputs.observed.tasks
     )
+
+
+def _has_recovered(builder: PlanBuilder, guest: ObservedGuest, failure: Failure) -> bool:
+    health = builder.inputs.observed.health.get(guest.vmid)
+    if health is None or health.condition is not Condition.HEALTHY:
+        return False
+    return (health.recovered_at or failure.at) > failure.at
 
 
 def _step(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> ProposedAction:

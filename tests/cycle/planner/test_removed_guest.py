@@ -678,6 +678,22 @@ def test_gateway_of_a_deleted_vpn_is_shut_down_only_after_an_approval() -> None:
     assert planning.actions(planned(Prune.NEVER, ON, as_gateway(), [approval])) == (SHUTDOWN,)
 
 
+def test_removal_delay_holds_the_shutdown_of_a_gateway_but_not_the_question() -> None:
+    source = planning.source_of(
+        b.desired(policy=Policy(prune=Pruning(mode=Prune.NEVER))), b.observed(ON), as_gateway(), ()
+    )
+    source = replace(source, reads=replace(source.reads, busy="git is merging"))
+    approval = Approve(**planning.ORDER, action=approval_key(SHUTDOWN))
+
+    asked, approved = (
+        planning.audited(source),
+        planning.audited(planning.ordered(source, approval)),
+    )
+
+    assert [request.action for request in asked.awaiting_approval] == [SHUTDOWN]
+    assert (approved.actions, approved.awaiting_approval) == ((), ())
+
+
 def test_gateway_that_the_policy_keeps_by_name_is_no_question() -> None:
     plan = planned(Pruning(services={b.WEB: Prune.NEVER}), ON, as_gateway())
 

@@ -30,7 +30,7 @@ def _is_queued(builder: PlanBuilder, move: Move) -> bool:
     inputs = builder.inputs
     action = builder.actions[move.name][0].action
     approval = approvals.approval_of(builder.orders, inputs.history, action, inputs.now)
-    return approval is not None and bool(approval.is_for_maintenance)
+    return approval is not None and bool(approval.drain or approval.returns_to)
 
 
 def _is_under_way(builder: PlanBuilder, move: Move) -> bool:

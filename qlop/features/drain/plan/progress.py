@@ -166,7 +166,7 @@ def _guest(builder: PlanBuilder, move: Move) -> GuestMove:
         message=held.message if held is not None else "",
         remedy=held.remedy if held is not None and state is MoveState.BLOCKED else "",
         hold=held.reason if held is not None else None,
-        approval=held.approval if held is not None else "",
+        approval=held.approval if held is not None and not held.needs_force else "",
         pending=move.pending,
         pending_digest=move.pending_digest,
     )

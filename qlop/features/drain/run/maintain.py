@@ -35,6 +35,8 @@ REPEAT = timedelta(minutes=1)
 """How often the run says what it still waits for."""
 BLOCKED_MAX = timedelta(minutes=3)
 """Guests that are blocked for so long need a person."""
+UNSEEN_MAX = timedelta(minutes=5)
+"""A drain that the daemon has not shown for so long was revoked before the first look."""
 TIMEOUT = timedelta(minutes=20)
 """How long a node may take to reboot, or a guest to become healthy."""
 SHUTDOWN = timedelta(minutes=5)
@@ -149,9 +151,9 @@ class Maintenance:
         """
         while run.steps:
             step, node = run.steps[0], run.steps[0].node
-            away = self._consent(step)
+            away = self._consent(step, run.order)
             if run.stage is Stage.CHECK:
-                run = await self._begin(self._saved(run), away)
+                run, away = await self._begin(self._saved(run))
             if run.stage is Stage.DRAIN:
                 await self._follow(away, run.order, DrainState.DRAINED)
             if run.stage < Stage.RETURN:
@@ -160,7 +162,7 @@ class Maintenance:
             inputs, _ = await self.site.read([])
             _check_drains(inputs, run)
             drains = (one.id for one in inputs.orders.drains if one.node == node)
-            back = self._consent(step)
+            back = self._consent(step, None)
             ends = [Revoke(**self._head(), order=drain) for drain in drains]
             self.site.give(await self._with_approvals(ends, back))
             await self._follow(back, run.order, None)
@@ -173,7 +175,7 @@ class Maintenance:
         self.file.save(run := replace(run, at=self.clock.now(), **changes))
         return run
 
-    async def _begin(self, run: Progress, consent: StepConsent) -> Progress:
+    async def _begin(self, run: Progress) -> tuple[Progress, StepConsent]:
         step = run.steps[0]
         self._check(again := await self._step(step.node))
         if await self._await_ceph(step.node, sorted(run.cluster)):
@@ -184,10 +186,11 @@ class Maintenance:
                 f"Node {step.node} has other guests than when the run was planned."
             )
         order = replace(self._drain(step.node, "drain"), targets=again.targets)
+        consent = self._consent(step, order.id)
         orders = await self._with_approvals([order], consent)
         run = self._saved(run, stage=Stage.DRAIN, order=order.id, working=working)
         self.site.give(orders)
-        return run
+        return run, consent
 
     async def _step(self, node: NodeName) -> MaintenanceStep:
         self.show_progress(f"Checking where the guests of node {node} can go.")
@@ -287,8 +290,8 @@ class Maintenance:
             remedy = "Install the script of docs/nodes.md#drain-a-node again, or continue without --patch."
             raise DeviationError(f"The upgrade may still run ({error}). {remedy}") from None
 
-    def _consent(self, step: MaintenanceStep) -> StepConsent:
-        return StepConsent(step, partial(self._head, _time_limit(step)))
+    def _consent(self, step: MaintenanceStep, drain: OrderId | None) -> StepConsent:
+        return StepConsent(step, partial(self._head, _time_limit(step)), drain)
 
     async def _with_approvals(self, orders: Sequence[Order], consent: StepConsent) -> list[Order]:
         """Return orders with the approvals of their moves, so that the daemon asks nobody."""
@@ -301,11 +304,11 @@ class Maintenance:
         step = consent.step
         shown, blocked_for = None, timedelta()
         left: Sequence[GuestMove] = ()
-        for _ in range(_time_limit(step) // POLL):
+        for polls in range(_time_limit(step) // POLL):
             await self.clock.sleep(POLL)
             view = self.site.view()
             if (order in view.orders) != (end is not None):
-                if shown is not None:
+                if shown is not None or (end is not None and polls * POLL > UNSEEN_MAX):
                     raise DeviationError(f"Somebody has ended the drain of {step.node}.")
                 continue
             drain = next((one for one in view.drains if one.node == step.node), None)

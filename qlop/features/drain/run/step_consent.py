@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from qlop.model.action.action_id import action_name
 from qlop.model.features.drain import MaintenanceStep, NodeDrain
-from qlop.model.ids import ActionId
+from qlop.model.ids import ActionId, OrderId
 from qlop.model.orders.orders import Approve, Head, approval_id
 
 
@@ -15,6 +15,8 @@ class StepConsent:
 
     step: MaintenanceStep
     head: Callable[[], Head]
+    drain: OrderId | None
+    """The order that moves the guests away. None for their way back."""
     _given: list[Approve] = field(default_factory=list)
 
     def new_approvals(
@@ -22,12 +24,15 @@ class StepConsent:
     ) -> list[Approve]:
         """Return the approvals that are missing. ``unused`` has the ids of the orders in force."""
         moves = [move for drain in drains if drain.node == self.step.node for move in drain.guests]
+        returns_to = None if self.drain else self.step.node
         approvals = []
         for action in asks:
             guests = [move for move in moves if move.approval == approval_id(action)]
             is_shown = bool(guests) and all(map(self.step.has_shown, guests))
             if is_shown and self._is_open(action, unused):
-                approvals.append(Approve(**self.head(), action=action, is_for_maintenance=True))
+                approvals.append(
+                    Approve(**self.head(), action=action, drain=self.drain, returns_to=returns_to)
+                )
         self._given.extend(approvals)
         return approvals
 

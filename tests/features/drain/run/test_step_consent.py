@@ -51,7 +51,7 @@ def test_later_request_is_approved_only_before_the_first_attempt(asked, unused, 
         obstacles=(),
         without_spare=(),
     )
-    consent = StepConsent(step, lambda: HEAD)
+    consent = StepConsent(step, lambda: HEAD, "drain")
     assert [order.action for order in consent.new_approvals([drain], [FIRST], ())] == [FIRST]
 
     later = consent.new_approvals(waiting_for(asked), [asked], unused)
