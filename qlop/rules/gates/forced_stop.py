@@ -81,13 +81,14 @@ def offer_after_restarts(builder: PlanBuilder) -> None:
 
 
 def _offer_after_restart(builder: PlanBuilder, want: DesiredGuest, failure: Failure) -> None:
-    guest, held = idle_guest(builder, want), held_in(builder.verdicts[want.name].verdict)
+    guest = idle_guest(builder, want)
     if (
         guest is None
         or guest.power is not Power.RUNNING
         or _has_recovered(builder, guest, failure)
     ):
         return
+    held = held_in(builder.verdicts[want.name].verdict)
     if held is not None and held.reason is Hold.HEALING:
         return  # Its next step may be a reset, which needs nobody.
     why_off.read_older(builder, guest)
