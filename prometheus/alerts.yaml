@@ -19,9 +19,17 @@ groups:
     rules:
       # Gaps in the data
 
+      - record: qlop:instance:known
+        # The targets at which qlop has ever answered, until they are removed from prometheus.yml.
+        expr: >-
+          group by (job, instance) (qlop_leading
+          or up and on (job, instance) last_over_time(qlop:instance:known[7d]))
+
       - record: qlop:job:known
-        # The jobs in which qlop has ever answered, until they are removed from prometheus.yml.
-        expr: group by (job) (qlop_leading or up and on (job) last_over_time(qlop:job:known[7d]))
+        # A job also stays known while none of its targets answers, as after a wrong new address.
+        expr: >-
+          group by (job) (qlop:instance:known
+          or last_over_time(qlop:job:known[10m]) and on (job) max by (job) (up) == 0)
 
       - record: qlop:job:missing
         # No daemon of the job has a status: it does not answer, starts, or waits for the lease.
@@ -31,10 +39,13 @@ groups:
 
       - record: qlop:job:gap
         # After a start, qlop needs some minutes to check everything again. The counter shows a
-        # restart between two scrapes.
+        # restart between two scrapes. A daemon that has led all the time has only missed scrapes.
         expr: >-
-          group by (job) (last_over_time(qlop:job:missing[5m])
-          or resets(qlop_cycles_total[5m]) > 0 and on (job, instance) qlop_leading == 1)
+          group by (job) (qlop:job:missing
+          or resets(qlop_cycles_total[5m]) > 0 and on (job, instance) qlop_leading == 1
+          or last_over_time(qlop:job:missing[5m]) unless on (job) (qlop_leading
+          and last_over_time(qlop_leading[10m] offset 5m) and min_over_time(qlop_leading[15m]) == 1
+          and on (job, instance) sum by (job, instance) (resets(qlop_cycles_total[15m])) == 0))
 
       - record: qlop:alert:kept
         # If you add a label to an alert, also add it to `without`.
@@ -46,10 +57,6 @@ groups:
             # A pending alert goes on waiting for 10 minutes without data.
             or ALERTS{alertname=~"Qlop.+"} and on (job) qlop:job:missing
             and on (job) max_over_time(qlop_leading[10m]) == 1
-
-            # It also waits for the checks after a start, unless it is new. A guest may only be booting.
-            or ALERTS{alertname=~"Qlop.+"} and ALERTS{alertname=~"Qlop.+"} offset 5m
-            and on (job) (qlop:job:gap unless qlop:job:missing)
 
             # After a takeover, an alert lasts until that of the other daemon fires.
             or ALERTS{alertname=~"Qlop.+", alertstate="firing"} and on (job) qlop:job:known
@@ -375,6 +382,7 @@ groups:
       - alert: QlopNodeDown
         expr: >-
           last_over_time(qlop_node_down[10m]) == 1
+          unless on (job, node) qlop_node_down == 0
           unless on (instance, node) ((label_replace(qlop_silenced{code="node"}, "node", "$1", "subject", "(.+)")
           or label_replace(last_over_time(qlop_silenced{code="node"}[10m]), "node", "$1", "subject", "(.+)")
           unless on (instance, node) qlop_node_down)
@@ -394,6 +402,7 @@ groups:
         # A lost network has QlopNetworkLost. It also prevents a new alert, and ends none.
         expr: >-
           last_over_time(qlop_guest_down[10m]) == 1
+          unless on (job, guest) qlop_guest_down == 0
           unless on (instance, guest) (qlop_guest_maintenance
           and on (instance, guest) qlop_guest_running
           unless on (instance, guest) ALERTS{alertname="QlopGuestDown", alertstate="firing"})

@@ -16,7 +16,8 @@ from qlop.reporting.telemetry.metrics import Metrics
 from tests.inherited.site import watched
 from tests.inherited.test_silent_network import each_minute
 from tests.monitoring.causes import CAUSES, Cause
-from tests.monitoring.promtool import RULES, RULES_FILE, USED, case, check, expect
+from tests.monitoring.promtool import EVER, RULES, RULES_FILE, USED, case, check, expect
+from tests.monitoring.promtool import FIRING as ANY_FIRING
 from tests.monitoring.small_site import Scrape, scrape
 from tests.monitoring.test_silenced_alerts import only
 
@@ -32,10 +33,12 @@ COURSES: dict[str, dict[int, str]] = {
     "steady": {},
     "one-failed-scrape": {PENDING: "failed", FIRING: "failed"},
     "no-gauges": {at + minute: "empty" for at in (PENDING, FIRING) for minute in range(8)},
-    "restart": dict([*enumerate(RESTART, PENDING), *enumerate(RESTART, FIRING)]),
+    "restart": dict([*enumerate(RESTART[:-2], PENDING), *enumerate(RESTART, FIRING)]),
+    "slow-checks": dict(enumerate(RESTART, PENDING)),
     "quick-restart": {FIRING: "checking", FIRING + 1: "checking"},
     "takeover": dict(enumerate(RESTART, FIRING)),
     "repair-in-restart": dict(enumerate(RESTART, REPAIR)),
+    "weak-link": dict.fromkeys(range(REPAIR - 6, END, 4), "failed"),
     "dead": dict.fromkeys(range(FIRING, END + 1), "failed"),
 }
 """What the daemon does in each minute in which it does not simply work."""
@@ -107,9 +110,13 @@ def _result(query: str, minute: int, by_job: Mapping[str, float]) -> dict[str, A
 
 def _checks(alert: str) -> Iterator[dict[str, Any]]:
     """Yield the checks that the alert fires as long as without a gap, and that it ends."""
-    minutes = f"count_over_time({_firing(alert, '.*')}[{END}m:1m])"
+    # An alert that qlop can't confirm after its start begins to wait again.
+    undelayed = COURSES.keys() - {"slow-checks"}
+    yield _result(_firing(alert, "slow-checks"), REPAIR - 1, {f"{alert}/slow-checks": 1})
+
+    minutes = f"count_over_time({_firing(alert, '|'.join(undelayed))}[{END}m:1m])"
     without_gap = f"scalar(count_over_time({_firing(alert, 'steady')}[{END}m:1m]))"
-    no_difference = {f"{alert}/{course}": 0 for course in COURSES}
+    no_difference = {f"{alert}/{course}": 0 for course in undelayed}
     yield _result(f"{minutes} - {without_gap}", REPAIR - 1, no_difference)
 
     yield _result(_firing(alert, ".*"), END, {} if alert in ENDED else {f"{alert}/dead": 1})
@@ -166,6 +173,63 @@ def test_guest_that_boots_after_a_start_causes_no_alert(tmp_path: Path) -> None:
     scrapes = [working] + [{}] * 3 + [booting] * 2 + [working] * 6
 
     check(tmp_path, case(scrapes, expect(11, [], f"max_over_time({only('GuestDown')}[1h])")))
+
+
+def _rows(values: Mapping[str, str]) -> list[dict[str, str]]:
+    return [{"series": series, "values": points} for series, points in values.items()]
+
+
+def test_cause_that_is_repaired_in_a_gap_starts_no_alert(tmp_path: Path) -> None:
+    """Each cause ends three minutes before its alert is due. One scrape fails meanwhile."""
+    rows, alerts = {}, []
+    for alert, cause in CAUSES.items():
+        rule = RULES[f"Qlop{alert}"]
+        if rule.get("for") != "10m" or "[" in rule["expr"] or alert in ENDED:
+            continue
+        alerts.append(alert)
+        for gap, cycles in (("scrape", "17+1x20"), ("restart", "0+1x20")):
+            place = f'job="{alert}/{gap}",instance="{alert}/{gap}"'
+            rows[f"qlop_leading{{{place}}}"] = "1x15 stale 1x20"
+            rows[f"qlop_cycles_total{{{place}}}"] = f"0+1x15 stale {cycles}"
+            for name, value in cause.items():
+                metric, _, labels = name.removesuffix("}").partition("{")
+                rows[f"{metric}{{{place},{labels}}}"] = f"_x10 {value}x5 stale"
+    assert {"Stalled", "StorageInactive"} <= {*alerts}
+
+    checks = [expect(36, [], EVER)]
+    check(tmp_path, {"interval": "1m", "input_series": _rows(rows), "promql_expr_test": checks})
+
+
+def test_job_that_qlop_has_left_ends_its_alerts_and_a_wrong_address_does_not(
+    tmp_path: Path,
+) -> None:
+    rows = {
+        'up{job="shared",instance="other"}': "1x60",
+        'up{job="shared",instance="a"}': "1x19 stale",
+        'qlop_leading{job="shared",instance="a"}': "1x19 stale",
+        'qlop_stalled{job="shared",instance="a"}': "1x19 stale",
+        'qlop_leading{job="own",instance="a"}': "_x20 1x40",
+        'up{job="typo",instance="b"}': "1x19 stale",
+        'qlop_leading{job="typo",instance="b"}': "1x19 stale",
+        'up{job="typo",instance="c"}': "_x21 0x39",
+    }
+
+    checks = [_result(f"count by (job) ({ANY_FIRING})", 60, {"typo": 1})]
+    check(tmp_path, {"interval": "1m", "input_series": _rows(rows), "promql_expr_test": checks})
+
+
+def test_last_sample_before_a_takeover_starts_no_alert(tmp_path: Path) -> None:
+    rows = {
+        'qlop_leading{job="qlop",instance="a"}': "1x9 stale",
+        'qlop_leading{job="qlop",instance="b"}': "0x9 1x30",
+        'qlop_guest_down{job="qlop",instance="a",guest="db"}': "0x8 1 stale",
+        'qlop_guest_down{job="qlop",instance="b",guest="db"}': "_x10 0x30",
+        'qlop_node_down{job="qlop",instance="a",node="pve1"}': "0x8 1 stale",
+        'qlop_node_down{job="qlop",instance="b",node="pve1"}': "_x10 0x30",
+    }
+
+    checks = [expect(35, [], EVER)]
+    check(tmp_path, {"interval": "1m", "input_series": _rows(rows), "promql_expr_test": checks})
 
 
 @pytest.mark.real
