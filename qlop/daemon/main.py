@@ -16,6 +16,7 @@ import structlog
 from qlop.adapters.journal import orderbook
 from qlop.adapters.journal.orderbook import SqliteOrderBook
 from qlop.adapters.secrets.rotation import Rotation
+from qlop.adapters.settings.reporting import UptimeKumaSettings
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.state.store import StateStore
 from qlop.adapters.system import progress
@@ -154,7 +155,8 @@ class Daemon:
         self._comments: PullRequestComments | None = None
         self._listeners = (Listener(name="socket"), Listener(name="port"))
         self._secure_page = SecurePage(settings.web, self._clock.now)
-        self._uptime_kuma = UptimeKuma(settings.uptime_kuma, self.view)
+        monitors = settings.uptime_kuma if act or watch else UptimeKumaSettings()
+        self._uptime_kuma = UptimeKuma(monitors, self.view)
         self._stopping = asyncio.Event()
         self.keeper = keeper_for(
             settings,
@@ -463,6 +465,7 @@ class Daemon:
             order_book=lambda: orderbook.identity(self._settings.orders_file),
             metrics=partial(self._metrics.render, now),
             cycle_error=self._cycle_error,
+            needs_restart=self._needs_restart(),
             bugs=self._bugs.bugs(),
             fleet=self._fleet.status if self._fleet is not None else None,
             uptime=self._uptime.counted if self._uptime else ServiceUptime(),

@@ -63,6 +63,7 @@ class Part:
 
 
 CYCLE: Final = Part(PartKind.CYCLE, "the plan", Hides.PROBLEMS)
+LONG_READS: Final = Part(PartKind.READ, "the reads that outlast a cycle", Hides.PROBLEMS)
 CYCLES_TOLD_AFTER: Final = timedelta(seconds=25)
 """After cycles have failed for so long, people hear that all changes have stopped."""
 

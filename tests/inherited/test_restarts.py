@@ -2,6 +2,8 @@
 
 import pytest
 
+from qlop.cli import options
+from qlop.cycle.controller.lease.file_lease import FileLease
 from qlop.daemon.wiring import restarts
 from qlop.reporting.telemetry import machine
 from tests.inherited.site import adopted, watched
@@ -61,7 +63,9 @@ def test_outages_come_with_the_restart_and_are_resolved_later(tmp_path, entered)
         site.do("node pve3 up", wait_s=600)
 
         about_node = [title for title in site.titles() if "Node pve3 is offline" in title]
-        assert ["Resolved" in title for title in about_node] == [False, True], site.titles()
+        updates = ["Still down"] if entered is adopted else []  # Only a plan knows the remedy.
+        beginnings = [title.partition("] ")[2][:10] for title in about_node]
+        assert beginnings == ["Node pve3 ", *updates, "Resolved: "], site.titles()
 
 
 def test_calm_site_gets_only_the_restart_and_a_failure_after_an_hour_is_news(tmp_path):
@@ -97,3 +101,53 @@ def test_receiver_that_was_down_gets_the_message_later(tmp_path, monkeypatch):
         service.run_for(300)
 
         assert len(site.titles(RESTART)) == 1
+
+
+def test_broken_destination_hides_no_later_failure(tmp_path, monkeypatch):
+    with adopted(tmp_path, "wiki") as site, as_service(site) as service:
+
+        async def send(to, message):
+            return "refused" if ":2/" in to.url else await site.receive(to, message)
+
+        with monkeypatch.context() as patch:
+            patch.setenv("QLOP_NOTIFY_URLS", "json://127.0.0.1:1/\njson://127.0.0.1:2/")
+            patch.setattr(restarts.Restarts.__init__, "__defaults__", (send,))
+            for seconds in (restarts.LOOP_ENDS_AFTER_S + 10, 10):
+                service.kill()
+                service.start()
+                service.run_for(seconds)
+
+        assert len(site.titles(RESTART)) == 2
+
+
+def test_command_with_the_lease_neither_hides_nor_invents_a_failure(tmp_path):
+    with adopted(tmp_path, "wiki") as site, as_service(site) as service:
+        lease = FileLease(options.settings_of(tmp_path / "qlop.yaml", None).lease_file)
+        for end in (site.stop_daemon, service.kill):
+            end()
+            assert lease.acquire()
+            service.start()
+            lease.release()
+            service.run_for(30)
+        assert len(site.titles(RESTART)) == 1
+
+        site.stop_daemon()
+        service.start()
+
+        assert len(site.titles(RESTART)) == 1
+
+
+def test_advice_after_one_kill_has_its_condition_and_the_right_one_follows(tmp_path):
+    with adopted(tmp_path, "erp-app", "wiki", "dns", "mail") as site, as_service(site) as service:
+        service.run_for(60)
+        site.forget_messages()
+        service.kill()
+        site.do("guest 121 crash")
+        site.do("node pve2 down", wait_s=60)
+        service.start()
+        service.run_for(600)
+
+        _, first, *later = site.sent
+        assert "If `qlop status` is current, follow only its advice" in first.body
+        assert sum("qlop restore --node pve2" in message.body for message in later) == 1
+        assert not any("bug" in message.body for message in later)

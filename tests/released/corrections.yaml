@@ -14,7 +14,8 @@
 
 - gain: >-
     A part of qlop that hangs is told as a bug, and a daemon that has failed or was killed says so at its next start. `/readyz` fails if a
-    hang may hide an outage, or if a bug keeps qlop from sending.
+    hang may hide an outage, or if a bug keeps qlop from sending. `qlop run --dry-run` no longer pushes to Uptime Kuma, where it hid a
+    dead daemon.
   step: >-
     Stop the daemon with SIGTERM, as systemd does, and not with SIGKILL.
 

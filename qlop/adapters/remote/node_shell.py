@@ -1,6 +1,5 @@
 """Run a command of qlop's maintenance script on a node. A command is never sent twice."""
 
-import asyncio
 from collections.abc import Sequence
 
 import asyncssh
@@ -8,6 +7,7 @@ from typing_extensions import override
 
 from qlop.adapters.remote import login
 from qlop.adapters.settings.connections import NodeSshSettings
+from qlop.adapters.system import progress
 from qlop.ports import ErrorKind, PortError, RemoteShell
 
 ERROR_CHARS_MAX = 600
@@ -38,10 +38,11 @@ class NodeShell(RemoteShell):
 
     @override
     async def run(self, command: str, *, timeout_s: float) -> str:
-        host, connection = await self._connect()
+        with progress.waiting():
+            host, connection = await self._connect()
         lost = f"{host} did not report the result of '{command}'"
         try:
-            async with asyncio.timeout(timeout_s):
+            async with progress.within(timeout_s):
                 done = await connection.run(command, stdin=asyncssh.DEVNULL, errors="replace")
         except (asyncssh.Error, OSError):
             raise PortError(ErrorKind.AMBIGUOUS, lost) from None

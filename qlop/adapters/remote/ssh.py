@@ -25,7 +25,7 @@ class SshShell(RemoteShell):
         self._settings = settings
         self._hosts = list(hosts)
         self._connection: asyncssh.SSHClientConnection | None = None
-        self._lock = asyncio.Lock()
+        self._lock = progress.Turns()
 
     async def close(self) -> None:
         """Close the connection. ``run`` opens a new one."""

@@ -33,6 +33,7 @@ class Watch:
     part: Any
     patience_s: float
     changes: bool
+    may_rest: bool
     limit: asyncio.Timeout = field(default_factory=lambda: asyncio.timeout(None))
     task: asyncio.Task[Any] | None = field(default_factory=asyncio.current_task)
     age_s: float = 0.0
@@ -64,11 +65,12 @@ _current: Final[ContextVar[Watch | None]] = ContextVar("watch", default=None)
 
 @asynccontextmanager
 async def watched(
-    part: object = None, *, changes: bool = False, extra_s: float = 0.0
+    part: object = None, *, changes: bool = False, may_rest: bool = True, extra_s: float = 0.0
 ) -> AsyncIterator[None]:
     """End the block with ``HangError`` if it hangs. A block that ``changes`` is only reported.
 
-    Without ``part``, the block belongs to the part that has started its task.
+    Without ``part``, the block belongs to the part that has started its task. A cycle never
+    waits for work, so it passes ``may_rest=False``: its sleeps are no progress.
     """
     watches = WATCHES.get()
     parent = _current.get()
@@ -77,7 +79,7 @@ async def watched(
     if watches is None or part is None:
         yield
         return
-    watch = Watch(part=part, patience_s=PATIENCE_S + extra_s, changes=changes)
+    watch = Watch(part=part, patience_s=PATIENCE_S + extra_s, changes=changes, may_rest=may_rest)
     watches.append(watch)
     token = _current.set(watch)
     try:
@@ -107,7 +109,7 @@ def made() -> None:
 
 async def rest(awaited: Awaitable[T]) -> T:
     """Wait for more work, or for a job that may take any time."""
-    if (watch := _own_watch()) is None:
+    if (watch := _own_watch()) is None or not watch.may_rest:
         return await awaited
     watch.stuck_s = 0.0
     watch.is_resting = True

@@ -16,6 +16,8 @@ Work = Callable[[], Coroutine[None, None, None]]
 RESTART_PAUSE_S: Final = 15.0
 RECOVERED_AFTER_S: Final = progress.PATIENCE_S + 60.0
 """A task that a bug has ended works again if it runs for so long. A hang shows itself sooner."""
+SLOW_MAX_S: Final = 1800.0
+"""No slow server explains a longer cycle. It may be asking that server again and again."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,8 +79,8 @@ class Hangs:
         self.overdue: set[Part] = set()
 
     def is_slow(self, part: Part) -> bool:
-        """Return whether a part has been at the same work for a minute."""
-        return any(watch.part == part and watch.age_s >= 60 for watch in self.watches)
+        """Return whether a part has been at the same work for a minute, and may still end it."""
+        return any(watch.part == part and 60 <= watch.age_s < SLOW_MAX_S for watch in self.watches)
 
     async def run(self, after_round: Callable[[], None]) -> None:
         """Cancel or report the work that is overdue. Never returns."""

@@ -59,7 +59,7 @@ class CyclesWithoutPlan:
         runner.last = result
         return result
 
-    @progress.watched(CYCLE)
+    @progress.watched(CYCLE, may_rest=False)
     async def _watched(self, now: datetime, cycle: CycleId) -> CycleResult:
         runner = self.runner
         active = attempt(_MANIFESTS, runner.manifests.in_force, NO_MANIFESTS)
@@ -113,7 +113,7 @@ class CyclesWithoutPlan:
         report = replace(unwatched(now, last), cycle=cycle)
         report = replace(report, only_watches=self.runner.watching is not None)
         with contained(judgement("which nodes are online", Hides.OUTAGES)):
-            async with progress.watched(CYCLE):
+            async with progress.watched(CYCLE, may_rest=False):
                 online = await self.runner.observer.online_nodes()
             nodes = tuple(_bare_node(name, is_online=online[name]) for name in sorted(online))
             return replace(report, nodes=nodes or report.nodes)

@@ -181,7 +181,7 @@ class Loop:
             self._cycle_task = None
         return False
 
-    @progress.watched(bugs.CYCLE)
+    @progress.watched(bugs.CYCLE, may_rest=False)
     async def _start_more_edits(self, is_cycle_due: Callable[[], bool]) -> bool:
         if not await self.cycle_runner.is_cluster_as_planned():
             return False
@@ -215,7 +215,7 @@ class Loop:
 
     async def _result(self, *, read_manifests: bool) -> CycleResult:
         try:
-            async with progress.watched(bugs.CYCLE):
+            async with progress.watched(bugs.CYCLE, may_rest=False):
                 result = await self.cycle_runner.cycle(read_manifests=read_manifests, act=self.act)
         except Exception as error:
             if not bugs.failed(bugs.CYCLE, error):

@@ -15,6 +15,7 @@ import structlog
 from qlop.adapters.journal.ledger import Ledger
 from qlop.adapters.pve.calls import action_calls
 from qlop.adapters.secrets.store import SecretStore
+from qlop.adapters.system.progress import watched
 from qlop.cycle.executor import intent, ready_actions
 from qlop.cycle.executor.action_records import ActionRecords
 from qlop.cycle.executor.plain_edit import is_plain_edit
@@ -341,8 +342,10 @@ class Executor:
     ) -> None:
         """Run an action. If a bug keeps its end from being recorded, ``resume_lost`` finds it."""
         subject = running.intended.subject
+        part = bugs.until_restart(f"the actions on {subject}", bugs.Hides.NOTHING)
         with contained(_RESULTS):
-            await self._run(running, work)
+            async with watched(part, changes=True):
+                await self._run(running, work)
         if self._running.get(subject) is running:
             del self._running[subject]
 

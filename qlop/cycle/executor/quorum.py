@@ -6,13 +6,13 @@ members of a Corosync partition agree on its members. So a node has quorum if a 
 shows it as online.
 """
 
-import asyncio
 from datetime import datetime, timedelta
 
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers import parse_resources
 from qlop.adapters.pve.parsers.parse_resources import ClusterStatus
 from qlop.adapters.pve.reads import live_guest
+from qlop.adapters.system import progress
 from qlop.model.ids import NodeName
 from qlop.ports import Clock, PveApi
 
@@ -26,7 +26,7 @@ class QuorumCheck:
     def __init__(self, api: PveApi, clock: Clock) -> None:
         self._api = api
         self._clock = clock
-        self._lock = asyncio.Lock()
+        self._lock = progress.Turns()
         self._read: tuple[datetime, ClusterStatus] | None = None
 
     async def objection(self, node: NodeName | None) -> str:

@@ -10,6 +10,7 @@ from qlop.adapters.pve.reads.reported_addresses import AT_ONCE_MAX, read_report
 from qlop.adapters.system import progress
 from qlop.model.action.traits import RESTARTING_TASKS
 from qlop.model.addresses.reports import can_report, covers, signatures
+from qlop.model.bugs import LONG_READS
 from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, Upid, VmId
@@ -131,7 +132,8 @@ class AddressReader:
         async def work() -> None:
             for queue in queues:
                 for turn in queue:
-                    await self._read(turn)
+                    async with progress.watched(LONG_READS):
+                        await self._read(turn)
 
         await asyncio.gather(*(work() for _ in range(AT_ONCE_MAX)))
 

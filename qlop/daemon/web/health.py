@@ -22,6 +22,8 @@ def why_not_alive(view: View) -> str:
     It is alive as long as it finishes cycles or waits for the lease. If the cluster does not
     answer, a restart would not help.
     """
+    if view.needs_restart:
+        return "a cycle or the lease hangs; see the log"
     status = view.status
     last = status.at if status is not None else view.started_at
     age = view.now - last

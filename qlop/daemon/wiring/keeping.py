@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 
 from qlop.adapters.settings.settings import Settings
+from qlop.adapters.system import progress
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.keep import process
 from qlop.cycle.controller.keep.edited_guest import EditedGuest
@@ -24,7 +25,7 @@ def keeper_for(
     trigger: Callable[[], None],
 ) -> Keeper:
     """Return a keeper that reads manifests in other processes, one patch at a time."""
-    git, patching = settings.git, asyncio.Lock()
+    git, patching = settings.git, progress.Turns()
 
     async def patch(tree: SourceTree | None, live: EditedGuest, wishes: Wishes) -> Patch:
         async with patching:

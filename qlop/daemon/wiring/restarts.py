@@ -7,8 +7,9 @@ that systemd has ended.
 import asyncio
 import contextlib
 import socket
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from dataclasses import replace
+from pathlib import Path
 from typing import Final
 
 import structlog
@@ -77,26 +78,30 @@ class Restarts:
     @contextlib.asynccontextmanager
     async def noted(self) -> AsyncIterator[None]:
         """Report a failed last run. Then count this run as failed, until the block ends normally."""
-        lease = FileLease(self._settings.lease_file)
-        if not self._acquire(lease):  # The file may be that of a daemon that still runs.
-            yield
-            return
-        try:
+        # Commands take the lease too, so only a lock of its own shows a daemon that still runs.
+        with self._locked(Path(f"{self._settings.lease_file}.run")) as is_only_daemon:
+            if not is_only_daemon:
+                yield
+                return
             has_failed = self._begin()
             if has_failed:
                 await self._report()
-        finally:
-            lease.release()
-        async with in_background(self._follow_up()) if has_failed else contextlib.nullcontext():
-            yield
-        with contextlib.suppress(OSError):
-            self._store.path(self._kind).unlink()
+            async with (
+                in_background(self._follow_up()) if has_failed else contextlib.nullcontext()
+            ):
+                yield
+            with contextlib.suppress(OSError):
+                self._store.path(self._kind).unlink()
 
-    def _acquire(self, lease: FileLease) -> bool:
+    @contextlib.contextmanager
+    def _locked(self, file: Path) -> Iterator[bool]:
+        lock, is_free = FileLease(file), False
+        with contextlib.suppress(PortError):  # The daemon reports its disk itself.
+            is_free = cluster_access.acquire(lock, self._settings)
         try:
-            return cluster_access.acquire(lease, self._settings)
-        except PortError:  # The daemon reports its disk itself.
-            return False
+            yield is_free
+        finally:
+            lock.release()
 
     def _begin(self) -> bool:
         """Store this run. Return whether people must hear of the last one."""
@@ -114,8 +119,9 @@ class Restarts:
         with bugs.handled_by(unlogged), bugs.contained(bugs.CYCLE):
             status = await asyncio.wait_for(self._observe(), OBSERVATION_S)
             systemd.notify(systemd.MORE_TIME)
-            if status.is_read:  # A standby has no valid token.
-                await Notifier(self._settings.notify, self._store).send_outages(status)
+            with self._locked(self._settings.lease_file) as has_lease:
+                if has_lease and status.is_read:  # A standby has no valid token.
+                    await Notifier(self._settings.notify, self._store).send_outages(status)
         systemd.notify(systemd.MORE_TIME)
 
     async def _observe(self) -> Status:
@@ -140,11 +146,12 @@ class Restarts:
                 await parts.close()
 
     async def _follow_up(self) -> None:
-        """Try the destinations again that were down. Then wait for the end of the loop."""
-        while self._untold():
-            await asyncio.sleep(RETRY_S)
-            await self._tell()
-        await asyncio.sleep(LOOP_ENDS_AFTER_S)
+        """Try the destinations again that were down, until the loop counts as ended."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(LOOP_ENDS_AFTER_S):
+                while True:
+                    await asyncio.sleep(RETRY_S)
+                    await self._tell()
         self._save(replace(self._run, told=()))
 
     async def _tell(self) -> None:

@@ -85,6 +85,8 @@ class View:
     """None if this daemon takes no dumps."""
     cycle_error: str = ""
     """The type of the error that has ended the last cycle, empty if that cycle has finished."""
+    needs_restart: bool = False
+    """The lease or a cycle hangs, and can't be cancelled."""
     bugs: tuple[Bug, ...] = ()
     """The recent errors that the daemon has contained. They are known also without a status."""
     uptime: ServiceUptime | None = None

@@ -71,7 +71,9 @@ class BareTracker:
             seen_s = self._seen_s.get(problem.key)
             delay_s = problem.delay * self.settings.delay.total_seconds()
             if seen_s is not None and now_s - seen_s >= delay_s:
-                outbox.add(Notice(problem=told(problem), since=problem.since or status.at))
+                since = problem.since or status.at
+                remedies = () if status.lacks_plan else None  # The first plan brings an update.
+                outbox.add(Notice(problem=told(problem), since=since, remedies=remedies))
 
 
 def _plain(text: str) -> str:

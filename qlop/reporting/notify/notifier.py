@@ -3,7 +3,7 @@
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
@@ -130,6 +130,8 @@ class Notifier:
         current = destination.destinations(self._settings)
         self._outbox.use_destinations([to.id for to in current])
         outages = [problem for problem in problems_of(status) if problem.outage is not None]
+        if status.lacks_plan:
+            outages = [*map(_if_still_failing, outages)]
         self._bare.note(outages, 0.0)
         self._bare.add_due(outages, status, self._outbox, math.inf)
         self._save()
@@ -218,3 +220,12 @@ class Notifier:
         """Save the outbox. If the disk is full, messages are still sent."""
         with contained(_MEMORY):
             self._file.save(self._outbox)
+
+
+def _if_still_failing(outage: Problem) -> Problem:
+    """Return an outage whose advice assumes a bug. After one kill, qlop works again at once."""
+    condition = (
+        "qlop is starting again. If `qlop status` is current, follow only its advice. If not:"
+    )
+    text = f"{condition} {outage.below_title or outage.message}"
+    return replace(outage, below_title=text.rstrip())

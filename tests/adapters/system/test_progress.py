@@ -12,7 +12,7 @@ from tests import virtual_time
 HOUR_S = 3600
 
 
-def end_of(work, *, changes=False) -> tuple[str, bool]:
+def end_of(work, *, changes=False, may_rest=True) -> tuple[str, bool]:
     """Return how the work has ended, and whether it was ever reported."""
     hangs, reported = Hangs(), []
 
@@ -20,7 +20,7 @@ def end_of(work, *, changes=False) -> tuple[str, bool]:
         progress.WATCHES.set(hangs.watches)
         async with in_background(hangs.run(lambda: reported.extend(hangs.overdue))):
             try:
-                async with progress.watched(bugs.CYCLE, changes=changes):
+                async with progress.watched(bugs.CYCLE, changes=changes, may_rest=may_rest):
                     await work()
             except progress.HangError as error:
                 return f"cancelled in {bugs.origin_of(error).frames[-2][2]}"
@@ -93,3 +93,23 @@ def test_delay_with_a_reason_is_no_hang(work):
 @pytest.mark.parametrize(("work", "changes"), [(sleeps, True), (begins_changes, False)])
 def test_work_that_changes_something_is_only_reported(work, changes):
     assert end_of(work, changes=changes) == ("done", True)
+
+
+def test_sleep_is_no_progress_for_a_cycle():
+    assert end_of(rests, may_rest=False) == ("cancelled in rest", False)
+
+
+def test_cycle_that_only_waits_for_answers_is_not_slow_for_ever():
+    hangs = Hangs()
+
+    async def main() -> list[bool]:
+        progress.WATCHES.set(hangs.watches)
+        found = []
+        async with in_background(hangs.run(lambda: None)), progress.watched(bugs.CYCLE):
+            for seconds in (600, HOUR_S):
+                with progress.waiting():
+                    await asyncio.sleep(seconds)
+                found.append(hangs.is_slow(bugs.CYCLE))
+        return found
+
+    assert virtual_time.run(main()) == [True, False]

@@ -116,6 +116,13 @@ def dying(module: str):
     )
 
 
+async def polls(plant, args, kwargs):
+    """Hang in a loop that sleeps."""
+    while not plant.has_ended.is_set():
+        await args[0].clock.sleep(timedelta(seconds=1))
+    return await plant.correct(*args, **kwargs)
+
+
 def check_told(day: Day, bug: str, *, restarts: bool) -> None:
     assert day.has(NODE), day
     assert day.has(bug), day
@@ -141,7 +148,8 @@ def test_pinned_planner_that_loops_is_told_once(tmp_path):
         (AgentWatch.read_next, waits, "Not checked: hung guests", False),
         (GitWatch.fetch, waits, "Not checked: new commits", False),
         (Observer.observe, waits, "A bug in qlop stops all changes", False),
-        (Sender.carry_out, waits, "is not running", False),
+        (Sender.carry_out, waits, "A bug has stopped a part of qlop: the actions on", False),
+        (CycleRunner._observe_and_plan, polls, "A bug in qlop stops all changes", False),  # noqa: SLF001
         (ClusterLease.refresh, waits, "Not checked: the lease", True),
         (cycle_records.stop_overruled, waits, "A bug in qlop stops all changes", True),
         (planner.plan, returns_none, "A bug in qlop stops all changes", False),

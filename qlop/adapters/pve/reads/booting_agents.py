@@ -49,7 +49,9 @@ class BootingAgents:
     on_end: Callable[[VmId], None]
     _boots: dict[VmId, _Boot] = field(default_factory=dict)
     _asked: asyncio.Queue[_Boot] = field(default_factory=asyncio.Queue)
-    _nodes: dict[NodeName, asyncio.Lock] = field(default_factory=lambda: defaultdict(asyncio.Lock))
+    _nodes: dict[NodeName, progress.Turns] = field(
+        default_factory=lambda: defaultdict(progress.Turns)
+    )
     """A node has three workers, so only one of its agents is asked at a time."""
 
     def note_end(self, intended: AnyIntended) -> None:
@@ -91,6 +93,7 @@ class BootingAgents:
     def _is_recent(self, boot: _Boot) -> bool:
         return abs(self.clock.now() - boot.at) < BOOT_MAX
 
+    @progress.watched()
     async def _await_agent(self, boot: _Boot) -> None:
         await self.clock.sleep(max(BOOT_MIN - abs(self.clock.now() - boot.at), timedelta()))
         pause = PAUSE_FIRST

@@ -10,6 +10,7 @@ from typing import Protocol
 from qlop.adapters.pve.calls import action_calls, read_calls
 from qlop.adapters.pve.parsers.parse_agent import parse_process_id, parse_program_result
 from qlop.adapters.pve.reads import live_guest
+from qlop.adapters.system import progress
 from qlop.model.action.action import GuestAction
 from qlop.model.guest.guest import GuestPlace
 from qlop.model.ids import NodeName, VmId
@@ -90,6 +91,7 @@ class GuestAgent:
     ) -> CommandResult:
         """Run ``command``, as described in ``CommandRunner``. ``stdin`` must be ASCII."""
         program = await start(self.api, (self.guest.node, self.guest.vmid), command, stdin)
+        progress.made()
         pauses_s = chain(FIRST_POLLS_S, repeat(POLL_S, ceil(timeout_s / POLL_S) - 1))
         try:
             result = await program.wait(self.clock, pauses_s)

@@ -1,12 +1,12 @@
 """Read the addresses of all nodes. No health check goes there, whatever a guest reports."""
 
-import asyncio
 from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers import parse_members, parse_site
 from qlop.adapters.pve.reads.api_reads import ask
+from qlop.adapters.system import progress
 from qlop.model.ids import NodeName
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Clock, PveApi
@@ -25,7 +25,7 @@ class NodeAddresses:
         self._clock = clock
         self._of_nodes: dict[NodeName, frozenset[str]] = {}
         self._read_at: datetime | None = None
-        self._lock = asyncio.Lock()
+        self._lock = progress.Turns()
 
     async def read(self) -> Known[frozenset[str]] | Unknown:
         """Return the addresses. They are unknown until the cluster has answered once."""

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Container, Iterable
 from itertools import islice
 from typing import Final, TypeVar
 
+from qlop.adapters.system import progress
 from qlop.model.ids import VmId
 from qlop.model.reading import Known, Unknown
 
@@ -33,6 +34,7 @@ async def read(
         due, unused = (VmId(one) for one in numbers if one not in found), 0
         while unused < UNUSED_MAX and (vmids := [*islice(due, AT_ONCE)]):
             answers = await asyncio.gather(*map(of_vmid, vmids))
+            progress.made()
             if len(vmids) == AT_ONCE and all(isinstance(one, Unknown) for one in answers):
                 return found  # The server is dead, and each further call may take 30 seconds.
             for vmid, answer in zip(vmids, answers, strict=True):

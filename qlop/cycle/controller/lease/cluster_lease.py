@@ -79,7 +79,7 @@ class ClusterLease:
         self._holder = holder
         self._standby_wait_s = max(standby_wait.total_seconds(), TAKEOVER_S)
         self._steady = steady
-        self._lock = asyncio.Lock()
+        self._lock = progress.Turns()
         self._rounds = 0
         self._has_tried = asyncio.Event()
         self._own: deque[str] = deque(maxlen=OWN_TEXTS_KEPT)
@@ -188,7 +188,9 @@ class ClusterLease:
         The clock is not enough for this: it stands still while a VM is paused.
         """
         if self.state is not LeaseState.UNAVAILABLE:
-            await self.refresh()
+            with progress.waiting():  # A hang in here is one of the lease, not of the action.
+                async with progress.watched(KEEPING, changes=True):
+                    await self.refresh()
         return self.obstacle()
 
     async def refresh(self) -> None:

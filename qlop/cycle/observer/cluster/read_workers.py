@@ -10,6 +10,8 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 from datetime import timedelta
 
+from qlop.adapters.system import progress
+from qlop.model.bugs import LONG_READS
 from qlop.model.ids import NodeName
 from qlop.model.value_class import value_class
 
@@ -52,7 +54,8 @@ class ReadWorkers:
         }
         try:
             if tasks:
-                await asyncio.wait(tasks, timeout=within.total_seconds())
+                with progress.waiting():
+                    await asyncio.wait(tasks, timeout=within.total_seconds())
         finally:
             self._late |= tasks
         self._collect()
@@ -72,7 +75,8 @@ class ReadWorkers:
         try:
             while (job := self._next(worker)) is not None:
                 self._at[worker] = job.node
-                await job.run()
+                async with progress.watched(LONG_READS):
+                    await job.run()
         finally:
             self._at.pop(worker, None)
 

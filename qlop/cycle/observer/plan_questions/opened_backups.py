@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 
+from qlop.adapters.system import progress
 from qlop.cycle.observer.plan_questions.backup_contents import (
     CONCURRENCY,
     RETRY,
@@ -15,6 +16,7 @@ from qlop.cycle.observer.plan_questions.backup_contents import (
     read_config,
 )
 from qlop.model.archives.archives import Archive, Archives
+from qlop.model.bugs import LONG_READS
 from qlop.model.observed.state import BackupContent, GuestConfig, Observed, ObservedGuest
 from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi
@@ -121,6 +123,7 @@ class BackupOpener:
             or (isinstance(one, Known) and volume.partition(":")[0] not in answered)
         }
 
+    @progress.watched(LONG_READS)
     async def _open(
         self, guest: ObservedGuest, backups: Sequence[Archive], now: datetime, *, is_retry: bool
     ) -> list[str]:

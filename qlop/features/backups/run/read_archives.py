@@ -16,6 +16,7 @@ from qlop.adapters.pve.parsers import parse_archives
 from qlop.adapters.pve.reads import api_reads, encryption_keys, single_vmids
 from qlop.adapters.pve.reads.archives import VERIFYING
 from qlop.adapters.pve.reads.assemble import Overview
+from qlop.adapters.system import progress
 from qlop.features.backups.run.idle_nodes import IdleNodes
 from qlop.model.archives.archives import (
     Archive,
@@ -24,6 +25,7 @@ from qlop.model.archives.archives import (
     by_guest,
     is_prune_refusal,
 )
+from qlop.model.bugs import LONG_READS
 from qlop.model.evidence import Fact, ReadTimes
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.node import ObservedStorage
@@ -144,7 +146,8 @@ class ArchiveReader:
     async def _collect(self, now: datetime) -> None:
         """Take the result of the current read, if it is there in time."""
         if self._reading is not None and self._is_wanted:
-            await asyncio.wait({self._reading}, timeout=WAIT_S)
+            with progress.waiting():
+                await asyncio.wait({self._reading}, timeout=WAIT_S)
         if self._reading is None or not self._reading.done():
             return
         finished = self._reading
@@ -174,6 +177,7 @@ class ArchiveReader:
         )
         return now - self._read_at < (PERIOD if is_complete else RETRY)
 
+    @progress.watched(LONG_READS)
     async def _read(
         self, overview: Overview, own_vmids: Sequence[Sequence[int]], guests: frozenset[VmId]
     ) -> Archives:

@@ -110,7 +110,7 @@ class DumpRunner:
     do: Callable[[Job, Report], Awaitable[JobResult]] = process.run
     _states: dict[str, DumpState] = field(default_factory=dict)
     _busy: dict[GuestName, ObservedTask] = field(default_factory=dict)
-    _locks: dict[GuestName, asyncio.Lock] = field(default_factory=dict)
+    _locks: dict[GuestName, progress.Turns] = field(default_factory=dict)
     """Two tests at once in one guest would use the same database."""
     _seen: dict[GuestName, ObservedGuest] = field(default_factory=dict)
     """The last known state of guests. Dumps continue while PVE's API does not answer."""
@@ -265,7 +265,8 @@ class DumpRunner:
         """Run ``work``. A bug in it must not end the daemon."""
         part = Part(PartKind.TASK, f"the dump {state.dump.name}")
         try:
-            await work()
+            async with progress.watched(part, changes=True):
+                await work()
             bugs.passed(part)
         except Exception as error:
             if not bugs.failed(part, error):
@@ -446,7 +447,7 @@ class DumpRunner:
             former_folders=former_folders(inputs, state.dump),
         )
         state.read_at = self.clock.now()
-        result = await self.do(job, doing)
+        result = await progress.rest(self.do(job, doing))
         state.read_at = self.clock.now()
         if result.archive is not None:
             state.archive, state.seen = result.archive, {Fact.DUMP_FILES: state.read_at}
@@ -459,7 +460,7 @@ class DumpRunner:
     @asynccontextmanager
     async def _occupied(self, name: GuestName) -> AsyncIterator[ReachableGuest | str]:
         """Yield a guest that is not changed during the context, or the reason why there is none."""
-        async with self._locks.setdefault(name, asyncio.Lock()):
+        async with self._locks.setdefault(name, progress.Turns()):
             inputs = self.inputs()
             assert inputs is not None, "without a plan there are no dumps"
             want = inputs.desired.guests.get(name)

@@ -7,6 +7,7 @@ when its last rule is enabled. The valid version stays complete until the commen
 from collections.abc import Callable, Iterable
 
 from qlop.adapters.pve.calls import firewall as calls
+from qlop.adapters.system import progress
 from qlop.features.firewall.run import read_firewall
 from qlop.model.features.firewall import (
     AccessChange,
@@ -129,6 +130,7 @@ class GroupWriter:
         if not self._has_lease():
             raise PortError(ErrorKind.CONFLICT, "this qlop no longer holds the lease")
         await self._api.call(call)
+        progress.made()
 
 
 def _version_of(rule: Rule) -> int | None:

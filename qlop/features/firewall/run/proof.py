@@ -30,7 +30,8 @@ async def probe_all(prober: PathProber, paths: Sequence[ProbePath]) -> Answers:
 
     async def probe(path: ProbePath) -> Answer:
         async with places:
-            return await prober.probe(path)
+            with progress.waiting():
+                return await prober.probe(path)
 
     return dict(zip(paths, await asyncio.gather(*map(probe, paths)), strict=True))
 

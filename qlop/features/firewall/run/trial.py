@@ -6,6 +6,7 @@ from dataclasses import field
 from datetime import timedelta
 
 from qlop.adapters.pve.reads import live_guest
+from qlop.adapters.system import progress
 from qlop.features.firewall.run import read_firewall
 from qlop.features.firewall.run.group_writer import GroupWriter
 from qlop.features.firewall.run.proof import probe_all
@@ -45,7 +46,7 @@ class AccessTrials:
     prober: PathProber
     has_lease: Callable[[], bool]
     is_stopping: Callable[[], bool]
-    _writing: asyncio.Lock = field(default_factory=asyncio.Lock)
+    _writing: progress.Turns = field(default_factory=progress.Turns)
 
     async def run(self, action: ObjectAction, change: AccessChange) -> str:
         """Make the change, and return what the probes have shown.

@@ -1,10 +1,10 @@
 """Find the checksum of a download in the publisher's file with checksums."""
 
-import asyncio
 import re
 from posixpath import normpath
 from urllib.parse import unquote, urlsplit
 
+from qlop.adapters.system import progress
 from qlop.ports import ErrorKind, Mirrors, PortError
 
 BYTES_MAX = 4 * 1024 * 1024
@@ -27,7 +27,7 @@ async def read_checksum(mirrors: Mirrors, checksums_url: str, url: str) -> str:
     body, where = bytearray(), checksums_url.partition("?")[0]
     try:
         async with (
-            asyncio.timeout(TIMEOUT_S),
+            progress.within(TIMEOUT_S),
             mirrors.open(checksums_url, is_verified=False) as file,
         ):
             while len(body) <= BYTES_MAX and (part := await file.read()):

@@ -18,6 +18,7 @@ from qlop.adapters.pve.parsers.parse_images import (
 from qlop.adapters.pve.parsers.parse_site import parse_files
 from qlop.adapters.pve.parsers.upid import parse_upid
 from qlop.adapters.pve.reads.live_guest import value_of
+from qlop.adapters.system import progress
 from qlop.features.images.run.checksum_file import read_checksum
 from qlop.features.images.run.progress import PERIOD, Meter, reporting
 from qlop.features.images.run.unpack import (
@@ -48,7 +49,7 @@ class Transfers:
 
     def __init__(self, api: PveApi, clock: Clock, unpacker: Unpacker) -> None:
         self._api, self._clock, self._unpacker = api, clock, unpacker
-        self._uploading = asyncio.Lock()
+        self._uploading = progress.Turns()
         """One image at a time, because each takes a thread of the API."""
         self._unwanted: set[SubjectId] = set()
         self.meters: dict[SubjectId, Meter] = {}
@@ -150,7 +151,7 @@ class Transfers:
         async with self._shown(subject, meter, report, watch), AsyncExitStack() as stack:
             try:
                 async with limit:
-                    file = await stack.enter_async_context(unpacked)
+                    file = await progress.rest(stack.enter_async_context(unpacked))
             except TimeoutError:
                 raise PortError(ErrorKind.TRANSIENT, _UNWANTED) from None
             yield file

@@ -13,6 +13,7 @@ from qlop.adapters.journal import run_output
 from qlop.adapters.pve.calls import software
 from qlop.adapters.pve.reads.guest_agent import GuestAgent, error_text
 from qlop.adapters.secrets.store import SecretStore
+from qlop.adapters.system import progress
 from qlop.features.software.run.run_archive import archive
 from qlop.features.software.run.run_records import RunReader, as_root, printable
 from qlop.model.action import expect
@@ -64,7 +65,7 @@ class GuestRunner:
         data = archive(action, intended, {name: self.secrets.reveal(ref) for name, ref in wanted})
         try:
             if place_of(intended).address:
-                result = await self._send_over_ssh(intended, data)
+                result = await progress.rest(self._send_over_ssh(intended, data))
             else:
                 result = await self._send_through_agent(action, data)
         except PortError as error:

@@ -11,8 +11,10 @@ from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.calls.protections import backups as calls
 from qlop.adapters.pve.parsers.parse_protections import storage_servers as parsers
 from qlop.adapters.pve.reads.api_reads import ask
+from qlop.adapters.system import progress
 from qlop.model.addresses.reports import open_cards
 from qlop.model.archives.storage_servers import StorageServers, address_in
+from qlop.model.bugs import LONG_READS
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.address_report import AddressReport
 from qlop.model.observed.state import Observed
@@ -122,6 +124,7 @@ class ServerReader:
             is_reading=not self._has_read,
         )
 
+    @progress.watched(LONG_READS)
     async def _read(self, observed: Observed) -> None:
         self._retry = min(2 * self._retry, PERIOD) if self._has_gap else RETRY
         online = sorted(filter(observed.is_online, observed.nodes))
