@@ -25,7 +25,8 @@ def keeper_for(
     trigger: Callable[[], None],
 ) -> Keeper:
     """Return a keeper that reads manifests in other processes, one patch at a time."""
-    git, patching = settings.git, progress.Turns()
+    git = settings.git
+    patching = progress.Turns()
 
     async def patch(tree: SourceTree | None, live: EditedGuest, wishes: Wishes) -> Patch:
         async with patching:

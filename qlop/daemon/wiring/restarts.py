@@ -95,7 +95,8 @@ class Restarts:
 
     @contextlib.contextmanager
     def _locked(self, file: Path) -> Iterator[bool]:
-        lock, is_free = FileLease(file), False
+        lock = FileLease(file)
+        is_free = False
         with contextlib.suppress(PortError):  # The daemon reports its disk itself.
             is_free = cluster_access.acquire(lock, self._settings)
         try:
