@@ -296,3 +296,26 @@ def test_end_of_a_maintenance_keeps_the_disks_on_pve_8_without_a_group(tmp_path)
 
         assert has_file(site)
         assert site.guest("erp-db").node == "pve2"
+
+
+@pytest.mark.parametrize("is_followed", [True, False])
+def test_advice_to_start_a_replica_saves_the_old_disks_and_ends_with_them(tmp_path, is_followed):
+    spec = part("lis")
+    spec = replace(spec, guests=[replace(spec.guests[0], node="pve3", replicated_to=("pve2",))])
+    with watched(tmp_path, spec=spec) as site:
+        site.sleep_through(300)
+        site.do(f"guest 106 write {FILE} new")
+        site.do("node pve3 down", wait_s=400)
+        site.do("guest 106 move pve2", wait_s=400)
+        (advice,) = (
+            line for line in site.told("Only then")[-1].splitlines() if "Only then" in line
+        )
+
+        if is_followed:
+            follow(site, advice)
+            site.as_root(re.findall("`(.*?)`", advice)[-1], "pve2")
+        site.do("node pve3 up", wait_s=1800)
+
+        assert has_file(site, 106) is is_followed
+        assert site.guest("lis").is_running is is_followed
+        assert "Do not start it yet" not in flat(site.type("qlop status"))

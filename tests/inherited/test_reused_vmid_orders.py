@@ -9,6 +9,7 @@ from qlop.adapters.journal import order_json
 from qlop.adapters.journal.orderbook import SqliteOrderBook
 from qlop.cli import options
 from tests.adapters.journal.test_silences import WRITTEN_BY_1_6
+from tests.inherited.restores import backups_of
 from tests.inherited.site import adopted, watched
 from tests.inherited.test_silence import kinds_in_force
 
@@ -177,3 +178,38 @@ def test_outage_of_the_next_guest_is_sent_although_the_last_one_was_down(tmp_pat
         site.sleep_through(300)
 
         assert site.titles("Guest payroll (110) is not running")
+
+
+@pytest.mark.parametrize(
+    ("name", "restore"),
+    [
+        ("mail", "qmrestore {backup} {vmid}"),
+        ("wiki", "pct restore {vmid} {backup} --storage local-lvm"),
+    ],
+)
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_restore_under_the_same_vmid_keeps_the_orders(tmp_path, name, restore, is_deleted):
+    with watched(tmp_path, "mail", "wiki") as site:
+        guest = site.guest(name)
+        line = restore.format(backup=backups_of(site, guest.vmid)[-1].volid, vmid=guest.vmid)
+        crash(site, name)
+        site.type(f"qlop silence {name} --for 4h")
+        site.type(f"qlop accept {name} stays-off -r unused")
+        if is_deleted:
+            site.in_gui(name, "DELETE")
+
+        site.as_root(f"{line} --force 1 --bwlimit 30000", guest.node, wait_s=600)
+
+        assert "silence" in kinds_in_force(site)
+        assert is_deleted or "accept" in kinds_in_force(site)
+        assert "another guest has its VMID" not in " ".join(site.type("qlop history").split())
+
+
+def test_restore_does_not_send_the_outage_again(tmp_path):
+    with watched(tmp_path, "mail") as site:
+        backup = backups_of(site, 110)[-1].volid
+        crash(site, "mail")
+
+        site.as_root(f"qmrestore {backup} 110 --force 1 --bwlimit 3000", "pve2", wait_s=800)
+
+        assert len(site.titles("is not running")) == 1

@@ -14,10 +14,11 @@ from qlop.cycle.controller.order_watch import OrderWatch, with_true_ends
 from qlop.cycle.observer.health.monitor import HealthMonitor
 from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.desired.state import Desired
+from qlop.model.features.protections.replicas import ReplicaStart
 from qlop.model.guest.checks_file import ChecksEntry
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
-from qlop.model.ids import GuestName, NodeName
+from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.messages.finding import Finding
 from qlop.model.observed.listed_checks import unchecked_databases
 from qlop.model.observed.own_machine import OwnMachine
@@ -25,7 +26,7 @@ from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.orders.active_orders import Orders
 from qlop.model.orders.renames import Renamings
 from qlop.model.plan.keeping import Writing
-from qlop.model.plan.plan import PlanInput, VerifiedDumps
+from qlop.model.plan.plan import LastAddresses, PlanInput, VerifiedDumps
 from qlop.model.secrets.secret import SecretRef
 from qlop.model.status.ordered_guests import for_present_guests
 from qlop.rules import stranded_actions
@@ -61,6 +62,8 @@ class BackgroundWork:
     """Returns when the stored dumps were taken."""
     verified_dumps: Callable[[], VerifiedDumps] = _no_verified_dumps
     writing: Callable[[], Writing] = _no_writing
+    last_addresses: Callable[[], LastAddresses] = dict
+    replica_starts: Callable[[], Mapping[VmId, ReplicaStart]] = dict
 
 
 @dataclass(slots=True, kw_only=True)
@@ -129,6 +132,8 @@ class InputBuilder:
             runs_load_tests=runs_load_tests,
             reads=active.reads,
             cluster_ahead=ahead,
+            last_addresses=self.background.last_addresses(),
+            replica_starts=self.background.replica_starts(),
         )
         with contained(judgement("the dumps and the secrets", stops_plan=True)):
             return inputs(
@@ -146,7 +151,14 @@ class InputBuilder:
         orders = order_watch.read()
         with contained(judgement("the ends of orders", stops_plan=True)):
             orders = for_present_guests(orders, observed)
-        return replace(inputs, observed=observed, orders=orders, caller=self.caller)
+        return replace(
+            inputs,
+            observed=observed,
+            orders=orders,
+            caller=self.caller,
+            last_addresses=self.background.last_addresses(),
+            replica_starts=self.background.replica_starts(),
+        )
 
     def cluster_ahead(self) -> timedelta:
         """Return how far the clock of the cluster is ahead of qlop's."""

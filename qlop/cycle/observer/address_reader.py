@@ -235,7 +235,7 @@ class AddressReader:
         report = self._reports.get(turn.guest.vmid)
         if report is None or turn.guest.power is not Power.RUNNING:
             return set()
-        return signatures(turn.guest, report)
+        return signatures(turn.guest, report.addresses)
 
 
 def _pause(turn: _Turn, report: AddressReport | None, now: datetime) -> timedelta:

@@ -18,6 +18,7 @@ from qlop.cycle.planner import (
     adopt_guest,
     existing_guest,
     guest_bugs,
+    held_starts,
     leaving,
     removed_guest,
     stopped_guest,
@@ -319,6 +320,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     # Ask people whether to keep or to undo what they have changed in PVE.
     question.ask(builder)
     interruption.add_doubts(builder)
+    held_starts.add_risks(builder)
 
     # One record tells the journal what is new: guests, signs of a gap, and values of options.
     seen = last_seen.changes(builder)

@@ -134,6 +134,7 @@ def _software(parts: Components) -> Iterator[Task]:
 def _oversight(parts: Components) -> Iterator[Task]:
     site = SiteWatch(parts.api, parts.clock, parts.state, parts.settings.api.token_id)
     parts.cycle_runner.features.watches["stops and hangs of guests"] = site.added_to
+    parts.cycle_runner.input_builder.background.last_addresses = site.last_addresses
     yield Task("stops and hangs of guests", site.run, hides=Hides.OUTAGES)
     snapshots = SnapshotLists(parts.api, parts.clock)
     parts.additions["the snapshots of people"] = snapshots.added_to
@@ -143,6 +144,7 @@ def _oversight(parts: Components) -> Iterator[Task]:
 def _protections(parts: Components) -> Iterator[Task]:
     watch = ProtectionWatch(new_checks(reads_smart=parts.settings.read_smart), parts.state)
     parts.cycle_runner.features.protections = watch
+    parts.cycle_runner.input_builder.background.replica_starts = watch.starts_from_replicas
     yield Task("the protections", partial(watch.reads.run, parts.api, parts.clock))
 
 

@@ -64,13 +64,15 @@ def possible_claims(guest: ObservedGuest, observed: Observed) -> Iterator[Addres
         yield from (claim for _, claim in found)
 
 
-def signatures(guest: ObservedGuest, report: AddressReport) -> set[frozenset[AddressClaim]]:
+def signatures(
+    guest: ObservedGuest, addresses: Iterable[CardAddress]
+) -> set[frozenset[AddressClaim]]:
     """Return groups of IPv4 addresses. Two guests are twins if a group of one ``covers`` one of the other.
 
     Each card gives a group, because guests with a floating address also have their own there.
     A card that may have only floating addresses counts together with all others.
     """
-    found = _in_networks(guest, report.addresses)
+    found = _in_networks(guest, addresses)
     own = {
         entry: claim
         for entry, claim in found

@@ -17,6 +17,7 @@ from qlop.model.features.drain import NodeDrain
 from qlop.model.features.dumps import StoredDump
 from qlop.model.features.firewall import AccessChange, AccessStatus
 from qlop.model.features.load_tests import LoadTests
+from qlop.model.features.protections.replicas import ReplicaStart
 from qlop.model.features.software import PatchRound
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
@@ -39,6 +40,7 @@ from qlop.model.ids import (
 )
 from qlop.model.messages.finding import Finding
 from qlop.model.messages.remedy import Command, command
+from qlop.model.observed.address_report import CardAddress
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
@@ -59,6 +61,8 @@ NOTES = "description"
 
 VerifiedDumps = Mapping[str, StoredDump | None]
 """The newest verified dump of each DatabaseDump that was read, without its databases."""
+LastAddresses = Mapping[VmId, tuple[CardAddress, ...]]
+"""What each guest has last reported, also to an earlier daemon."""
 
 
 @value_class
@@ -93,6 +97,9 @@ class PlanInput:
     writing: Writing = field(default_factory=Writing)
     known_agents: frozenset[VmId] | None = None
     """The VMs whose guest agent has answered before, None if unknown. Only a failback reads them."""
+    last_addresses: LastAddresses = field(default_factory=dict)
+    replica_starts: Mapping[VmId, ReplicaStart] = field(default_factory=dict)
+    """Only the daemon remembers these two, and only the advice to start a guest needs them."""
 
     @property
     def absence(self) -> Absence | None:

@@ -8,18 +8,17 @@ from functools import cached_property
 from typing import Final
 
 from qlop.model.guest.guest import Power
-from qlop.model.ids import NodeName, VmId
-from qlop.model.messages.remedy import Remedy, command
+from qlop.model.ids import VmId
+from qlop.model.messages.remedy import Remedy, chained, command
 from qlop.model.messages.text import first_names
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.relocation import is_retired, relocation_of
+from qlop.model.plan.relocation import is_retired
 from qlop.model.plan.twins import Likeness, Twins, way_to_stop
 from qlop.model.reading import Known
 
 _WARNING: Final = "Do not start it yet."
 _OFF: Final = frozenset({Power.STOPPED, Power.SUSPENDED})
-_STARTS: Final = frozenset({"qmstart", "vzstart"})
 
 
 class StartAdvice:
@@ -34,7 +33,7 @@ class StartAdvice:
         People are told to start the guests in ``down`` too, so these count like running ones.
         """
         guest = self._inputs.observed.guests.get(vmid)
-        if guest is None:
+        if guest is None or has_warning(steps):
             return steps
         risk = self._beside_copy(guest, down) or self._replaced(guest) or self._old_disks(guest)
         return Remedy(f"{_WARNING} ", risk, " Only then: ", steps) if risk else steps
@@ -96,30 +95,27 @@ class StartAdvice:
         )
 
     def _old_disks(self, guest: ObservedGuest) -> str:
-        """Return the risk that a guest runs from a replica, and overwrites its newer disks."""
-        node = self._former_node(guest)
-        if node is None or not isinstance(guest.config, Known):
+        """Return the risk that a guest runs from a replica, while its newer disks still exist."""
+        start = self._inputs.replica_starts.get(guest.vmid)
+        if start is None or start.has_run or not start.better_on:
             return ""
-        if not self._inputs.observed.local_disks_of(guest.config.value):
-            return ""
+        nodes = " and ".join(sorted(start.better_on))
+        saving = Remedy()
+        # The job turns round and also copies a stopped guest (job_status in ReplicationState.pm).
+        if steps := [command(*words) for words in start.protection]:
+            saving = Remedy(
+                " PVE will overwrite that data, also if the guest stays off. To save it, run ",
+                chained(steps),
+                f" on {start.node} now, also if {start.old_node} is still off.",
+            )
         return Remedy(
-            f"Its newest disks are on {node}, and a start here loses what only they have."
-            f" To keep that data, bring {node} back, and run ",
-            command("qlop", "failback", node),
-            ". Otherwise decide to give it up.",
+            f"It would run from its replica, and its newest data is on {nodes}.",
+            saving,
+            " To copy that data, see docs/emergencies/failover.md."
+            " Decide whether users can work without it.",
         )
 
-    def _former_node(self, guest: ObservedGuest) -> NodeName | None:
-        """Return the failed node that a guest has left, unless it is known to have run since."""
-        moved = relocation_of(self._inputs, guest.vmid)
-        if moved is not None:
-            return moved.order.node if moved.is_moved and not moved.has_run else None
-        for task in self._inputs.observed.tasks:
-            is_own_start = (task.vmid, task.node) == (
-                guest.vmid,
-                guest.node,
-            ) and task.verb in _STARTS
-            if is_own_start and task.exit_status == "OK":
-                return None
-        known = self._inputs.history.last_known.get(guest.vmid)
-        return known.taken_from if known else None
+
+def has_warning(remedy: str) -> bool:
+    """Return whether a remedy names a risk of its start."""
+    return _WARNING in remedy

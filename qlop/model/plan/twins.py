@@ -103,15 +103,15 @@ class Twins:
         A guest that is off reports nothing. So its last report counts, and without one its name.
         """
         met: dict[VmId, Likeness] = {}
-        likenesses = {use: _likeness_of(use) for use in self._uses(guest)}
-        for use, likeness in likenesses.items():
+        for use in self._uses(guest):
             for other in self._by_use.get(use, ()):
                 if met.get(other.vmid) is not Likeness.MAC:
-                    met[other.vmid] = likeness
-        if Likeness.ADDRESS not in likenesses.values():
-            for other in self._namesakes(guest):
-                if other.kind is guest.kind and self.share_network(guest, other):
-                    met.setdefault(other.vmid, Likeness.NAME)
+                    met[other.vmid] = _likeness_of(use)
+        for other in self._namesakes(guest):
+            if self._has_address(guest) and self._has_address(other):
+                continue
+            if other.kind is guest.kind and self.share_network(guest, other):
+                met.setdefault(other.vmid, Likeness.NAME)
         met.pop(guest.vmid, None)
         return [(self._inputs.observed.guests[vmid], met[vmid]) for vmid in sorted(met)]
 
@@ -255,8 +255,10 @@ class Twins:
 
     def _reported(self, guest: ObservedGuest) -> Iterator[_Use]:
         """Yield the groups of addresses in the last report of a guest, however old it is."""
-        if report := self._inputs.observed.usage.addresses.get(guest.vmid):
-            for claims in reports.signatures(guest, report):
+        report = self._inputs.observed.usage.addresses.get(guest.vmid)
+        addresses = report.addresses if report else self._inputs.last_addresses.get(guest.vmid)
+        if addresses:
+            for claims in reports.signatures(guest, addresses):
                 yield frozenset((ip, self._network(guest, *where)) for ip, *where in claims)
 
     def _uses(self, guest: ObservedGuest) -> set[_Use]:
@@ -268,6 +270,9 @@ class Twins:
             stated = set(known_addresses(want, guest)) - set(observed_addresses(guest))
             fixed.update((ip, self._network(guest, *where)) for ip, *where in stated)
         return {*(frozenset({address}) for address in fixed), *self._reported(guest)}
+
+    def _has_address(self, guest: ObservedGuest) -> bool:
+        return Likeness.ADDRESS in map(_likeness_of, self._uses(guest))
 
     @cached_property
     def _by_use(self) -> dict[_Use, list[ObservedGuest]]:

@@ -342,4 +342,5 @@ def _remedy(guest: SubjectStatus, held: Held) -> str:
     if held.reason not in {Hold.FROZEN, Hold.SUSPENDED, Hold.VERIFYING}:
         return held.remedy
     rest = "" if held.reason is Hold.VERIFYING else held.way_out or held.remedy
-    return f"Check the guest: `qlop explain {guest.name}`. {rest}".strip()
+    check = f"Check the guest: `qlop explain {guest.name}`."
+    return Remedy(check, " ", rest) if rest else check

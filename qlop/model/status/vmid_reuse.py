@@ -4,6 +4,7 @@ from datetime import datetime
 
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
+from qlop.model.guest.guest import CREATION_LOCKS
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders.base import GuestIdentity
 from qlop.model.reading import Known
@@ -22,6 +23,8 @@ def is_reused(known: GuestIdentity | None, observed: Observed, since: datetime) 
     guest = observed.guests.get(known.vmid) if known else None
     if known is None or guest is None or not isinstance(guest.config, Known):
         return False
+    if guest.lock in CREATION_LOCKS or not guest.config.value.hardware_id:
+        return False  # PVE writes the id only at the end of a restore.
     has_other_id = known.hardware_id not in {"", guest.config.value.hardware_id}
     if known.hardware_id.startswith("uuid:"):
         return has_other_id

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.guest.health import CheckState, Condition
 from qlop.model.messages.remedy import commands_in
+from qlop.model.plan.start_advice import has_warning
 from qlop.model.status.guest_record import GuestRecord
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import Cause
@@ -93,7 +94,7 @@ def asks_for_action(status: Status, outage: Problem, guest: GuestRecord | None) 
         return (
             False  # A restore or a backup is running, and the old remedy may fit again after it.
         )
-    if guest is None or guest.declared is None:
+    if guest is None or guest.declared is None or has_warning(outage.remedy):
         return True
     if outage.code == Cause.ON_OFFLINE_NODE.value and guest.in_pve and guest.in_pve.ha_state:
         return guest.vmid not in status.seen.ha_recovers

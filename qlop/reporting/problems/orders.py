@@ -7,9 +7,10 @@ from qlop.model.messages.remedy import Remedy
 from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import Approve, BreakGlass, Freeze, ScopeKind, Silence, Suspend
 from qlop.model.orders.silence import command_to_end, given_with, suspended_scope
+from qlop.model.plan.start_advice import has_warning
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Batch, Delay, Problem, Proof
-from qlop.model.status.status import Status
+from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.status.topic import Topic
 from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import held_in
@@ -40,6 +41,7 @@ def _problem(order: _Lasting, status: Status, *, has_silence: bool) -> Problem:
     until = f"until {utc_text(written_end(order.until))}"
     title = ""
     shared = ""
+    kept_off = []
     text = f"{what_text(order)} {until}"
     outages = " and all outages are silenced" if has_silence else ""
     match order:
@@ -60,9 +62,11 @@ def _problem(order: _Lasting, status: Status, *, has_silence: bool) -> Problem:
         case Freeze():
             name = ""
             text = f"All changes are frozen{outages} {until}"
+            kept_off = [guest for guest in status.subjects if _has_risky_start(guest)]
         case Suspend(scope=scope) if scope.kind is not ScopeKind.ALL:
             guests = [one for one in status.subjects if name in {one.name, one.service}]
-            is_off = guests and all(one.off_until is not None for one in guests)
+            kept_off = [guest for guest in guests if guest.off_until is not None]
+            is_off = guests and len(kept_off) == len(guests)
             shared = f"is suspended{' and silenced' if has_silence else ''} {until}"
             off = f"stays off{' and is silenced' if has_silence else ''} {until}"
             text = off if is_off else shared
@@ -80,6 +84,9 @@ def _problem(order: _Lasting, status: Status, *, has_silence: bool) -> Problem:
             assert_never(never)
     why = f": {order.reason}" if order.reason else ""
     remedy: str = Remedy("To end it: ", command_to_end([order.id]), ".")
+    for guest in kept_off:
+        if (checked := status.start_remedy(guest.vmid, remedy)) != remedy:
+            remedy, shared = Remedy(f"Its end starts {guest.name}. ", checked), ""
     if isinstance(order, Suspend) and order.is_for_restore:  # Its end would create an empty guest.
         holds = (held_in(one.verdict) for one in status.subjects if one.name == name)
         remedy = next((one.remedy for one in holds if one and one.remedy), remedy)
@@ -98,3 +105,8 @@ def _problem(order: _Lasting, status: Status, *, has_silence: bool) -> Problem:
         order=order.id,
         batch=Batch(order.at, f"{shared}, by {order.by}{why}") if shared else None,
     )
+
+
+def _has_risky_start(guest: SubjectStatus) -> bool:
+    held = held_in(guest.verdict)
+    return held is not None and has_warning(held.remedy)

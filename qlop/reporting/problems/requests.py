@@ -26,6 +26,7 @@ from qlop.model.plan.change_text import values_text
 from qlop.model.plan.edit_around import EditAround
 from qlop.model.plan.plan import Planned, PlannedAction
 from qlop.model.plan.reason import Reason
+from qlop.model.plan.start_advice import has_warning
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import NOTE, Delay, Problem, Problems, Proof
 from qlop.model.status.status import Status
@@ -205,6 +206,7 @@ def _request(status: Status, planned: Planned, message: str, typed: str) -> Prob
         proof=Proof.VERDICT,
         is_request=True,
         request=planned,
+        level=int(any(map(has_warning, hints))),  # A risk that comes later is sent too.
     )
     if planned.around:
         title = _around_title(planned, planned.around)
@@ -214,7 +216,7 @@ def _request(status: Status, planned: Planned, message: str, typed: str) -> Prob
         title = f"{name} was changed in PVE. Keep it, or undo it?"
         if isinstance(planned.action, StartGuest | ResumeGuest):
             title = f"{name} was stopped in PVE. Leave it off, or start it?"
-            found = replace(found, delay=_AFTER_STOP)
+            found = found if found.level else replace(found, delay=_AFTER_STOP)
         elif isinstance(planned.action, ShutdownGuest) and _is_only_started(status, name):
             found = replace(found, delay=_AFTER_START)
         return replace(

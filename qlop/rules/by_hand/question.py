@@ -26,6 +26,7 @@ from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import Approve, approval_id
 from qlop.model.plan.plan import NOTES, ProposedAction
+from qlop.model.plan.start_advice import has_warning
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -190,9 +191,13 @@ def _ask(builder: PlanBuilder, live: Fields, found: Watched) -> None:
         )
         cost = " (needs a reboot)" if isinstance(step.action, RebootGuest) else ""
         undo = f"Undo it: `qlop undo {want.name if is_alone else key}`{cost}."
+        if isinstance(step.action, StartGuest | ResumeGuest):
+            undo = builder.start_remedy(live.guest, undo)
+        # `qlop undo` leaves out the first hint, and must show the warning.
+        choices = (keep, undo) if has_warning(undo) else (f"{keep} {undo}",)
         losses = _losses(builder, live, waiting)
         hints = (
-            f"{keep} {undo}",
+            *choices,
             *_detaching(live, waiting),
             *losses,
             *by_hand_text.staying(found),

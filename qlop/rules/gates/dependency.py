@@ -87,7 +87,8 @@ def hold_of(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest | Non
     if held is None or guest is None or not is_in_use or guest.power is Power.RUNNING:
         return held
     restart = command("qlop", "restart", want.name)
-    return replace(held, remedy=Remedy(held.remedy, " To start it anyway, run ", restart, "."))
+    start = builder.start_remedy(guest, Remedy("To start it anyway, run ", restart, "."))
+    return replace(held, remedy=Remedy(held.remedy, " ", start))
 
 
 def before_shutdown(builder: PlanBuilder, held: Held) -> Held:

@@ -15,22 +15,39 @@ WARNING = "Do not start it yet."
 _START = re.compile(
     r"`((?:qm|pct) (?:start|resume) (\d+)|ha-manager set \w+:(\d+) --state started)`"
 )
+_THROUGH_QLOP = re.compile(r"`(qlop (?:undo|approve|revoke|claim|restart) [\w -]+)`")
+"""These commands start a managed guest that is off."""
 
 
-def follow_starts(site: InheritedSite) -> list[str]:
-    """Run the starts in the newest entry about each subject, and return them."""
+def newest_messages(site: InheritedSite) -> list[str]:
+    """Return the newest entry about each subject."""
     newest = {}
     for message, sent_at in zip(site.sent, site.sent_at, strict=True):
         for claim in claims.claims_in(message.body, sent_at.timestamp()):
-            newest[claim.title] = claim
+            newest[claim.title] = claim.text
+    return [*newest.values()]
+
+
+def status_items(site: InheritedSite) -> list[str]:
+    """Return each item of the status as one line."""
+    items = re.split(r"\n(?= {0,2}\S)", site.type("qlop status").partition("SAFE?")[0])
+    return [" ".join(item.split()) for item in items]
+
+
+def follow_starts(site: InheritedSite) -> list[str]:
+    """Run the starts in the messages and in the status, and return them."""
     followed = []
-    for claim in newest.values():
-        if WARNING in claim.text:
+    for text in (*newest_messages(site), *status_items(site)):
+        if WARNING in text:
             continue
-        for line, *vmids in _START.findall(claim.text):
+        for line, *vmids in _START.findall(text):
             guest = site.cluster.world.guests[int("".join(vmids))]
-            if guest.run is None or guest.run.paused:
+            if line not in followed and (guest.run is None or guest.run.paused):
                 site.as_root(line, guest.node, wait_s=0)
+                followed.append(line)
+        for line in _THROUGH_QLOP.findall(text):
+            if line not in followed:
+                site.type(line, "y")
                 followed.append(line)
     site.sleep_through(90)
     return followed
@@ -93,6 +110,60 @@ def crashed_guest_is_restored(site: InheritedSite, original: Guest) -> None:
 def paused_guest_is_restored(site: InheritedSite, original: Guest) -> None:
     site.do(f"guest {original.vmid} pause", wait_s=240)
     _restore(site, original)
+
+
+def clone_is_off_over_a_restart(site: InheritedSite, original: Guest) -> None:
+    """A clone has another name and another MAC address. Only its last report tells of the twin."""
+    start_clone(site, original)
+    site.do(f"guest {COPY} crash", wait_s=300)
+    site.stop_daemon()
+    site.start_daemon()
+    site.sleep_through(300)
+
+
+def start_clone(site: InheritedSite, original: Guest) -> None:
+    site.in_gui(original.config["name"], "POST", "/clone", newid=str(COPY), name="test", full="1")
+    site.sleep_through(600)
+    site.as_root(f"qm start {COPY}", original.node, wait_s=400)
+
+
+def _shut_down(site: InheritedSite, original: Guest, wait_s: int = 60) -> None:
+    site.in_api("POST", f"/nodes/{original.node}/qemu/{original.vmid}/status/shutdown")
+    site.sleep_through(wait_s)
+
+
+def stopped_guest_is_restored(site: InheritedSite, original: Guest) -> None:
+    """The question whether to start the guest was right when it was sent."""
+    _shut_down(site, original, wait_s=1200)
+    assert site.told("qlop undo")
+    _restore(site, original, "--unique 1")
+
+
+def suspended_guest_crashes_and_is_restored(site: InheritedSite, original: Guest) -> None:
+    site.type(f"qlop suspend {original.config['name']} --for 4h")
+    site.do(f"guest {original.vmid} crash", wait_s=240)
+    _restore(site, original, "--unique 1")
+
+
+def frozen_guest_crashes_and_is_restored(site: InheritedSite, original: Guest) -> None:
+    site.type("qlop suspend --all --for 4h")
+    site.do(f"guest {original.vmid} crash", wait_s=240)
+    _restore(site, original, "--unique 1")
+
+
+def suspended_guest_is_stopped_and_restored(site: InheritedSite, original: Guest) -> None:
+    """That is no outage, so only the order has a remedy."""
+    site.type(f"qlop suspend {original.config['name']} --for 4h")
+    _shut_down(site, original)
+    _restore(site, original, "--unique 1")
+
+
+def guest_without_its_mark_has_a_clone(site: InheritedSite, original: Guest) -> None:
+    """Nothing but the address shows that the guest to claim has a twin."""
+    site.in_gui(original.config["name"], "PUT", "/config", delete="description,tags")
+    start_clone(site, original)
+    site.forget_messages()  # The claim of a running guest starts nothing.
+    site.do(f"guest {original.vmid} crash", wait_s=1200)
 
 
 Play = Callable[[InheritedSite, Guest], None]

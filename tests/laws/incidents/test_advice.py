@@ -4,6 +4,8 @@ import re
 
 import pytest
 
+from qlop.reporting.problems.find import problems_of
+from tests.inherited.full_setup import paired
 from tests.inherited.site import adopted, watched
 from tests.laws.incidents import advice
 from tests.laws.incidents.stage import CONTAINER, VM
@@ -21,6 +23,13 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each test runs a daemon.
         (advice.both_crash, watched, VM),
         (advice.crashed_guest_is_restored, watched, VM),
         (advice.paused_guest_is_restored, watched, VM),
+        (advice.clone_is_off_over_a_restart, watched, VM),
+        (advice.clone_is_off_over_a_restart, adopted, VM),
+        (advice.stopped_guest_is_restored, adopted, VM),
+        (advice.suspended_guest_crashes_and_is_restored, adopted, VM),
+        (advice.frozen_guest_crashes_and_is_restored, adopted, VM),
+        (advice.suspended_guest_is_stopped_and_restored, adopted, VM),
+        (advice.guest_without_its_mark_has_a_clone, adopted, VM),
     ],
 )
 def test_no_advised_start_lets_a_guest_run_twice(tmp_path, play: advice.Play, daemon, name):
@@ -30,7 +39,32 @@ def test_no_advised_start_lets_a_guest_run_twice(tmp_path, play: advice.Play, da
         followed = advice.follow_starts(site)
 
         assert not advice.running_twice(site), (followed, site.messages)
-        assert site.told(advice.WARNING), site.messages
+        assert advice.WARNING in " ".join(advice.status_items(site))
+        is_intended = play is advice.suspended_guest_is_stopped_and_restored
+        assert is_intended or site.told(advice.WARNING), site.messages
+
+
+def test_standby_knows_the_address_of_a_clone_that_is_off(tmp_path):
+    with adopted(tmp_path, VM) as site, paired(site) as pair:
+        advice.start_clone(site, site.guest(VM))
+        site.do(f"guest {advice.COPY} crash", wait_s=300)
+
+        pair.take_over(is_sudden=True)
+        site.sleep_through(540)
+
+        (remedy,) = (
+            problem.remedy for problem in problems_of(site.view().status) if problem.outage
+        )
+        assert remedy.startswith(advice.WARNING)
+
+
+def test_undo_shows_the_risk_before_it_asks(tmp_path):
+    with adopted(tmp_path, VM) as site:
+        advice.stopped_guest_is_restored(site, site.guest(VM))
+
+        shown = site.type(f"qlop undo {VM}", "n")
+
+        assert advice.WARNING in " ".join(shown.split())
 
 
 def test_choice_for_the_copy_leaves_only_the_copy_running(tmp_path):
@@ -54,6 +88,17 @@ def test_start_without_a_risk_is_still_advised(tmp_path):
         for name in (VM, CONTAINER):
             site.do(f"guest {site.guest(name).vmid} crash")
         site.sleep_through(240)
+
+        assert len(advice.follow_starts(site)) == 2
+        assert all(site.guest(name).is_running for name in (VM, CONTAINER))
+
+
+def test_start_through_qlop_without_a_risk_is_still_advised(tmp_path):
+    with adopted(tmp_path, VM, CONTAINER) as site:
+        site.type(f"qlop suspend {CONTAINER} --for 4h")
+        site.do(f"guest {site.guest(CONTAINER).vmid} crash")
+        site.in_gui(VM, "POST", "/status/shutdown")
+        site.sleep_through(1200)
 
         assert len(advice.follow_starts(site)) == 2
         assert all(site.guest(name).is_running for name in (VM, CONTAINER))

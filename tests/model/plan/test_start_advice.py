@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.features.protections.replicas import ReplicaStart
+from qlop.model.guest.guest import Power
 from qlop.model.guest.lineage import Turn
 from qlop.model.history.records import History
-from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.start_advice import StartAdvice
 from qlop.reporting.notify import texts
@@ -83,16 +83,28 @@ def test_replaced_guest_names_its_successor(vmids: tuple[int, ...], *, is_replac
     assert ("Guest 201 has replaced it" in remedy) is is_replaced
 
 
-@pytest.mark.parametrize(("storage", "has_risk"), [("local-lvm", True), ("nas", False)])
-def test_guest_that_has_left_a_failed_node_names_its_newer_disks(
-    storage: str, *, has_risk: bool
+@pytest.mark.parametrize(
+    ("better_on", "has_run", "has_risk"),
+    [({b.PVE1}, False, True), ({b.PVE1}, True, False), (set(), False, False)],
+)
+def test_guest_at_its_replica_names_its_newer_disks_while_they_exist(
+    better_on: set[str], *, has_run: bool, has_risk: bool
 ) -> None:
-    config = b.config(disks=[b.disk(volume=f"{storage}:vm-200-disk-0")])
-    guest = b.guest(200, node=b.PVE2, power=Power.STOPPED, config=config)
-    known = KnownGuest(
-        vmid=200, kind=GuestKind.VM, name="db", node=b.PVE2, replica=None, taken_from=b.PVE1
+    inputs = b.plan_input(b.desired(), b.observed(b.guest(200, node=b.PVE2, power=Power.STOPPED)))
+    start = ReplicaStart(
+        vmid=200,
+        old_node=b.PVE1,
+        node=b.PVE2,
+        at=inputs.now,
+        failed_at=inputs.now,
+        copied_at=None,
+        backup=None,
+        volumes=(),
+        by_ha=False,
+        has_run=has_run,
+        better_on=frozenset(better_on),
     )
 
-    remedy = advice(b.observed(guest), History(last_known={200: known}))
+    remedy = StartAdvice(replace(inputs, replica_starts={200: start})).start_remedy(200, STEPS)
 
-    assert ("Its newest disks are on pve1" in remedy) is has_risk
+    assert ("its newest data is on pve1" in remedy) is has_risk

@@ -75,7 +75,7 @@ def revoke(
         raise typer.BadParameter("give either NAME or --all: `qlop status --all` lists the orders")
     active = order_options.listed_orders(given)
     if not names:
-        return _revoke(_only_freezes(_begun(active), given), given, as_json=as_json)
+        return _revoke(_only_freezes(active, given), given, as_json=as_json)
     typed = [*dict.fromkeys(names)]
     if stay and any(order.id in typed for order in active):
         raise typer.BadParameter("--stay needs the name of a node, not the id of an order")
@@ -226,12 +226,13 @@ def _show_orders(given: OrderOptions) -> None:
         terminal.show(bug_query.order_lines(orders, finished, is_whole=True))
 
 
-def _only_freezes(active: Sequence[Order], given: OrderOptions) -> Sequence[Order]:
+def _only_freezes(listed: Sequence[Order], given: OrderOptions) -> Sequence[Order]:
+    active = _begun(listed)
     if not any(isinstance(one, kind.Freeze) for one in active):
         silences = [order for order in active if isinstance(order, kind.Silence)]
         if of_everything := [order for order in silences if order.scope == kind.EVERYTHING]:
             return of_everything
-        raise CommandError("`qlop suspend --all` is not in force", revoking.in_force_text(active))
+        raise CommandError("`qlop suspend --all` is not in force", revoking.in_force_text(listed))
     return revoking.only_freezes(active, order_options.state_if_possible(given))
 
 

@@ -11,6 +11,7 @@ from qlop.adapters.state.store import StateFile, StateStore
 from qlop.model.features.oversight import Crash, DamagedPool, TroubledGuest, Unseen, Work
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.address_report import CardAddress
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.value_class import value_class
 
@@ -47,6 +48,8 @@ class Remembered:
     replica: str = ""
     """Its service and its number there. A restored guest has the same."""
     last_work: Work | None = None
+    addresses: tuple[CardAddress, ...] = ()
+    """Its last report. A guest that is off can't be asked."""
 
 
 @value_class

@@ -16,7 +16,7 @@ from qlop.model.ids import VmId
 from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.orders.orders import Accept
-from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.plan import LastAddresses, PlanInput
 from qlop.model.reading import Known
 from qlop.model.status import last_names
 from qlop.model.status.guest_record import GuestRecords
@@ -115,6 +115,11 @@ class SiteWatch:
             self._save()
         return replace(status, watched=self._report)
 
+    def last_addresses(self) -> LastAddresses:
+        """Return what each guest has last reported."""
+        guests = self._memory.guests
+        return {vmid: known.addresses for vmid, known in guests.items() if known.addresses}
+
     def _note(self, inputs: PlanInput, status: Status) -> None:
         observed = inputs.observed
         self._pools.silent_nodes = [node.name for node in status.nodes if node.silent_service]
@@ -127,6 +132,9 @@ class SiteWatch:
         for task in ended:
             self._stops.note_ended(task, inputs)
         self._note_running_tasks(observed)
+        for vmid in observed.usage.addresses.keys() & self._memory.guests.keys():
+            if reported := observed.usage.addresses[vmid].addresses:
+                self._memory.guests[vmid].addresses = reported
         moved_guests.note(self._memory, inputs)
         limits.note_sizes(self._memory, observed)
         accepted = [order for order in status.orders if isinstance(order, Accept)]

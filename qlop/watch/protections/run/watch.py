@@ -10,7 +10,9 @@ from typing import Final
 from qlop.adapters.state import table
 from qlop.adapters.state.store import StateFile, StateStore
 from qlop.model.bugs import Part, PartKind, contained
+from qlop.model.features.protections.replicas import ReplicaStart
 from qlop.model.features.protections.report import Protection, ProtectionReport, ProtectionResult
+from qlop.model.ids import VmId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status.status import Status
 from qlop.ports import Clock, PveApi
@@ -64,6 +66,10 @@ class ProtectionWatch:
             self._file.save(replace(self._report.without_proof(), is_reading=False))
             self._saved = self._report
         return replace(status, protections=self._report)
+
+    def starts_from_replicas(self) -> Mapping[VmId, ReplicaStart]:
+        """Return the guests that have left their newest disks on a failed node."""
+        return self._report.replica_starts
 
     async def read_once(
         self, api: PveApi, clock: Clock, status: Status, inputs: PlanInput
