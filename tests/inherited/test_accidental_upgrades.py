@@ -59,3 +59,25 @@ def test_other_change_and_revert_before_a_boot_make_no_new_instance(tmp_path):
         crash(site)
 
         assert installed(site).served == instances
+
+
+@pytest.mark.parametrize("by_hand", ["undo", "ask"])
+def test_undoing_an_edit_before_a_boot_makes_no_new_instance(tmp_path, by_hand):
+    with adopted(tmp_path, "intranet") as site:
+        instances = installed(site).served
+        site.add("intranet", f"changes: {{byHand: {by_hand}}}")
+        site.wait(60)
+        site.in_gui("intranet", "PUT", "/config", ciuser="budi")
+        site.sleep_through(200)
+        if by_hand == "ask":
+            site.type("qlop undo intranet", "y")
+            site.wait(100)
+        site.add("intranet", DNS)
+        site.wait(60)
+        site.revert()
+        site.wait(60)
+
+        crash(site)
+
+        assert site.guest("intranet").config["ciuser"] != "budi"
+        assert installed(site).served == instances

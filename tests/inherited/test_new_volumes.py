@@ -48,7 +48,8 @@ def test_question_for_new_firmware_names_its_risks_and_the_way_back(tmp_path):
         site.type("qlop approve dc2 --yes")
         site.sleep_through(180)
         assert site.guest("dc2").config["bios"] == "ovmf"
-        assert "efitype=4m,pre-enrolled-keys=1" in site.guest("dc2").config["efidisk0"]
+        assert "efitype=4m" in site.guest("dc2").config["efidisk0"]
+        assert "pre-enrolled-keys=1" not in site.guest("dc2").config["efidisk0"]
         assert "version=v2.0" in site.guest("dc2").config["tpmstate0"]
         site.do("guest 102 hang")
         site.add("dc2", "bios: seabios")

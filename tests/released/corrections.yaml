@@ -248,9 +248,10 @@
     Approve its mount.
 
 - gain: >-
-    A new TPM has the version 2.0, and a new EFI disk has the type `4m` with Secure Boot, also in a replacement. Existing devices stay.
+    A new TPM has the version 2.0, and a new EFI disk has the type `4m`. It has Secure Boot only in a guest that qlop creates, also
+    as a replacement. Existing devices stay.
   step: >-
-    For the old devices, write `version: v1.2` or `type: 2m`.
+    For the old devices, write `version: v1.2` or `type: 2m`, also where an approved change still waits.
 
 - gain: >-
     New Cluster documents have the time zone of the nodes. Without `policy.timezone`, existing schedules go on in UTC, and new windows stay
@@ -260,8 +261,9 @@
     instead.
 
 - gain: >-
-    Notes, which often have passwords, reach git only with `--notes`. Plans, the journal and readers do not get their text, and a rollback
-    does not restore them. With `byHand: keep` or `ask`, edited notes stay, and a commit that would overwrite them asks.
+    Notes, which often have passwords, reach git only with `--notes`. Plans, the journal and readers do not get their text, not even that
+    of a `description`. A replacement or a restore brings them along, but a rollback does not restore them.
+    With `byHand: keep` or `ask`, edited notes stay, and a commit that would overwrite them asks.
   step: >-
     Add `--notes` where `import`, `keep` or `adopt` should write them. To read notes from the daemon, use a token of `qlop token NAME
     --operate`. Search the history of git for passwords, and change them.

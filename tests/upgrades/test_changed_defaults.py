@@ -24,6 +24,7 @@ import pytest
 from pvesim.cluster import Cluster
 from pvesim.messages import SimRequest, SimResponse
 from tests.inherited.site import InheritedSite, part
+from tests.inherited.test_accidental_upgrades import crash, installed
 from tests.upgrades import WRITTEN_BY
 from tests.upgrades.inherited_site import (
     QUIET_S,
@@ -145,3 +146,14 @@ def test_stored_approvals_stay_valid_with_the_new_defaults(tmp_path: Path):
         assert "version=v2.0" in site.guest("files").config["tpmstate0"]
         assert "version" not in site.guest("dc2").config["tpmstate0"]
         assert "ciupgrade" not in site.guest("intranet").config
+
+
+def test_revert_of_a_value_from_before_the_upgrade_makes_no_new_instance(tmp_path: Path):
+    with upgraded(tmp_path) as site:
+        instances = installed(site).served
+        site.add("intranet", "dns: null")
+        site.wait(100)
+
+        crash(site)
+
+        assert installed(site).served == instances

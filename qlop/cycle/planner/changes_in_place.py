@@ -37,7 +37,7 @@ from qlop.rules.config import (
     waiting_changes,
 )
 from qlop.rules.config.allowed_changes import AllowedWrites
-from qlop.rules.creation import arrival, first_boot
+from qlop.rules.creation import arrival, first_boot, inherited_notes
 from qlop.rules.data import sources
 from qlop.rules.data.disk_data import DiskData
 from qlop.rules.disk_moves import damaged_copy, freeing, plan_moves, wanted
@@ -78,6 +78,7 @@ def plan_changes(
     declared = builder.wanted.get(want.replica, want)
     want = removed_keys.with_earlier(want, guest, have, builder.inputs.history, declared)
     want = unconfirmed_values.without_waiting(builder, want, declared, guest)
+    want = inherited_notes.added_to(builder, want, guest)
     is_new = interrupted_creation.never_started(builder, want, guest)
     root_hold = None
     if is_new:

@@ -1,7 +1,7 @@
 """Take the notes of guests out of a view, for callers who may only read.
 
 Notes often contain passwords, or instructions for an AI assistant. The text is removed from the data,
-before a route shows it. Plans never show the notes that PVE has: see ``change_text.shown``.
+before a route shows it. Plans never show notes: see ``change_text.shown``.
 """
 
 from collections.abc import Iterable
@@ -12,7 +12,7 @@ from qlop.model.history.by_hand import Watched
 from qlop.model.history.records import GuestsSeen, JournalRecord
 from qlop.model.history.selection import EVERYTHING, Selection
 from qlop.model.plan.change_text import HIDDEN_NOTES
-from qlop.model.plan.plan import NOTES, Planned
+from qlop.model.plan.plan import NOTES
 from qlop.model.reading import Known
 from qlop.model.status.view import View
 from qlop.reporting.descriptions import own_lines
@@ -32,22 +32,13 @@ def view_for(caller: Caller | Refusal, view: View) -> View:
 
 
 def without_notes(view: View) -> View:
-    """Return the view without notes in plans and in the history. See also ``in_explanation``."""
+    """Return the view without notes in the changes by hand. See also ``in_explanation``."""
     plan = view.plan
     status = view.status
     if plan is not None:
-        plan = replace(
-            plan,
-            actions=_actions(plan.actions),
-            awaiting_approval=_actions(plan.awaiting_approval),
-            by_hand=_watched(plan.by_hand),
-        )
+        plan = replace(plan, by_hand=_watched(plan.by_hand))
     if status is not None:
-        status = replace(
-            status,
-            awaiting_approval=_actions(status.awaiting_approval),
-            by_hand=_watched(status.by_hand),
-        )
+        status = replace(status, by_hand=_watched(status.by_hand))
 
     def records(wanted: Selection = EVERYTHING, /) -> list[JournalRecord]:
         return [*map(_record, view.records(wanted))]
@@ -66,17 +57,6 @@ def in_explanation(found: Explanation) -> Explanation:
         options = {**config.options, NOTES: own_lines.of_notes(str(config.options[NOTES]))}
         have = replace(have, config=Known(replace(config, options=options)))
     return replace(found, want=want, have=have)
-
-
-def _actions(actions: Iterable[Planned]) -> tuple[Planned, ...]:
-    found = []
-    for planned in actions:
-        changes = tuple(
-            replace(change, new=HIDDEN_NOTES) if change.field == NOTES and change.new else change
-            for change in planned.changes
-        )
-        found.append(replace(planned, changes=changes))
-    return tuple(found)
 
 
 def _record(record: JournalRecord) -> JournalRecord:

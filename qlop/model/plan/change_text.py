@@ -1,7 +1,7 @@
 """Describe the changes of a planned action in the words of the manifests.
 
-Tables show all values. Sentences never quote notes, because anybody may have written them. Those
-that reach the journal or a notification also leave out the values that may be secret.
+Tables show all values except notes. Sentences that reach the journal or a notification also leave
+out the values that may be secret.
 """
 
 import re
@@ -42,10 +42,15 @@ _INTERVAL = re.compile(r"\*/(\d+)(:00)?")
 
 
 def shown(changes: Iterable[Change]) -> list[Change]:
-    """Return changes without the notes that PVE has. Plans end up in pull requests and logs."""
+    """Return changes without the text of notes. Plans end up in pull requests and logs.
+
+    The new text too may be from people: a revert or a successor gets their notes.
+    """
     return [
-        replace(change, old=HIDDEN_NOTES) if change.field == NOTES and change.old else change
-        for change in changes
+        replace(one, old=one.old and HIDDEN_NOTES, new=one.new and HIDDEN_NOTES)
+        if one.field == NOTES
+        else one
+        for one in changes
     ]
 
 

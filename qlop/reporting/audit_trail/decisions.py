@@ -17,10 +17,10 @@ from qlop.model.orders import active_orders, orders
 from qlop.model.orders.base import ReplicaOrder
 from qlop.model.orders.timed_snapshot import KeepSnapshot
 from qlop.model.plan import write_group
-from qlop.model.plan.plan import NOTES, Plan, PlanInput, Planned, PlannedAction
+from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
 from qlop.model.text.json_value import Document, Plain, json_value
 from qlop.reporting.audit_trail.writer import Trail
-from qlop.reporting.descriptions import by_hand, own_lines
+from qlop.reporting.descriptions import by_hand
 from qlop.reporting.descriptions.order import what_text
 from qlop.reporting.render.plan import action_document
 
@@ -72,7 +72,7 @@ class DecisionTrail:
         self._trail.write("action-finished", facts)
 
     def _decision(self, inputs: PlanInput, planned: Planned) -> Document:
-        history, document = self._history(), action_document(_without_notes(planned))
+        history, document = self._history(), action_document(planned)
         name = planned.service if isinstance(planned, PlannedAction) else None
         commits = (
             one.commit for one in history.incomplete_commits.values() if name in one.services
@@ -91,20 +91,6 @@ class DecisionTrail:
             "commit": json_value(next(commits, None)),
             "orders": given,
         }
-
-
-def _without_notes(planned: Planned) -> Planned:
-    """Return an action that says only that it changes the notes."""
-    if not isinstance(planned, PlannedAction):
-        return planned
-    changes = []
-    for change in planned.changes:
-        if change.field == NOTES:
-            old, new = own_lines.of_notes(change.old), own_lines.of_notes(change.new)
-            changes.append(replace(change, old=old, new=new))
-        else:
-            changes.append(change)
-    return replace(planned, changes=tuple(changes))
 
 
 def _orders_for(given: active_orders.Orders, planned: Planned) -> active_orders.Orders:

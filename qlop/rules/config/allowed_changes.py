@@ -57,7 +57,7 @@ from qlop.rules.ownership.ownership import needs_hardware_id
 from qlop.rules.reverts import recording
 
 _OVERWRITES_NOTES = (
-    "This overwrites the notes in PVE. To leave them, remove `description` from the manifest."
+    "This overwrites the notes in PVE. To keep them, set `description: ignore` in changes.fields."
 )
 
 
@@ -152,7 +152,7 @@ def checked_writes(
     steps = config_actions.steps_for(want, guest, have, diff, history, digest=have.digest)
     steps = tuple(builder.with_formats(step) for step in steps)
     steps = tuple(recording.added_to(builder, guest, step) for step in steps)
-    steps = tuple(instance_id.added_to(builder.inputs, guest, step) for step in steps)
+    steps = tuple(instance_id.added_to(builder, guest, step) for step in steps)
     return [limit_cuts.with_harm(replace(step, reason=reason), limits) for step in steps]
 
 
@@ -383,7 +383,7 @@ def _steps(
     steps = config_actions.steps_for(want, guest, have, diff, inputs.history, digest=digest)
     steps = tuple(builder.with_formats(step) for step in steps)
     steps = tuple(recording.added_to(builder, guest, step) for step in steps)
-    steps = tuple(instance_id.added_to(inputs, guest, step) for step in steps)
+    steps = tuple(instance_id.added_to(builder, guest, step) for step in steps)
     if sizes := oversized_disks.in_diff(builder, want, guest, have, diff):
         steps = tuple(
             oversized_disks.announced(

@@ -144,7 +144,9 @@ def managed_pending(want: DesiredGuest, have: GuestConfig) -> tuple[str, ...]:
     return tuple(sorted(key for key in have.pending if key in want.options or key in slots))
 
 
-def new_disk_value(disk: DesiredDisk, properties: Properties) -> str:
+def new_disk_value(
+    disk: DesiredDisk, properties: Properties, *, is_new_guest: bool = False
+) -> str:
     """Return the value of an option that makes PVE create a disk."""
     if disk.volume == CLOUD_INIT_VOLUME:
         return f"{disk.storage}:{CLOUD_INIT_VOLUME}"
@@ -153,7 +155,8 @@ def new_disk_value(disk: DesiredDisk, properties: Properties) -> str:
     assert disk.storage is not None, "a new disk needs a storage: checked with the manifest"
     # PVE's GUI chooses these values (HDEfi.js, HDTPM.js). Those of its API suit no Windows 11.
     if disk.slot == "efidisk0" and "efitype" not in properties:
-        properties = {"efitype": "4m", "pre-enrolled-keys": "1", **properties}
+        keys = {"pre-enrolled-keys": "1"} if is_new_guest else {}  # They stop unsigned kernels.
+        properties = {"efitype": "4m", **keys, **properties}
     if disk.slot == "tpmstate0":
         properties = {"version": "v2.0", **properties}
     return new_disk_text(str(disk.storage), disk.size_bytes or 0, properties)
@@ -262,7 +265,7 @@ def _add_disk(diff: ConfigDiff, kind: GuestKind, disk: DesiredDisk, have: GuestC
         properties = dict(mount_backups.as_created(disk).properties)
         if disk.format is not None:
             properties["format"] = disk.format
-        value = new_disk_value(disk, properties)
+        value = new_disk_value(disk, properties, is_new_guest=diff.sets_hardware_id)
         impact = _by_hotplug(kind, slot, have, _impact(diff, kind, slot, properties, None))
         diff.write(slot, value, change_of(slot, "", value, impact))
 

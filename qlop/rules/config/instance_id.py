@@ -22,6 +22,7 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import PlanInput, ProposedAction
 from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.model.status import seen_boots
+from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.config import config_diff, drives
 from qlop.rules.ownership.marks import config_of, is_pending
 from qlop.rules.reverts import fields, removed_keys
@@ -56,10 +57,10 @@ def standing(inputs: PlanInput, want: DesiredGuest, guest: ObservedGuest) -> Sta
     )
     after = as_written(want.kind, have, diff.set, diff.delete)
     writes_password = PASSWORD_OPTION in diff.set
-    upgrade = _upgrade(inputs, want, guest, after, writes_password=writes_password)
+    past = _past(inputs, guest, writes_password=writes_password)
+    upgrade = _upgrade(inputs, want, guest, after, past, writes_password=writes_password)
     wanted = _digest(after if upgrade is None else _with_upgrade(after, upgrade))
     present = _digest(have)
-    past = _past(inputs, guest, writes_password=writes_password)
     is_unread = present == past.written and present not in past.served
     if wanted == present and not is_unread:
         return Standing.SAME_ID
@@ -70,9 +71,9 @@ def standing(inputs: PlanInput, want: DesiredGuest, guest: ObservedGuest) -> Sta
     return Standing.NEW if past.is_whole and wanted not in past.doubtful else Standing.UNSURE
 
 
-def added_to(inputs: PlanInput, guest: ObservedGuest, step: ProposedAction) -> ProposedAction:
+def added_to(builder: PlanBuilder, guest: ObservedGuest, step: ProposedAction) -> ProposedAction:
     """Return a write to the cloud-init values of a VM with its ``upgrade`` and the VM's instances."""
-    write = step.action
+    inputs, write = builder.inputs, step.action
     if not isinstance(write, ConfigureGuest) or write.kind is not GuestKind.VM:
         return step
     after = as_written(GuestKind.VM, config_of(guest), write.set, write.delete)
@@ -80,9 +81,11 @@ def added_to(inputs: PlanInput, guest: ObservedGuest, step: ProposedAction) -> P
         return step
     writes_password = PASSWORD_OPTION in write.set
     want = inputs.desired.guests.get(write.subject)
-    upgrade = (
-        _upgrade(inputs, want, guest, after, writes_password=writes_password) if want else None
-    )
+    unedited = _unedited(builder, guest, write, after)
+    past = _past(inputs, guest, writes_password=writes_password, unedited=unedited)
+    upgrade = None
+    if want is not None:
+        upgrade = _upgrade(inputs, want, guest, after, past, writes_password=writes_password)
     if upgrade is not None:
         after = _with_upgrade(after, upgrade)
         step = replace(step, upgrade=upgrade)
@@ -90,7 +93,6 @@ def added_to(inputs: PlanInput, guest: ObservedGuest, step: ProposedAction) -> P
         return step
     if upgrade:
         step = replace(step, hints=(*step.hints, _NO_UPGRADE))
-    past = _past(inputs, guest, writes_password=writes_password)
     has_macs = all(nic.mac for nic in after.nics.values())  # PVE chooses that of a new card.
     past = replace(past, written=_digest(after) if has_macs else "")
     return replace(step, expects={**step.expects, **INSTANCES.of(past)})
@@ -106,6 +108,7 @@ def _upgrade(
     want: DesiredGuest,
     guest: ObservedGuest,
     after: GuestConfig,
+    past: Instances,
     *,
     writes_password: bool,
 ) -> str | None:
@@ -117,9 +120,9 @@ def _upgrade(
     wanted = _digest(after)
     is_salted = writes_password and wanted.startswith(_SALTED)
     is_same = wanted == _digest(have) and drives.cloud_init_slot(have) and not is_salted
-    if is_same or not _decides_upgrade(inputs, want, guest, after):
+    is_of_last_boot = past.served[-1:] == (wanted,)
+    if is_same or is_of_last_boot or not _decides_upgrade(inputs, want, guest, after):
         return None
-    past = _past(inputs, guest, writes_password=writes_password)
     if after.options.get(UPGRADE_OPTION) != "0":
         return "0"
     # A revert before the next boot gives the VM its own instance again, which keeps its host keys.
@@ -149,8 +152,26 @@ def _with_upgrade(config: GuestConfig, value: str) -> GuestConfig:
     return replace(config, options={**config.options, UPGRADE_OPTION: value})
 
 
-def _past(inputs: PlanInput, guest: ObservedGuest, *, writes_password: bool) -> Instances:
-    """Return the instances of a VM until now."""
+def _unedited(
+    builder: PlanBuilder, guest: ObservedGuest, write: ConfigureGuest, after: GuestConfig
+) -> str:
+    """Return the instance after a write that only undoes edits in PVE, else empty text."""
+    have, watched = config_of(guest), builder.watched.get(guest.vmid)
+    undone = {
+        key
+        for one in (watched.open if watched else ())
+        if (key := fields.key_of(one.field)) in {*write.set, *write.delete}
+        and fields.has_value(guest, after, one.field, one.before)
+    }
+    others = {key: value for key, value in write.set.items() if key not in undone}
+    rest = as_written(GuestKind.VM, have, others, {*write.delete} - undone)
+    return _digest(after) if _digest(rest) == _digest(have) != _digest(after) else ""
+
+
+def _past(
+    inputs: PlanInput, guest: ObservedGuest, *, writes_password: bool, unedited: str = ""
+) -> Instances:
+    """Return the instances of a VM until now. ``unedited`` is the one before an edit in PVE."""
     have = config_of(guest)
     last = inputs.history.instances.get(guest.vmid)
     present = _digest(have)
@@ -160,6 +181,9 @@ def _past(inputs: PlanInput, guest: ObservedGuest, *, writes_password: bool) -> 
     else:
         past = last.instances
         has_booted = last.has_booted or seen_boots.has_vm_booted(inputs, guest, last.at, last.node)
+    if unedited not in {"", past.written}:  # These values are not qlop's, and count as served.
+        past = replace(past, written=unedited)
+        has_booted = True
 
     if past.written not in {"", present}:  # Somebody else has changed a value.
         past = past.with_served(past.written) if has_booted else past.with_doubtful(past.written)

@@ -35,7 +35,6 @@ from qlop.model.guest.owner_mark import (
     derived_uuid,
     is_ours,
     signed_description,
-    strip_mark,
 )
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.guest.source_file import CLOUD_CPU, CLOUD_HARDWARE
@@ -66,6 +65,7 @@ from qlop.rules.config import (
 from qlop.rules.creation import (
     arrival,
     boot_devices,
+    inherited_notes,
     network_lines,
     restored_disks,
     restored_options,
@@ -351,10 +351,7 @@ def _text_of_notes(request: CreationRequest) -> str:
         return declared
     if purpose_of(guest.service) is not None:
         return declared
-    if "description" in guest.options and not guest.change_policy.asks_by_hand:
-        return declared
-    saved = _restored(request, source).content.config.options.get("description", "")
-    return strip_mark(str(saved)) or declared
+    return inherited_notes.of_people(guest, _restored(request, source).content.config) or declared
 
 
 def _recorded_notes(request: CreationRequest) -> str:
@@ -580,7 +577,7 @@ def _disk_param(disk: DesiredDisk, guest: DesiredGuest) -> str:
     if isinstance(guest.source, ImageSource) and disk is drives.image_disk(guest):
         properties["import-from"] = guest.source.volume
         return new_disk_text(str(disk.storage), 0, properties)
-    return config_diff.new_disk_value(disk, properties)
+    return config_diff.new_disk_value(disk, properties, is_new_guest=True)
 
 
 def _grow_image(request: CreationRequest, node: NodeName) -> tuple[ProposedAction, ...]:

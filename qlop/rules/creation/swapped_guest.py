@@ -35,5 +35,7 @@ def without_doubtful_revision(
     if not is_on_trial and bad_revision.why_not_applied(builder, want) is None:
         return want
     return select_fields.only_fields(
-        environment.left_out(want), config_of(restored), lambda key: key == "onboot"
+        environment.left_out(want),
+        config_of(restored),
+        lambda key: key in {"onboot", "description"},
     )

@@ -52,7 +52,7 @@ from qlop.rules.config import (
     select_fields,
     waiting_changes,
 )
-from qlop.rules.creation import arrival, create_guest, swapped_guest
+from qlop.rules.creation import arrival, create_guest, inherited_notes, swapped_guest
 from qlop.rules.data import sources
 from qlop.rules.data.disk_data import DiskData
 from qlop.rules.dead_node import moved_guest
@@ -331,7 +331,8 @@ def _successor_writes(
 ) -> tuple[tuple[ProposedAction, ...], Held | None]:
     """Return the writes that prepare the successor, and why it can't be prepared completely."""
     have, new = config_of(guest), config_of(successor)
-    present = replace(_until_active(want, later), change_policy=UNUSED_GUEST_POLICY)
+    present = _until_active(inherited_notes.added_to(builder, want, successor, guest), later)
+    present = replace(present, change_policy=UNUSED_GUEST_POLICY)
     if isinstance(want.source, BackupSource):
         # A person may have chosen another storage. That is reported when the guest is in use.
         disks = (

@@ -32,6 +32,19 @@ def disk(slot: str, volume: str | None = None, **properties: str) -> DesiredDisk
     ],
 )
 def test_new_firmware_gets_the_values_of_the_gui_unless_the_manifest_chooses(new, values):
+    value = config_diff.new_disk_value(new, new.properties, is_new_guest=True)
+
+    assert set(value.split(",")[1:]) == values
+
+
+@pytest.mark.parametrize(
+    ("new", "values"),
+    [
+        (disk("efidisk0"), {"efitype=4m"}),
+        (disk("efidisk0", pre_enrolled_keys="1"), {"efitype=4m", "pre-enrolled-keys=1"}),
+    ],
+)
+def test_installed_system_gets_secure_boot_only_if_the_manifest_asks(new, values):
     assert set(config_diff.new_disk_value(new, new.properties).split(",")[1:]) == values
 
 

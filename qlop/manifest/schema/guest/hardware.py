@@ -82,7 +82,7 @@ class EfiDisk(ManifestModel):
     )
     pre_enrolled_keys: bool | None = Field(
         None,
-        description="With the Secure Boot keys enrolled, the default for a new disk without `type`."
+        description="With the Secure Boot keys enrolled, the default in a new guest without `type`."
         " Can't be changed after the creation.",
     )
 
