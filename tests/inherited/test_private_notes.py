@@ -150,8 +150,9 @@ def test_guest_that_root_restores_gets_its_notes_from_qlop(tmp_path, is_deleted)
         for command in found[2].split(" && "):
             site.as_root(command, found[1], wait_s=450)
 
-        ((vmid, text),) = notes_of_running(site, "print").items()
-        assert (vmid == 122, text) == (is_deleted, IN_PVE)
+        in_pve = site.cluster.world.guests
+        (new,) = (one for vmid, one in in_pve.items() if is_deleted or vmid != 122)
+        assert strip_mark(new.config["description"]) == IN_PVE
         assert_private(site)
 
 

@@ -104,5 +104,5 @@ class SimSite:
         return last
 
     def _say(self, text: str) -> None:
-        code = "move-begins" if text.split()[0] == "moving" else "says"
+        code = "move-begins" if text.split(maxsplit=1)[0] == "moving" else "says"
         self.environment.transcript.line("> maintain", text, codes=code, message=text)

@@ -35,11 +35,10 @@ def added_to(
     is_edited = want.change_policy.of_field(NOTES) is ChangeMode.IGNORE  # See ``edited_notes``.
     if isinstance(order, Restore) and order.replaces != guest.vmid:
         content = content_of(builder, order.volume)
-        text = own or (
-            of_people(want, content.config) if isinstance(content, BackupContent) else ""
-        )
+        saved = of_people(want, content.config) if isinstance(content, BackupContent) else ""
+        text = own or saved
     elif old is not None and (is_edited or NOTES not in want.options):
         text = of_people(want, config_of(old))
     elif is_edited or (mark_of(guest).generation and watched and watched.values is None):
-        text = own
+        text = own  # It has got them before its turn.
     return replace(want, options={**want.options, NOTES: text}) if text else want
